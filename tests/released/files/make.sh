@@ -59,3 +59,39 @@ cp /var/lib/corosync-qnetd/state.* "$folder"
 for file in servers.json lock.vote; do
     [ ! -e "$work/node/$file" ] || cp "$work/node/$file" "$folder"
 done
+
+"$programs/corosync-qnetd-tool" --help | grep -q -- --take-over || exit 0
+
+# Two nodes agree on three arbiters. Then node 1 is alone with a fourth, which takes over.
+start_arbiter() {
+    "$programs/corosync-qnetd" -f -l "127.0.0.$1" -S "lock_file=$work/lock$1,local_socket_file=$work/socket$1,state_file=$work/state$1.json" &
+    started="$started $!"
+    while [ ! -e "$work/socket$1" ]; do sleep 0.1; done
+}
+start_node() {
+    mkdir -p "$work/node$1"
+    mkfifo "$work/node$1/events"
+    "$programs/fake-node" --node "$1" --nodes 1,2 --server 127.0.0.1:5403 --set "quorum.device.net.host=$2" --dir "$work/node$1" <> "$work/node$1/events" &
+    started="$started $!"
+    echo "$3" > "$work/node$1/events"
+}
+stop_all() {
+    kill $started
+    wait
+    started=
+    rm "$work"/node?/events
+}
+stored=$work/node1/servers.json
+started=
+for number in 1 2 3; do start_arbiter $number; done
+for number in 1 2; do start_node $number '127.0.0.1, 127.0.0.2, 127.0.0.3' 'ring 1/4 sees 1 2'; done
+until grep -qs '"127.0.0.3","id".*"heartbeats":{"' "$stored"; do sleep 0.1; done
+sleep 2
+cp "$stored" "$folder/agreement.json"
+stop_all
+start_arbiter 4
+start_node 1 127.0.0.4 'ring 1/8 sees 1'
+until "$programs/corosync-qnetd-tool" -p "$work/socket4" --take-over -c loopback; do sleep 1; done
+until grep -q '"former"' "$stored"; do sleep 0.1; done
+cp "$stored" "$folder/agreement-taken-over.json"
+stop_all

@@ -10,7 +10,7 @@ use std::process::Command;
 fn names_of_every_release_exist() {
     let today = today(Path::new(env!("CARGO_BIN_EXE_released"))).unwrap();
     let lists = released().unwrap();
-    assert!(lists.len() >= 2, "a list is missing");
+    assert!(lists.len() >= 3, "a list is missing");
     let missing: BTreeSet<&str> = lists
         .iter()
         .flat_map(|names| missing(names, &today))

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use corosync_net_certutil::{Env, qdevice_net_certutil, qnetd_certutil};
+use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use libqdevice::client::{LastServers, LeftVote};
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 2] = ["73f043d", "018da59"];
+const RELEASES: [&str; 3] = ["73f043d", "018da59", "d4d93e5"];
 
 fn path(release: &str, name: &str) -> PathBuf {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("files");
@@ -103,7 +104,7 @@ fn unchanged_content_is_written_as_before() {
         let text = read(release, "servers.json");
         let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
         let servers = servers.unwrap();
-        let id = read(release, "state.id").trim().parse().unwrap();
+        let id = json(&text)["ids"]["127.0.0.1"].as_u64().unwrap();
         assert_eq!(servers.id("127.0.0.1"), Some(id));
         assert_eq!(servers.to_text(), text);
 
@@ -122,6 +123,56 @@ fn unchanged_content_is_written_as_before() {
         let list = read_deny_list(&path(release, "server")).unwrap();
         assert_eq!(list.fingerprints().len(), 2);
         assert_text(list.text(), &read(release, "server/revoked.txt"));
+    }
+}
+
+/// Files with an agreement, and the arbiters that count by each.
+const AGREEMENTS: [(&str, &[&str]); 2] = [
+    ("agreement.json", &["127.0.0.1", "127.0.0.2", "127.0.0.3"]),
+    ("agreement-taken-over.json", &["127.0.0.4"]),
+];
+
+#[test]
+fn agreement_is_written_as_before() {
+    for release in &RELEASES[2..] {
+        for (name, _) in AGREEMENTS {
+            let text = read(release, name);
+            let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
+            assert_eq!(servers.unwrap().to_text(), text);
+        }
+    }
+}
+
+/// The configuration names another arbiter. A node that lost its agreement would count that one.
+#[test]
+fn updated_node_counts_agreed_arbiters() {
+    let test = IsolatedTest {
+        options: &["--net"],
+        programs: &[],
+    };
+    if !test.is_inside("updated_node_counts_agreed_arbiters") {
+        return;
+    }
+    empty(&["/run"]);
+    for release in &RELEASES[2..] {
+        for (name, arbiters) in AGREEMENTS {
+            let programs = Programs {
+                arbiter: Vec::new(),
+                node: vec![env!("CARGO_BIN_EXE_released").into(), "node".into()],
+                timeout: None,
+            };
+            let mut testbed = Testbed::new(programs).unwrap();
+            let file = testbed.node_socket(1).with_file_name("servers.json");
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::copy(path(release, name), file).unwrap();
+            testbed.start_node(1, &[1, 2], &[]).unwrap();
+            testbed.send_event(1, "ring 1/4 sees 1").unwrap();
+            let has_voted = |testbed: &Testbed| testbed.vote_state(1).cast.is_some();
+            testbed.until("a vote", has_voted).unwrap();
+            let status = json(&testbed.ask(1, "json status").unwrap());
+            let counted = &status["agreement"]["servers"];
+            assert_eq!(*counted, Value::from(arbiters), "{name}: {status}");
+        }
     }
 }
 
