@@ -117,9 +117,9 @@ pub fn parse_with_operands(
             continue;
         }
         let arg = with_plain_dashes(program, arg);
-        if !words_end && let Some((long, value)) = word_of(program, &arg) {
+        if let Some((long, value)) = word_of(program, &arg).filter(|_| !words_end) {
             given.push(read_word(program, long, value, &mut args));
-        } else if !letters_end && let Some(letters) = letters_of(&arg) {
+        } else if let Some(letters) = letters_of(&arg).filter(|_| !letters_end) {
             read_letters(program, letters, &mut args, &mut given);
         } else {
             match given.last_mut() {

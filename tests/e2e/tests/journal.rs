@@ -216,9 +216,11 @@ impl Journal {
         thread::spawn(move || {
             let mut datagram = vec![0; 1 << 16];
             // Ends when the receiver is dropped.
-            while let Ok(length) = socket.recv(&mut datagram)
-                && sender.send(Entry::read(&datagram[..length])).is_ok()
-            {}
+            while let Ok(length) = socket.recv(&mut datagram) {
+                if sender.send(Entry::read(&datagram[..length])).is_err() {
+                    return;
+                }
+            }
         });
         entries
     }

@@ -49,9 +49,7 @@ impl Results {
     }
 
     fn record_end(&mut self, name: &str, outcome: Outcome, reader: &impl Reader) {
-        if let Err(why) = outcome
-            && !reader.has_failures()
-        {
+        if let Some(why) = outcome.err().filter(|_| !reader.has_failures()) {
             println!("{why}");
             self.failed.push(name.to_owned());
         }
@@ -114,9 +112,7 @@ impl Reader for TestReader {
             results.failed.extend(names);
             results.passed += std::mem::take(&mut self.passed);
             (self.is_failing, self.has_failures) = (false, true);
-        } else if let Some(name) = line.strip_prefix("    ")
-            && self.is_failing
-        {
+        } else if let Some(name) = line.strip_prefix("    ").filter(|_| self.is_failing) {
             self.names.push(name.to_owned());
         }
     }

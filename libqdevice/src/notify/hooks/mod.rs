@@ -37,9 +37,10 @@ pub fn installed(path: &Path) -> Found {
 /// Starts the thread that runs the hooks. Logs an error if this fails. An empty path disables
 /// hooks.
 pub fn start(options: HookOptions, records: Records) {
-    if !options.path.as_os_str().is_empty()
-        && let Err(error) = start_thread(options, records)
-    {
+    if options.path.as_os_str().is_empty() {
+        return;
+    }
+    if let Err(error) = start_thread(options, records) {
         tell!(Error, "Can't start event hooks: {error}");
     }
 }

@@ -35,12 +35,8 @@ fn main() -> Result<()> {
                     let deframer = Deframer::new(LIMIT);
                     clients.push(Some(Client { stream, deframer }));
                 }
-            } else if let Some(client) = clients.get_mut(event.token().0)
-                && client
-                    .as_mut()
-                    .is_some_and(|client| client.serve(&mut buffer).is_err())
-            {
-                *client = None;
+            } else if let Some(client) = clients.get_mut(event.token().0) {
+                client.take_if(|client| client.serve(&mut buffer).is_err());
             }
         }
     }
