@@ -17,7 +17,7 @@ use libqdevice::notify::bus::{
 };
 use libqdevice::report::{Certificate, ClusterReport, Moment};
 use libqdevice::server::{self, Cursor, Server};
-use objects::{folder, of_cluster};
+use objects::of_cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl BusService for Qnetd {
         if path.strip_prefix(ROOT) == Some("/cluster") {
             let names = self.read(|server, _, _| server.cluster_names()).await?;
             return Ok(Some(Object {
-                interfaces: vec![folder()],
+                interfaces: Vec::new(),
                 children: names.iter().map(path::cluster_element).collect(),
             }));
         }
@@ -135,7 +135,6 @@ impl BusService for Qnetd {
     }
 
     fn each_part(clusters: &Clusters, pass: &mut dyn FnMut(Objects)) {
-        pass(Objects::from([(format!("{ROOT}/cluster"), vec![folder()])]));
         for (name, report) in clusters {
             pass(of_cluster(name, report));
         }

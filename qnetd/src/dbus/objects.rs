@@ -9,16 +9,6 @@ use libqdevice::report::{ClusterReport, NodeReport};
 const CLUSTER: &str = "org.corosync.Qnetd1.Cluster";
 const NODE: &str = "org.corosync.Qnetd1.Node";
 
-/// Returns the interface of the object above all clusters. It has no members.
-pub(super) const fn folder() -> Interface {
-    Interface {
-        name: "org.corosync.Folder",
-        constants: Vec::new(),
-        variables: Vec::new(),
-        unsignalled: Vec::new(),
-    }
-}
-
 /// Returns the objects of a cluster and its nodes.
 pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects {
     let mut objects = Objects::new();

@@ -35,7 +35,7 @@ const fn program(name: &'static str, package: &'static str) -> Need {
 /// - real corosync nodes, and comparisons with the C programs
 /// - Cockpit pages, completions, manual pages and metrics
 /// - packages on a booted machine
-pub(crate) const NEEDS: [Need; 26] = [
+pub(crate) const NEEDS: [Need; 28] = [
     program("pkg-config", "pkg-config"),
     Need {
         thing: Thing::Header("openssl/ssl.h"),
@@ -58,6 +58,14 @@ pub(crate) const NEEDS: [Need; 26] = [
     program("dbus-send", "dbus-bin"),
     program("busctl", "systemd"),
     program("pkcheck", "polkitd"),
+    Need {
+        thing: Thing::Module("gi"),
+        package: "python3-gi",
+    },
+    Need {
+        thing: Thing::Module("dbus"),
+        package: "python3-dbus",
+    },
     program("chromium", "chromium"),
     program("cockpit-ws", "cockpit-ws"),
     program("cockpit-bridge", "cockpit-bridge"),

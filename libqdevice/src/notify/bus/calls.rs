@@ -1,7 +1,9 @@
 //! Answers to method calls. The standard interfaces are the same for all objects.
 
-use super::introspection::{INTROSPECTABLE, OBJECT_MANAGER, PEER, PROPERTIES, describe};
-use super::{BusService, Listeners, Object, Objects};
+use super::introspection::{
+    INTROSPECTABLE, OBJECT_MANAGER, PEER, PROPERTIES, describe, interface_of, interfaces,
+};
+use super::{BusService, Interface, Listeners, Object, Objects};
 use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
 use std::collections::BTreeMap;
 use std::fs;
@@ -32,7 +34,8 @@ impl Call {
     ///
     /// They have other types.
     pub fn arguments<'a, T: DynamicDeserialize<'a>>(&'a self) -> fdo::Result<T> {
-        Ok(self.body.deserialize()?)
+        let arguments = self.body.deserialize();
+        arguments.map_err(|error| Error::InvalidArgs(error.to_string()))
     }
 
     /// Sends the answer.
@@ -48,6 +51,15 @@ impl Call {
         let header = self.header();
         let member = header.member().map_or("", |member| member.as_str());
         Error::UnknownMethod(format!("Unknown method '{member}'"))
+    }
+
+    /// Returns the interface of the method. The caller need not name it.
+    fn interface<S: BusService>(&self) -> Option<String> {
+        let header = self.header();
+        match header.interface() {
+            Some(name) => Some(name.to_string()),
+            None => interface_of::<S>(header.member()?).map(str::to_owned),
+        }
     }
 
     /// Whether the caller wants no answer.
@@ -74,10 +86,14 @@ pub(super) async fn answer<S: BusService>(
         body: message.body(),
         message,
     };
-    let is_own = (call.header().interface()).is_some_and(|name| name.starts_with(S::NAME));
+    let interface = call.interface::<S>().unwrap_or_default();
+    let is_own = interface.starts_with(S::NAME);
     let answering = async move {
-        let Err(error) = dispatch(&*service, &listeners, &call).await else {
-            return;
+        let error = match dispatch(&*service, &listeners, &call, &interface).await {
+            Ok(()) => return,
+            // Its name would be one of zbus, which no client knows.
+            Err(Error::ZBus(error)) => Error::Failed(error.to_string()),
+            Err(error) => error,
         };
         if !call.is_silent() {
             // Fails only if the connection has ended.
@@ -98,6 +114,7 @@ async fn dispatch<S: BusService>(
     service: &S,
     listeners: &Mutex<Listeners>,
     call: &Call,
+    interface: &str,
 ) -> fdo::Result<()> {
     let header = call.header();
     let missing = |what: &str| Error::Failed(format!("Missing {what}"));
@@ -105,56 +122,58 @@ async fn dispatch<S: BusService>(
         .path()
         .ok_or_else(|| missing("object path"))?
         .as_str();
-    let interface = header
-        .interface()
-        .ok_or_else(|| missing("interface"))?
-        .as_str();
     let member = header.member().ok_or_else(|| missing("member"))?.as_str();
     match (interface, member) {
         // These work on any path.
-        ("org.freedesktop.DBus.Peer", "Ping") => return call.reply(&()).await,
-        ("org.freedesktop.DBus.Peer", "GetMachineId") => return call.reply(&machine_id()?).await,
+        (PEER, "Ping") => return call.reply(&()).await,
+        (PEER, "GetMachineId") => return call.reply(&machine_id()?).await,
         _ => {}
     }
     // Locked until the answer is sent, so that no signal with a newer state precedes it.
     let mut listeners = listeners.lock().await;
     let object = object(service, &mut listeners, path).await?;
     let object = object.ok_or_else(|| Error::UnknownObject(format!("Unknown object '{path}'")))?;
-    let find = |name: &str| {
-        let mut interfaces = object.interfaces.iter();
-        let found = interfaces.find(|interface| interface.name == name);
-        found.ok_or_else(|| Error::UnknownInterface(format!("Unknown interface '{name}'")))
+    let known = interfaces::<S>(&object, path);
+    let check = |name: &str| {
+        let unknown = || Error::UnknownInterface(format!("Unknown interface '{name}'"));
+        known.contains(&name).then_some(()).ok_or_else(unknown)
+    };
+    if header.interface().is_none() && !known.contains(&interface) {
+        return Err(call.unknown_method());
+    }
+    check(interface)?;
+    // The empty name stands for all interfaces.
+    let properties = |name: &str| -> fdo::Result<BTreeMap<_, _>> {
+        if !name.is_empty() {
+            check(name)?;
+        }
+        let all = object.interfaces.iter();
+        let named = all.filter(|one| name.is_empty() || one.name == name);
+        Ok(named.flat_map(Interface::all_properties).collect())
+    };
+    let value = |name: &str, property: &str| {
+        let unknown = || Error::UnknownProperty(format!("Unknown property '{property}'"));
+        properties(name)?.get(property).copied().ok_or_else(unknown)
     };
     match (interface, member) {
         (INTROSPECTABLE, "Introspect") => call.reply(&describe::<S>(&object, path)).await,
         (PROPERTIES, "Get") => {
-            let (name, property): (&str, &str) = call.arguments()?;
-            let all = find(name)?.all_properties();
-            let value = all.get(property);
-            call.reply(value.ok_or_else(|| unknown_property(property))?)
-                .await
+            let (name, property) = call.arguments()?;
+            call.reply(value(name, property)?).await
         }
-        (PROPERTIES, "GetAll") => {
-            let name = call.arguments()?;
-            if [INTROSPECTABLE, PEER, PROPERTIES].contains(&name) {
-                return call.reply(&BTreeMap::<&str, Value<'_>>::new()).await;
-            }
-            call.reply(&find(name)?.all_properties()).await
-        }
+        (PROPERTIES, "GetAll") => call.reply(&properties(call.arguments()?)?).await,
         (PROPERTIES, "Set") => {
             let (name, property, _): (&str, &str, Value<'_>) = call.arguments()?;
-            find(name)?;
-            // No property can be changed.
-            Err(unknown_property(property))
+            value(name, property)?;
+            let text = format!("Property '{property}' is read-only");
+            Err(Error::PropertyReadOnly(text))
         }
-        (OBJECT_MANAGER, "GetManagedObjects") if path == S::ROOT => {
+        (OBJECT_MANAGER, "GetManagedObjects") => {
             let reports = service.reports(&mut listeners).await?;
             call.reply(&ManagedObjects::<S>(reports)).await
         }
-        (INTROSPECTABLE | PROPERTIES | PEER, _) => Err(call.unknown_method()),
-        (OBJECT_MANAGER, _) if path == S::ROOT => Err(call.unknown_method()),
+        (INTROSPECTABLE | OBJECT_MANAGER | PROPERTIES | PEER, _) => Err(call.unknown_method()),
         _ => {
-            find(interface)?;
             drop(listeners);
             service.call(call, interface, member).await
         }
@@ -175,10 +194,6 @@ async fn object<S: BusService>(
         })),
         None => service.object(listeners, path).await,
     }
-}
-
-fn unknown_property(name: &str) -> Error {
-    Error::UnknownProperty(format!("Unknown property '{name}'"))
 }
 
 fn machine_id() -> fdo::Result<String> {
@@ -202,7 +217,8 @@ impl<S: BusService> Serialize for ManagedObjects<S> {
         let mut map = serializer.serialize_map(None)?;
         let mut result = Ok(());
         S::each_part(&self.0, &mut |objects: Objects| {
-            for (path, interfaces) in objects {
+            // An object without interfaces only leads to others. No signal would announce its end.
+            for (path, interfaces) in objects.into_iter().filter(|(_, all)| !all.is_empty()) {
                 let interfaces = interfaces.iter().map(|one| (one.name, one.properties()));
                 let interfaces: BTreeMap<_, _> = interfaces.collect();
                 result = std::mem::replace(&mut result, Ok(())).and_then(|()| {

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 /// Describes an object. Of the objects below it, only the names are listed: with some thousand clusters, the answer would
 /// be longer than the bus accepts.
 pub(super) fn describe<S: BusService>(object: &Object, path: &str) -> String {
-    let mut names: Vec<&str> = object.interfaces.iter().map(|one| one.name).collect();
-    names.extend([INTROSPECTABLE, PEER, PROPERTIES]);
-    names.extend((path == S::ROOT).then_some(OBJECT_MANAGER));
+    let names = interfaces::<S>(object, path);
     let element = |name: &&str| {
         let files = [S::DESCRIPTION, STANDARD];
         files.iter().find_map(|file| element(file, name))
@@ -17,6 +15,14 @@ pub(super) fn describe<S: BusService>(object: &Object, path: &str) -> String {
     let child = |name: &String| format!("  <node name=\"{name}\"/>\n");
     let children: String = object.children.iter().map(child).collect();
     format!("{HEAD}<node>\n{interfaces}{children}</node>\n")
+}
+
+/// Returns the names of all interfaces of an object, with the standard ones.
+pub(super) fn interfaces<S: BusService>(object: &Object, path: &str) -> Vec<&'static str> {
+    let mut names: Vec<&str> = object.interfaces.iter().map(|one| one.name).collect();
+    names.extend([INTROSPECTABLE, PEER, PROPERTIES]);
+    names.extend((path == S::ROOT).then_some(OBJECT_MANAGER));
+    names
 }
 
 /// Returns the element of an interface.
@@ -28,19 +34,30 @@ fn element<'a>(file: &'a str, name: &str) -> Option<&'a str> {
 
 /// Returns the interface of each signal in an XML file.
 pub(super) fn signals(file: &str) -> BTreeMap<&str, &str> {
+    members(file, "<signal")
+}
+
+/// Returns the interface that has a method. No two methods of a daemon have the same name.
+pub(super) fn interface_of<S: BusService>(method: &str) -> Option<&'static str> {
+    let mut files = [S::DESCRIPTION, STANDARD].into_iter();
+    files.find_map(|file| members(file, "<method").remove(method))
+}
+
+/// Returns the interface of each member whose element starts with `tag`.
+fn members<'a>(file: &'a str, tag: &str) -> BTreeMap<&'a str, &'a str> {
     let mut interface = "";
-    let mut signals = BTreeMap::new();
+    let mut members = BTreeMap::new();
     for line in file.lines() {
         let name = line.split('"').nth(1).unwrap_or_default();
         match line.split_whitespace().next() {
             Some("<interface") => interface = name,
-            Some("<signal") => {
-                signals.insert(name, interface);
+            Some(start) if start == tag => {
+                members.insert(name, interface);
             }
             _ => {}
         }
     }
-    signals
+    members
 }
 
 pub(super) const INTROSPECTABLE: &str = "org.freedesktop.DBus.Introspectable";

@@ -77,7 +77,8 @@ impl Listeners {
             for gone in old.iter().rev() {
                 if !new.iter().any(|now| now.is_same(gone)) {
                     let path = format!("{part}{}", gone.below);
-                    let body = (ObjectPath::try_from(path)?, [gone.interface]);
+                    // A Rust array would be sent as a structure.
+                    let body = (ObjectPath::try_from(path)?, vec![gone.interface]);
                     self.emit("InterfacesRemoved", &body).await?;
                 }
             }

@@ -1,5 +1,6 @@
 //! A private system bus with the distribution's configuration and our policy files.
 
+use crate::audit::Audit;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::process::{Child, Command, Output, Stdio};
@@ -27,8 +28,23 @@ impl Drop for Running {
     }
 }
 
+/// The bus. Dropping it fails the test if a daemon has sent anything that differs from its introspection data.
+pub(crate) struct Bus {
+    pub(crate) audit: Audit,
+    pub(crate) daemon: Running,
+}
+
+impl Drop for Bus {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            let faults = self.audit.faults();
+            assert!(faults.is_empty(), "{faults:#?}");
+        }
+    }
+}
+
 /// Starts the bus and waits until it accepts connections.
-pub(crate) fn start_bus() -> Running {
+pub(crate) fn start_bus() -> Bus {
     let config = "/run/bus.conf";
     fs::write(config, bus::configuration().unwrap()).unwrap();
     fs::create_dir_all("/run/dbus").unwrap();
@@ -37,9 +53,10 @@ pub(crate) fn start_bus() -> Running {
     command
         .arg(format!("--config-file={config}"))
         .args(["--nofork", "--nopidfile"]);
-    let bus = Running::start(&mut command);
-    wait_for("the bus", || fs::exists(SOCKET).unwrap());
-    bus
+    let daemon = Running::start(&mut command);
+    wait_for("the bus", || busctl(&["status"]).status.success());
+    let audit = Audit::start();
+    Bus { audit, daemon }
 }
 
 /// Waits up to 30 seconds until a condition is true.
@@ -47,7 +64,7 @@ pub(crate) fn start_bus() -> Running {
     clippy::disallowed_methods,
     reason = "there is no notification while a process starts"
 )]
-pub(crate) fn wait_for(what: &str, is_so: impl Fn() -> bool) {
+pub(crate) fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
     for _ in 0..600 {
         if is_so() {
             return;

@@ -1,7 +1,7 @@
 //! Tests the Cockpit pages in a browser, as a user without administrative access.
 
 use crate::browser::Browser;
-use crate::bus::{Running, has_owner, start_bus, wait_for};
+use crate::bus::{Bus, Running, has_owner, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::inside::is_inside_with;
 use crate::{QDEVICE, QNETD, boot, testbed};
@@ -64,7 +64,7 @@ pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Running) {
 }
 
 /// Starts an arbiter with these clusters and their numbers of nodes.
-fn arbiter_with(clusters: &[(&str, u32)]) -> (Running, Testbed, Clusters) {
+fn arbiter_with(clusters: &[(&str, u32)]) -> (Bus, Testbed, Clusters) {
     let bus = start_bus();
     let mut testbed = testbed();
     testbed.start_arbiter().unwrap();

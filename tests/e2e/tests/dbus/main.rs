@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod answers;
+mod audit;
 mod browser;
 mod bus;
 mod clusters;
@@ -10,8 +11,10 @@ mod cockpit;
 mod flood;
 mod inside;
 mod introspection;
+mod libraries;
 mod pictures;
 mod polkit;
+mod signals;
 
 use bus::{Heard, Monitor, Running, has_owner, property, shown, start_bus, wait_for};
 use e2e::stage::{Programs, Testbed};
