@@ -281,15 +281,9 @@ impl<C: Corosync> Hub<'_, C> {
                 self.links.to(server).connect();
             }
             Action::StartTls => self.links.to(server).start_tls(),
-            Action::Send(message) => {
+            Action::Confirm(_) if !failures.iter().all(is_not_failed_cast) => {}
+            Action::Send(message) | Action::Confirm(message) => {
                 if let Err(fault) = self.links.to(server).send(&message) {
-                    failures.push_back((server, Event::Link(FromLink::SendFailed(fault))));
-                }
-            }
-            Action::Confirm(message) => {
-                if failures.iter().all(is_not_failed_cast)
-                    && let Err(fault) = self.links.to(server).send(&message)
-                {
                     failures.push_back((server, Event::Link(FromLink::SendFailed(fault))));
                 }
             }

@@ -141,9 +141,10 @@ impl Link {
         if self.send(message).is_err() {
             return;
         }
-        if let State::Up { framed, .. } = &mut self.state
-            && let Err(error) = framed.send_some().await
-        {
+        let State::Up { framed, .. } = &mut self.state else {
+            return;
+        };
+        if let Err(error) = framed.send_some().await {
             tracing::debug!("Can't send the last message to the server: {error}");
         }
     }

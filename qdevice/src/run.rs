@@ -31,9 +31,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             };
         }
     };
-    if !is_daemon()
-        && let Some(text) = options::ignored(&cli::command(), &args)
-    {
+    if let Some(text) = options::ignored(&cli::command(), &args).filter(|_| !is_daemon()) {
         print_error(&text);
     }
     match place(&options) {

@@ -119,7 +119,7 @@ impl Casting {
         self.poll_due = false;
         self.last_poll = Some((turn.now, vote));
         turn.act(Action::Cast { ring, vote });
-        if !vote && let Some(seq) = self.unconfirmed.take() {
+        if let Some(seq) = self.unconfirmed.take_if(|_| !vote) {
             self.confirm_withdrawal(seq, turn);
         }
     }

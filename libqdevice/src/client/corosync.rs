@@ -72,8 +72,8 @@ impl Client {
             } else {
                 (Vote::Nack, self.history.reason_without_server)
             }
-        } else if let Some(end) = self.patience(kept_lease, turn.now)
-            && !self.phase.is_running()
+        } else if let Some(end) =
+            (self.patience(kept_lease, turn.now)).filter(|_| !self.phase.is_running())
         {
             self.hold_back(end, turn)
         } else {

@@ -92,8 +92,7 @@ impl Client {
             .error
             .ok_or(Reason::OptionMissing(MsgType::ServerError))?;
         if code == ReplyErrorCode::InvalidHeartbeatInterval.number()
-            && let Some(session) = self.phase.session()
-            && session.lease.on_refused(error.seq)
+            && (self.phase.session()).is_some_and(|session| session.lease.on_refused(error.seq))
         {
             turn.tell(Notice::HeartbeatRefused);
             self.arm_lease();

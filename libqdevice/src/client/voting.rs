@@ -213,9 +213,7 @@ impl Client {
                 self.deadlines
                     .set(Timer::Cast, turn.now.after(REPEAT_DELAY));
             }
-        } else if self.casting.is_withdrawn()
-            && let Some(ring) = self.membership.ring
-        {
+        } else if let Some(ring) = self.membership.ring.filter(|_| self.casting.is_withdrawn()) {
             turn.act(Action::Cast { ring, vote: false });
         }
     }

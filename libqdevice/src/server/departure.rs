@@ -276,9 +276,9 @@ impl Server {
     /// Describes the state in which a removed client has left.
     fn departure_notice(&self, client: ClientInfo, peer: &Peer) -> Notice {
         let (mut change, mut ring, mut is_last) = (None, RingId::default(), false);
-        if let Stage::Admitted(session) = &peer.stage
-            && let Some(cluster) = self.clusters.get(session.cluster)
-        {
+        let session = peer.session();
+        let cluster = session.and_then(|session| self.clusters.get(session.cluster));
+        if let Some((session, cluster)) = session.zip(cluster) {
             change = session.votes.current.map(|vote| VoteChange {
                 old: Some(vote),
                 new: None,

@@ -62,6 +62,14 @@ pub(super) struct Session {
 }
 
 impl Peer {
+    /// Returns the session of an admitted client.
+    pub(super) const fn session(&self) -> Option<&Session> {
+        match &self.stage {
+            Stage::Admitted(session) => Some(session),
+            Stage::New | Stage::Named(_) => None,
+        }
+    }
+
     /// Whether the client's certificate is in this set.
     pub(super) fn has_certificate_in(&self, certificates: &BTreeSet<Fingerprint>) -> bool {
         match &self.tls {

@@ -126,9 +126,7 @@ impl Server {
             return;
         };
         let until = since.after(vote_times::running_c(heartbeat));
-        if until > now
-            && let Some(cluster) = self.clusters.get_mut(id)
-        {
+        if let Some(cluster) = self.clusters.get_mut(id).filter(|_| until > now) {
             cluster.arbiter.expect_votes_until(until);
             self.update_handover_deadline(now, id, out);
         }

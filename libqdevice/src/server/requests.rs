@@ -120,11 +120,10 @@ impl Server {
                 Trigger::Quorum
             }
         };
-        if report.lease == Some(LeaseUpdate::Kept)
+        let has_kept_vote = report.lease == Some(LeaseUpdate::Kept)
             && trigger == Trigger::Membership
-            && member.membership.contains(sender.1)
-            && let Some(cluster) = self.clusters.get_mut(sender.0)
-        {
+            && member.membership.contains(sender.1);
+        if let Some(cluster) = self.clusters.get_mut(sender.0).filter(|_| has_kept_vote) {
             cluster.arbiter.reclaim(now, sender.1, &member);
         }
         let (vote, ring) = self.judge(now, id, sender, trigger, member, out)?;
