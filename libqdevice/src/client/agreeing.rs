@@ -471,6 +471,8 @@ mod tests {
         servers: ServerSet,
         stored: StoredAgreement,
         now: u64,
+        /// Number of the other node's last announcement.
+        number: u64,
         is_disk_full: bool,
         /// Texts for the other node, with the indexes of the servers.
         texts: Vec<(usize, Announcement)>,
@@ -501,6 +503,7 @@ mod tests {
                 servers,
                 stored,
                 now: 1_000,
+                number: 1_000,
                 is_disk_full: false,
                 texts: Vec::new(),
                 votes: Vec::new(),
@@ -609,9 +612,9 @@ mod tests {
         }
 
         fn hear_agreement(&mut self, server: usize, hosts: &[(&str, u64)], agreement: Agreement) {
-            self.now += 1;
+            self.number += 1;
             let announcement = Announcement {
-                number: self.now,
+                number: self.number,
                 nodes: [NodeId(1), NodeId(2)].into(),
                 wanted: set(hosts),
                 is_ready: true,
@@ -816,7 +819,7 @@ mod tests {
     fn hears_returning_node_with_lower_numbers() {
         let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
         node.connect(0, 5);
-        node.now += 3_600_000;
+        node.number += 3_600_000;
         node.hear(0, &[("a", 5)]);
         let gone = Relay {
             node: Some(NodeId(2)),
@@ -824,7 +827,7 @@ mod tests {
             ..Relay::default()
         };
         node.receive(0, Message::Relay(gone));
-        node.now -= 3_600_000;
+        node.number -= 3_600_000;
         node.hear(0, &[("b", 6)]);
         let consensus = &mut node.servers.agreeing.consensus;
         consensus.own.wanted = set(&[("b", 6)]);
@@ -859,5 +862,34 @@ mod tests {
         assert_eq!(node.sets(), []);
         node.wait(10_000);
         assert_eq!(node.sets(), [set(&[("a", 5)])]);
+    }
+
+    #[test]
+    fn relay_before_admission_ends_connection() {
+        let agreed = agreed_on(&[&[("a", 5)]]);
+        let mut node = Node::new(&["a"], agreed.clone());
+        node.link(0, Link::Up);
+        let mut next = agreed_on(&[&[("b", 6)]]).agreement;
+        next.take_overs = 1;
+        node.hear_agreement(0, &[("b", 6)], next);
+        assert_eq!(node.stored, agreed);
+        assert_eq!(node.servers.clients[0].phase, Phase::Backoff);
+        node.wait(5_000);
+        node.connect(0, 5);
+        node.vote(0, Vote::Ack);
+        assert_eq!(node.votes.last(), Some(&true));
+    }
+
+    #[test]
+    fn early_init_reply_gives_server_no_other_name() {
+        let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+        node.connect(0, 5);
+        node.link(1, Link::Up);
+        let mut duplicate = init_reply(1);
+        duplicate.error = Some(ReplyErrorCode::DuplicateNodeId.number());
+        duplicate.run = Some(9);
+        node.receive(1, Message::InitReply(duplicate));
+        node.vote(0, Vote::Ack);
+        assert_eq!(node.votes.last(), Some(&false));
     }
 }

@@ -100,6 +100,11 @@ impl Phase {
         matches!(self, Self::Accepted(_) | Self::Running { .. })
     }
 
+    /// Whether the server has accepted this node, and both support the relay.
+    pub(super) const fn relays(self) -> bool {
+        matches!(self, Self::Accepted(session) | Self::Running { session, .. } if session.server.relay)
+    }
+
     /// Whether this node has sent its first reports, and now reports every change to the server.
     pub(super) const fn is_running(self) -> bool {
         matches!(self, Self::Running { .. })
