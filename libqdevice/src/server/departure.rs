@@ -146,6 +146,10 @@ impl Server {
         }
     }
 
+    pub(super) fn session(&self, id: PeerId) -> Option<&Session> {
+        self.peers.get(&id)?.session()
+    }
+
     pub(super) fn session_mut(&mut self, id: PeerId) -> Option<&mut Session> {
         match &mut self.peers.get_mut(&id)?.stage {
             Stage::Admitted(session) => Some(session),

@@ -55,6 +55,8 @@ impl Server {
     }
 
     /// Handles STARTTLS. The reply is the TLS handshake itself.
+    ///
+    /// Allowed only before the admission, which checks the certificate.
     pub(super) fn on_start_tls(&mut self, id: PeerId, out: &mut Vec<Action>) -> Result<(), Fault> {
         let Some(peer) = self.peers.get_mut(&id) else {
             return Ok(());
@@ -65,7 +67,7 @@ impl Server {
         if self.config.tls == TlsSupport::Unsupported {
             return Err(Cause::NoTls.into());
         }
-        if peer.tls != Tls::Plain {
+        if peer.tls != Tls::Plain || peer.session().is_some() {
             return Err(Refusal::Unexpected(MsgType::StartTls).into());
         }
         peer.tls = Tls::Starting;
@@ -172,14 +174,13 @@ impl Server {
     /// If the server supports TLS, also warns about clients without a verified certificate, once
     /// per cluster.
     fn log_admission(&mut self, id: PeerId, client: ClientInfo, out: &mut Vec<Action>) {
-        let Some((peer, Stage::Admitted(session))) = self.peers.get(&id).map(|p| (p, &p.stage))
-        else {
+        let Some(session) = self.session(id) else {
             return;
         };
         let Some(cluster) = self.clusters.get(session.cluster) else {
             return;
         };
-        let protection = protection(&self.config, &peer.tls);
+        let protection = session.protection;
         if cluster.algorithm == Algorithm::Test {
             out.push(Action::Tell(Notice::TestAlgorithm(client.clone())));
         }
@@ -274,7 +275,9 @@ impl Server {
                 *cluster.history = self.history.take(name);
             }
         }
-        let mut session = Session::new(cluster, node, VoteExpiry::from_init(request), server_id);
+        let protection = protection(&self.config, &peer.tls);
+        let vote_expiry = VoteExpiry::from_init(request);
+        let mut session = Session::new(cluster, node, protection, vote_expiry, server_id);
         session.relayed = supports_relay(request).then(|| {
             let server_name = request.server_name.clone().unwrap_or_default();
             Box::new(Relayed {
@@ -739,6 +742,16 @@ mod tests {
             without.send(1, start_tls(2)),
             [Action::Close { peer: PeerId(1) }]
         );
+    }
+
+    #[test]
+    fn protection_is_fixed_at_admission() {
+        let mut bench = with_tls(TlsSupport::Supported);
+        bench.admit(1, "K", 1);
+        let admitted = bench.server.security();
+        assert_eq!(bench.send(1, start_tls(3)), error(1, Some(3), 8));
+        bench.handle(tls_up(1, Some("other")));
+        assert_eq!(bench.server.security(), admitted);
     }
 
     #[test]

@@ -1,6 +1,6 @@
-use super::Identity;
 use super::clusters::ClusterId;
 use super::vote_expiry::VoteExpiry;
+use super::{Identity, Protection};
 use crate::base::{
     ClusterName, Diagnostic, DisconnectReason, Fingerprint, Heuristics, Millis, NodeId, Time, Vote,
 };
@@ -49,6 +49,8 @@ pub(super) enum Stage {
 pub(super) struct Session {
     pub(super) cluster: ClusterId,
     pub(super) node: NodeId,
+    /// Protection at the admission. It never changes.
+    pub(super) protection: Protection,
     pub(super) vote_expiry: VoteExpiry,
     /// Id of this server for pushed votes, if the client supports it.
     pub(super) server_id: Option<u64>,
@@ -105,12 +107,14 @@ impl Session {
     pub(super) fn new(
         cluster: ClusterId,
         node: NodeId,
+        protection: Protection,
         vote_expiry: VoteExpiry,
         server_id: Option<u64>,
     ) -> Self {
         Self {
             cluster,
             node,
+            protection,
             vote_expiry,
             server_id,
             relayed: None,

@@ -35,11 +35,10 @@ pub(super) fn check_tls(
     }
 }
 
-/// Returns the protection of an admitted client's connection.
+/// Returns the protection of a connection that has passed [`check_tls`].
 pub(super) const fn protection(config: &ServerConfig, tls: &Tls) -> Protection {
     match tls {
         Tls::Plain | Tls::Starting => Protection::Plain,
-        // `check_tls` rejects clients with a wrong certificate before admission.
         Tls::Up(_) if config.client_cert_required => Protection::Verified,
         Tls::Up(_) => Protection::Encrypted,
     }

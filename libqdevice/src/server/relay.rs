@@ -3,8 +3,7 @@
 //! The server does not read them, except for the question whether a take-over is safe.
 
 use super::clusters::{Cluster, ClusterId};
-use super::peer::{Relayed, Stage};
-use super::protection::protection;
+use super::peer::Relayed;
 use super::{Action, Fault, PeerId, Server};
 use crate::base::{ClusterName, Millis, NodeId, Time, vote_times};
 use crate::wire::{Announcement, MAX_TEXT, Message, MsgType, Relay};
@@ -16,10 +15,7 @@ impl Server {
     }
 
     pub(super) fn relayed(&self, id: PeerId) -> Option<&Relayed> {
-        match &self.peers.get(&id)?.stage {
-            Stage::Admitted(session) => session.relayed.as_deref(),
-            Stage::New | Stage::Named(_) => None,
-        }
+        self.session(id)?.relayed.as_deref()
     }
 
     /// Stores the text of a node and passes it to the others.
@@ -57,7 +53,7 @@ impl Server {
 
     /// Passes the texts of all other nodes to a new client. If the client does not support them, tells the others.
     pub(super) fn introduce(&self, id: PeerId, out: &mut Vec<Action>) {
-        let Some(Stage::Admitted(session)) = self.peers.get(&id).map(|peer| &peer.stage) else {
+        let Some(session) = self.session(id) else {
             return;
         };
         if session.relayed.is_none() {
@@ -88,7 +84,7 @@ impl Server {
 
     /// Tells the other nodes that this client leaves.
     pub(super) fn tell_departure(&self, id: PeerId, out: &mut Vec<Action>) {
-        if let Some(Stage::Admitted(session)) = self.peers.get(&id).map(|peer| &peer.stage) {
+        if let Some(session) = self.session(id) {
             let gone = relay_from(session.node, Some(Vec::new()));
             self.tell_others(id, session.cluster, &gone, out);
         }
@@ -106,10 +102,7 @@ impl Server {
 
     /// Whether two clients are equally protected. Otherwise anybody could talk to nodes that have certificates.
     fn may_tell(&self, from: PeerId, to: PeerId) -> bool {
-        let protection = |id| {
-            let peer = self.peers.get(&id)?;
-            Some(protection(&self.config, &peer.tls))
-        };
+        let protection = |id| self.session(id).map(|session| session.protection);
         protection(from) == protection(to)
     }
 

@@ -3,7 +3,6 @@
 use super::clusters::{Cluster, ClusterId};
 use super::decision_log::Entry;
 use super::peer::{Peer, Session, Stage};
-use super::protection::protection;
 use super::status::security_text;
 use super::what_if::{WhatIfFault, what_if};
 use super::{Action, ClientInfo, Notice, PeerId, Server, VoteChange};
@@ -53,7 +52,7 @@ impl Server {
             client_certificate_required: config.client_cert_required,
             clients: Clients {
                 maximum: config.max_clients,
-                ..self.count_clients(self.peers.values().map(Box::as_ref))
+                ..Self::count_clients(self.peers.values().map(Box::as_ref))
             },
             clusters: count(self.clusters.len()),
             max_receive_bytes: config.settings.max_client_receive_size,
@@ -137,7 +136,7 @@ impl Server {
         let report = self.server_report(Heading::of("qnetd-status", Moment::default()));
         let clusters = self.clusters.iter().map(|cluster| {
             let peers = cluster.peers.values().filter_map(|id| self.peers.get(id));
-            (&cluster.name, self.count_clients(peers.map(Box::as_ref)))
+            (&cluster.name, Self::count_clients(peers.map(Box::as_ref)))
         });
         security_text(&report, clusters)
     }
@@ -266,15 +265,15 @@ impl Server {
     }
 
     /// Counts connections by protection.
-    fn count_clients<'a>(&self, peers: impl Iterator<Item = &'a Peer>) -> Clients {
+    fn count_clients<'a>(peers: impl Iterator<Item = &'a Peer>) -> Clients {
         let mut clients = Clients::default();
         for peer in peers {
             clients.connected += 1;
-            *match (&peer.stage, protection(&self.config, &peer.tls)) {
-                (Stage::New | Stage::Named(_), _) => &mut clients.not_admitted,
-                (Stage::Admitted(_), Protection::Plain) => &mut clients.plain,
-                (Stage::Admitted(_), Protection::Encrypted) => &mut clients.encrypted,
-                (Stage::Admitted(_), Protection::Verified) => &mut clients.verified,
+            *match peer.session().map(|session| session.protection) {
+                None => &mut clients.not_admitted,
+                Some(Protection::Plain) => &mut clients.plain,
+                Some(Protection::Encrypted) => &mut clients.encrypted,
+                Some(Protection::Verified) => &mut clients.verified,
             } += 1;
         }
         clients
@@ -289,7 +288,7 @@ impl Server {
             let Stage::Admitted(session) = &peer.stage else {
                 return None;
             };
-            let mut report = self.report_node(peer, session, member, wall);
+            let mut report = Self::report_node(peer, session, member, wall);
             report.may_cast = may_cast.contains(node);
             report.name = cluster.names.get(*node).cloned();
             for node in &mut report.configured {
@@ -315,19 +314,13 @@ impl Server {
         }
     }
 
-    fn report_node(
-        &self,
-        peer: &Peer,
-        session: &Session,
-        member: &Member,
-        wall: Wall<'_>,
-    ) -> NodeReport {
+    fn report_node(peer: &Peer, session: &Session, member: &Member, wall: Wall<'_>) -> NodeReport {
         let configured = member.config.list().0.iter();
         NodeReport {
             id: session.node,
             name: None,
             address: peer.address.to_string(),
-            protection: protection(&self.config, &peer.tls),
+            protection: session.protection,
             connected_at_ms: wall(*peer.since),
             last_heard_at_ms: wall(peer.last_heard),
             heartbeat_ms: peer.heartbeat.0.into(),
