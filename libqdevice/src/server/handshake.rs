@@ -123,8 +123,15 @@ impl Server {
     /// Always sends an INIT reply with the server's capabilities. A rejected client stays
     /// connected.
     pub(super) fn on_init(&mut self, now: Time, id: PeerId, request: &Init, out: &mut Vec<Action>) {
-        self.end_old_connection(now, id, request, out);
-        let admitted = self.admit(now, id, request);
+        let mut admitted = self.admit(now, id, request);
+        // This refusal comes last: the request is valid otherwise.
+        if admitted == Err(Refusal::DuplicateNodeId) {
+            if let Some(old) = self.old_connection(id, request) {
+                out.push(Action::Close { peer: old });
+                self.on_connection_end(now, old, ConnectionEnd::Broken, out);
+                admitted = self.admit(now, id, request);
+            }
+        }
         if let Some(client) = self.client(id) {
             match admitted {
                 Ok(()) => {
@@ -143,30 +150,33 @@ impl Server {
         }
     }
 
-    /// Ends an earlier connection that the same node has made to the same name of this server.
+    /// Returns an earlier connection of the same process to the same name of this server. `None` if there is none, or if it is
+    /// better protected than the new one.
     ///
     /// A firewall may have reset that connection only for the node. The node then needs its vote back at once. The C server
     /// takes it for a duplicate until the timeout. A C node would not keep its vote anyway.
-    ///
-    /// A connection to another name of this server stays, so the new one is a duplicate.
-    fn end_old_connection(&mut self, now: Time, id: PeerId, request: &Init, out: &mut Vec<Action>) {
-        let (Some(peer), Some(name)) = (self.peers.get(&id), &request.server_name) else {
-            return;
+    fn old_connection(&self, id: PeerId, request: &Init) -> Option<PeerId> {
+        let (peer, node) = (self.peers.get(&id)?, request.node?);
+        let Stage::Named(cluster) = &peer.stage else {
+            return None;
         };
-        let (Stage::Named(cluster), Some(node)) = (&peer.stage, request.node) else {
-            return;
+        let cluster = self.clusters.named(cluster)?;
+        let old_id = *cluster.peers.get(&node)?;
+        let (old, known) = (self.peers.get(&old_id)?, self.relayed(old_id)?);
+        // The address does not tell: two clusters of one name may be behind one NAT.
+        let is_same_process = match (known.run, request.run) {
+            // Nodes of earlier releases send no number.
+            (None, None) => {
+                request.ring == Some(cluster.members.get(&node)?.ring)
+                    && request.node_names.get(node) == cluster.names.get(node)
+            }
+            (old, new) => old == new,
         };
-        let cluster = self.clusters.named(cluster);
-        let Some(&old_id) = cluster.and_then(|cluster| cluster.peers.get(&node)) else {
-            return;
-        };
-        let old = self.peers.get(&old_id);
-        let is_same_host = old.is_some_and(|old| host_of(&old.address) == host_of(&peer.address));
-        let old_name = self.relayed(old_id).map(|old| &old.server_name);
-        if is_same_host && old_name == Some(name) {
-            out.push(Action::Close { peer: old_id });
-            self.on_connection_end(now, old_id, ConnectionEnd::Broken, out);
-        }
+        let is_same = is_same_process
+            && host_of(&old.address) == host_of(&peer.address)
+            && request.server_name.as_ref() == Some(&known.server_name);
+        let is_protected = protection(&self.config, &peer.tls) >= old.session()?.protection;
+        (is_same && is_protected).then_some(old_id)
     }
 
     /// Logs that a client was admitted.
@@ -282,6 +292,7 @@ impl Server {
             let server_name = request.server_name.clone().unwrap_or_default();
             Box::new(Relayed {
                 server_name,
+                run: request.run,
                 ..Relayed::default()
             })
         });
@@ -624,40 +635,96 @@ mod tests {
         assert_eq!(bench.server, before);
     }
 
+    /// INIT of node 1 of ours, which knows the server by this name.
+    fn named(server_name: &str) -> Init {
+        Init {
+            supported_messages: Some(vec![MsgType::Relay.number()]),
+            server_name: Some(server_name.into()),
+            run: Some(7),
+            ..leased(1)
+        }
+    }
+
+    /// A connection: the node's address, the number of its certificate if it uses TLS, and its INIT.
+    type Arrival<'a> = (&'a str, Option<u8>, Init);
+
+    /// Returns whether the second connection ends the first one, and the error code of its INIT reply.
+    fn after(first: Arrival<'_>, second: Arrival<'_>) -> (bool, Option<u16>) {
+        let mut bench = with_tls(TlsSupport::Supported);
+        let mut out = Vec::new();
+        for (number, (host, certificate, init)) in [(1, first), (2, second)] {
+            let (peer, address) = (PeerId(number), format!("{host}:{number}"));
+            bench.handle(Event::Accepted { peer, address });
+            bench.send(number, preinit("K"));
+            if let Some(certificate) = certificate {
+                bench.send(number, start_tls(2));
+                let identity = Some(Identity {
+                    certificate: Fingerprint([certificate; 32]),
+                    ..identity_of(&[b"K"])
+                });
+                bench.handle(Event::TlsUp { peer, identity });
+            }
+            out = bench.send(number, Message::Init(init));
+        }
+        let code = out.chunks(1).find_map(error_of);
+        (out.contains(&Action::Close { peer: PeerId(1) }), code)
+    }
+
+    const NAT: &str = "192.0.2.1";
+    const REPLACED: (bool, Option<u16>) = (true, Some(0));
+    const DUPLICATE: (bool, Option<u16>) = (false, Some(17));
+
     /// A firewall has reset the connection of node 1, and the server has not noticed it.
     #[test]
     fn returning_node_replaces_old_connection() {
-        let named = |server_name: &str| Init {
-            supported_messages: Some(vec![MsgType::Relay.number()]),
-            server_name: Some(server_name.into()),
-            ..leased(1)
+        let first = || (NAT, None, named("a"));
+        assert_eq!(after(first(), first()), REPLACED);
+        assert_eq!(after(first(), (NAT, None, named("b"))), DUPLICATE);
+        assert_eq!(after(first(), ("192.0.2.2", None, named("a"))), DUPLICATE);
+        let c_node = || (NAT, None, init(1));
+        assert_eq!(after(c_node(), c_node()), DUPLICATE, "as in C");
+    }
+
+    #[test]
+    fn refused_init_keeps_old_connection() {
+        let refused = |change: fn(&mut Init)| {
+            let mut second = named("a");
+            change(&mut second);
+            after((NAT, None, named("a")), (NAT, None, second))
         };
-        let from = |host: &str, first: Init, second: Init| {
-            let mut bench = Bench::new();
-            bench.connect_named(1, "K");
-            bench.send(1, Message::Init(first));
-            let (peer, address) = (PeerId(2), format!("{host}:2"));
-            bench.handle(Event::Accepted { peer, address });
-            bench.send(2, preinit("K"));
-            let out = bench.send(2, Message::Init(second));
-            let closes = out.contains(&Action::Close { peer: PeerId(1) });
-            let code = out.iter().find_map(|action| {
-                let Action::Send {
-                    message: Message::InitReply(reply),
-                    ..
-                } = action
-                else {
-                    return None;
-                };
-                reply.error
-            });
-            (closes, code)
+        assert_eq!(refused(|init| init.ring = None), (false, Some(7)));
+        assert_eq!(refused(|init| init.algorithm = Some(3)), (false, Some(16)));
+        let too_short = |init: &mut Init| init.heartbeat = Some(Millis(1));
+        assert_eq!(refused(too_short), (false, Some(13)));
+    }
+
+    #[test]
+    fn returning_node_needs_same_protection() {
+        let with = |certificate| (NAT, certificate, named("a"));
+        assert_eq!(after(with(Some(1)), with(None)), DUPLICATE);
+        assert_eq!(after(with(Some(1)), with(Some(2))), REPLACED, "renewed");
+        assert_eq!(after(with(None), with(Some(1))), REPLACED);
+    }
+
+    #[test]
+    fn clusters_of_one_name_do_not_replace_each_other() {
+        let node = |run, ring, name: &str| {
+            let init = Init {
+                run,
+                ring: Some(RingId::new(1, ring)),
+                node_names: [(NodeId(1), name.to_owned().into())].into_iter().collect(),
+                ..named("a")
+            };
+            (NAT, Some(1), init)
         };
-        let refused = (false, Some(17));
-        assert_eq!(from("192.0.2.1", named("a"), named("a")), (true, Some(0)));
-        assert_eq!(from("192.0.2.1", named("a"), named("b")), refused);
-        assert_eq!(from("192.0.2.2", named("a"), named("a")), refused);
-        assert_eq!(from("192.0.2.1", init(1), init(1)), refused, "as in C");
+        let ours = || node(Some(7), 4, "db1");
+        assert_eq!(after(ours(), node(Some(8), 4, "db1")), DUPLICATE);
+        assert_eq!(after(ours(), node(None, 4, "db1")), DUPLICATE);
+        assert_eq!(after(ours(), node(Some(7), 8, "db1")), REPLACED);
+        let older = || node(None, 4, "db1");
+        assert_eq!(after(older(), node(None, 4, "web1")), DUPLICATE);
+        assert_eq!(after(older(), node(None, 8, "db1")), DUPLICATE);
+        assert_eq!(after(older(), older()), REPLACED);
     }
 
     #[test]

@@ -97,6 +97,8 @@ pub(super) struct LastVotes {
 pub(super) struct Relayed {
     /// Name by which the client knows this server.
     pub(super) server_name: Vec<u8>,
+    /// See [`Init::run`](crate::wire::Init::run).
+    pub(super) run: Option<u64>,
     /// Empty until the client has sent one.
     pub(super) text: Vec<u8>,
     /// When the next text would be passed on at an even rate.

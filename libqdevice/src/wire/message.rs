@@ -223,6 +223,8 @@ content! {
         pub ring: Option<RingId> = RingId,
         /// Name by which the client knows the server. Sent only by clients that support [`Relay`].
         pub server_name: Option<Vec<u8>> = Text,
+        /// Random number of the client process. The server recognises a returning node by it. Sent with `server_name`.
+        pub run: Option<u64> = ServerRun,
         /// Names of the nodes in the client's configuration. Other servers ignore them.
         pub node_names: NodeNames = NodeName,
     }

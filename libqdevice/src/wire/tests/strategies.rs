@@ -82,21 +82,24 @@ fn init() -> impl Strategy<Value = Init> {
         of(vec(any::<u8>(), 0..40)),
         vec((any::<u32>(), "[a-z0-9._-]{0,64}"), 0..4),
     );
-    (seq(), lists, rest).prop_map(
-        |(seq, lists, (node, algorithm, heartbeat, tie_breaker, ring, server_name, names))| Init {
-            seq,
-            supported_messages: lists.0,
-            supported_options: lists.1,
-            node: node.map(NodeId),
-            algorithm,
-            heartbeat: heartbeat.map(Millis),
-            tie_breaker,
-            ring,
-            server_name,
-            node_names: names
-                .into_iter()
-                .map(|(id, name)| (NodeId(id), name.into()))
-                .collect(),
+    (seq(), of(any::<u64>()), lists, rest).prop_map(
+        |(seq, run, lists, (node, algorithm, heartbeat, tie_breaker, ring, server_name, names))| {
+            Init {
+                seq,
+                supported_messages: lists.0,
+                supported_options: lists.1,
+                node: node.map(NodeId),
+                algorithm,
+                heartbeat: heartbeat.map(Millis),
+                tie_breaker,
+                ring,
+                server_name,
+                run,
+                node_names: names
+                    .into_iter()
+                    .map(|(id, name)| (NodeId(id), name.into()))
+                    .collect(),
+            }
         },
     )
 }
