@@ -3,7 +3,7 @@
 use super::casting::Casting;
 use super::phase::Phase;
 use super::voting::SOON;
-use super::{Client, LoggedLosses, Timer};
+use super::{Client, Timer};
 use crate::base::{Deadlines, Diagnostic, SplitMix64, Time, Vote};
 
 impl Client {
@@ -32,7 +32,7 @@ impl Client {
             client.deadlines.set(Timer::Heuristics, at);
         }
         client.deadlines.set(Timer::Backoff, now.after(SOON));
-        client.losses = LoggedLosses::default();
+        client.losses = Diagnostic::default();
         client.history = Diagnostic::default();
         client
     }
