@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 ///
 /// A new server gives the vote to no partition until all nodes have left the earlier server. Without this list, a
 /// restarted node could not tell that it had an earlier server.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct LastServers {
     cluster: String,
     /// Server ids by host name.

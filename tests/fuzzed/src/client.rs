@@ -1,45 +1,84 @@
 use crate::assert_valid;
+use crate::relay::{HOSTS, relay_of_server};
 use arbitrary::{Result, Unstructured};
 use libqdevice::base::{
-    Algorithm, Heuristics, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, TlsSupport,
-    Verbosity, Vote,
+    Algorithm, Heuristics, NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, Verbosity,
+    Vote,
 };
 use libqdevice::client::{
     Action, CastFault, Client, ClientConfig, CmapSnapshot, CmapValue, Corosync, Event, Link,
-    LinkFault, QdeviceSettings, StartFacts, status_text,
+    LinkFault, QdeviceSettings, ServerSet, StartFacts, StoredAgreement, device_report,
+    servers_text,
 };
+use libqdevice::report::{Heading, Moment};
 use libqdevice::wire::{
-    Deframer, Echo, HeuristicsReply, InitReply, Message, NodeListReply, Options, PreInitReply,
-    SendFault, ServerError, VoteReply,
+    Deframer, HeuristicsReply, InitReply, Message, MsgType, NodeListReply, OptType, SendFault,
+    VoteReply,
 };
+use sim::admission::{Expected, TLS_MODES, node_rejects};
 use sim::invariants::{ClientWatch, no_deadline_expired};
+use std::collections::VecDeque;
 
-/// Feeds a client with random server messages and with events that corosync can send.
+/// Feeds a node with random messages of its servers, and with events that corosync can send.
 pub fn client_events(data: &[u8]) {
     let mut input = Unstructured::new(data);
     if let Ok(mut session) = Session::begin(&mut input) {
         while !session.ended && session.step(&mut input).is_ok() {}
-        let _ = status_text(&session.client, Verbosity::Verbose, &|_| String::new());
+        let _ = servers_text(&session.node, Verbosity::Verbose, &|_| String::new());
+        let _ = device_report(&session.node, Heading::of("test", Moment(0)), &|_| {
+            Moment(0)
+        });
     }
 }
 
-#[expect(clippy::struct_excessive_bools, reason = "state of the connection")]
+/// The state machine as the daemon runs it, with the agreement.
 struct Session {
-    client: Client,
-    watch: ClientWatch,
+    node: ServerSet,
+    servers: Vec<Connection>,
     now: u64,
     ring: u64,
-    stream: Deframer,
-    connecting: bool,
-    connected: bool,
-    handshaking: bool,
     ended: bool,
     /// Whether corosync can still reject the last vote.
     has_cast: bool,
+    is_storing: bool,
     /// Id of the last requested heuristics run.
     run: Option<u32>,
-    /// Last message sent.
-    request: Option<Message>,
+}
+
+/// Connection to one server.
+struct Connection {
+    phase: Phase,
+    watch: ClientWatch,
+    stream: Deframer,
+    /// Requests without a reply, the oldest first.
+    requests: VecDeque<Message>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Closed,
+    Connecting,
+    /// The node waits for a reply of this type, or for an error.
+    Awaits(MsgType),
+    Handshake,
+    Accepted {
+        has_relay: bool,
+    },
+}
+
+impl Phase {
+    /// Whether the node may act on a message of this type.
+    fn allows(self, kind: MsgType) -> bool {
+        match self {
+            Self::Closed | Self::Connecting | Self::Handshake => false,
+            Self::Awaits(reply) => kind == reply || kind == MsgType::ServerError,
+            Self::Accepted { has_relay } => has_relay || kind != MsgType::Relay,
+        }
+    }
+
+    const fn is_readable(self) -> bool {
+        matches!(self, Self::Awaits(_) | Self::Accepted { .. })
+    }
 }
 
 impl Session {
@@ -53,9 +92,10 @@ impl Session {
         let wait_for_all: bool = input.arbitrary()?;
         let tls = *input.choose(&["off", "on", "required"])?;
         let heuristics = *input.choose(&["off", "sync", "on"])?;
+        let hosts = HOSTS[..input.int_in_range(1..=3)?].join(",");
         let mut cmap = CmapSnapshot::from_iter([
             ("quorum.device.model", CmapValue::from("net")),
-            ("quorum.device.net.host", "192.0.2.100".into()),
+            ("quorum.device.net.host", hosts.as_str().into()),
             ("quorum.device.net.tls", tls.into()),
             ("quorum.device.net.algorithm", algorithm.word().into()),
             ("quorum.device.heuristics.mode", heuristics.into()),
@@ -85,20 +125,17 @@ impl Session {
             expected_votes: 3,
             ..StartFacts::default()
         };
-        let client = Client::new(config, facts, 7).expect("the votes are valid");
+        let client = |config| Client::new(config, facts.clone(), 7).expect("the votes are valid");
+        let clients = config.each_server().into_iter().map(client).collect();
         let mut session = Self {
-            client,
-            watch: ClientWatch::default(),
+            node: ServerSet::new(clients).agreeing(StoredAgreement::default(), 1),
+            servers: Vec::new(),
             now: 1_000_000,
             ring: 1,
-            stream: Deframer::new(32_768),
-            connecting: false,
-            connected: false,
-            handshaking: false,
             ended: false,
             has_cast: false,
+            is_storing: false,
             run: None,
-            request: None,
         };
         session.feed(membership(session.ring, 3));
         Ok(session)
@@ -108,9 +145,9 @@ impl Session {
         if input.is_empty() {
             return Err(arbitrary::Error::NotEnoughData);
         }
-        let event = match input.int_in_range(0..=15)? {
+        let event = match input.int_in_range(0..=19)? {
             0 => {
-                self.now += u64::from(input.arbitrary::<u16>()?);
+                self.now += u64::from(input.arbitrary::<u16>()? >> input.int_in_range(0..=6_u8)?);
                 self.handle_timeouts();
                 return Ok(());
             }
@@ -127,7 +164,6 @@ impl Session {
             }
             3 => quorum(input)?,
             4 if self.has_cast => {
-                self.has_cast = false;
                 let faults = [
                     CastFault::TryAgain,
                     CastFault::OldRing,
@@ -140,92 +176,67 @@ impl Session {
                     run,
                     result: *input.choose(&[Heuristics::Pass, Heuristics::Fail])?,
                 },
-                None => return Ok(()),
+                None => Event::HeuristicsRequested,
             },
             6 if input.ratio(1, 16)? => input.choose(&[Event::Shutdown, Event::Restart])?.clone(),
             7 if input.ratio(1, 16)? => Event::Corosync(Corosync::Closed("cmap".into())),
-            8 => return self.bytes(input),
-            _ => match self.link(input)? {
-                Some(link) => Event::Link(link),
-                None => return Ok(()),
-            },
+            8 if std::mem::take(&mut self.is_storing) => Event::AgreementStored(input.ratio(7, 8)?),
+            _ => return self.step_connection(input.choose_index(self.servers.len())?, input),
         };
         self.feed(event);
         Ok(())
     }
 
-    /// Returns an event that can happen to the connection now.
-    fn link(&mut self, input: &mut Unstructured<'_>) -> Result<Option<Link>> {
-        if self.connecting {
-            self.connecting = false;
-            self.connected = input.ratio(7, 8)?;
-            return Ok(Some(if self.connected {
-                self.stream = Deframer::new(32_768);
-                Link::Up
-            } else {
-                Link::Down(LinkFault::ConnectFailed("no route".into()))
-            }));
-        }
-        if !self.connected {
-            return Ok(None);
-        }
-        if self.handshaking {
-            self.handshaking = false;
-            let has_certificate = input.arbitrary()?;
-            return Ok(Some(Link::TlsUp { has_certificate }));
-        }
-        Ok(Some(match input.int_in_range(0..=15)? {
-            0 => {
-                self.connected = false;
-                Link::Down(LinkFault::Closed)
-            }
-            1 => Link::SendFailed(SendFault::QueueFull),
-            2 => Link::Received(Ok(Message::ServerError(ServerError {
-                seq: None,
-                error: Some(input.int_in_range(0..=20)?),
-            }))),
-            3..=6 => Link::Received(Ok(Message::VoteInfo(self.vote(Some(1), input)?))),
-            _ => match self.reply(input)? {
-                Some(message) => Link::Received(Ok(message)),
-                None => return Ok(None),
+    /// Lets something happen that can happen to this connection now.
+    fn step_connection(&mut self, server: usize, input: &mut Unstructured<'_>) -> Result<()> {
+        let link = match self.servers[server].phase {
+            Phase::Closed => return Ok(()),
+            Phase::Connecting if input.ratio(7, 8)? => Link::Up,
+            Phase::Connecting => Link::Down(LinkFault::ConnectFailed("no route".into())),
+            Phase::Handshake => Link::TlsUp {
+                has_certificate: input.arbitrary()?,
             },
-        }))
+            Phase::Awaits(_) | Phase::Accepted { .. } => match input.int_in_range(0..=19)? {
+                0 => Link::Down(LinkFault::Closed),
+                1 => Link::SendFailed(SendFault::QueueFull),
+                2 => return self.bytes(server, input),
+                3 => {
+                    let messages = self.expected(server).messages(*input.choose(MsgType::ALL)?);
+                    Link::Received(Ok(input.choose(&messages)?.clone()))
+                }
+                4..=6 => Link::Received(Ok(Message::VoteInfo(self.vote(Some(1), input)?))),
+                7..=9 => Link::Received(Ok(Message::Relay(relay_of_server(input)?))),
+                _ => match self.reply(server, input)? {
+                    Some(message) => Link::Received(Ok(message)),
+                    None => return Ok(()),
+                },
+            },
+        };
+        self.feed_link(server, link);
+        Ok(())
     }
 
-    /// Returns a valid server reply to the last message sent.
-    fn reply(&mut self, input: &mut Unstructured<'_>) -> Result<Option<Message>> {
-        let Some(request) = self.request.take() else {
+    fn expected(&self, server: usize) -> Expected {
+        let request = self.servers[server].requests.front();
+        Expected {
+            seq: request.and_then(Message::seq).unwrap_or_default(),
+            cluster: "c".into(),
+            node: NodeId(2),
+            ring: RingId::new(1, self.ring),
+        }
+    }
+
+    /// Returns a valid reply to the oldest request.
+    fn reply(&mut self, server: usize, input: &mut Unstructured<'_>) -> Result<Option<Message>> {
+        let expected = self.expected(server);
+        let Some(request) = self.servers[server].requests.pop_front() else {
             return Ok(None);
         };
-        let tls = [
-            TlsSupport::Unsupported,
-            TlsSupport::Supported,
-            TlsSupport::Required,
-        ];
         Ok(Some(match request {
-            Message::PreInit(request) => Message::PreInitReply(PreInitReply {
-                seq: request.seq,
-                tls: Some(*input.choose(&tls)?),
-                client_cert_required: Some(input.int_in_range(0..=1)?),
-            }),
-            Message::Init(request) => Message::InitReply(InitReply {
-                server_id: None,
-                run: None,
-                seq: request.seq,
-                error: Some(if input.ratio(1, 8)? { 17 } else { 0 }),
-                supported_messages: Some((0..=17).collect()),
-                supported_options: Some((0..=22).chain([0x8000]).collect()),
-                max_request_size: Some(32_768),
-                max_reply_size: Some(32_768),
-                supported_algorithms: Some(vec![0, 1, 2, 3]),
-            }),
-            Message::EchoRequest(request) => {
-                Message::EchoReply(Echo::new(request.seq().unwrap_or_default()))
-            }
-            Message::SetOption(request) => Message::SetOptionReply(Options {
-                seq: request.seq,
-                ..request
-            }),
+            Message::PreInit(_) => expected.preinit_reply(*input.choose(&TLS_MODES)?),
+            Message::Init(_) => Message::InitReply(init_reply(&expected, input)?),
+            Message::EchoRequest(echo) => Message::EchoReply(echo),
+            Message::SetOption(options) => Message::SetOptionReply(options),
             Message::NodeList(request) => {
                 let vote = self.vote(request.seq, input)?;
                 Message::NodeListReply(NodeListReply {
@@ -234,9 +245,6 @@ impl Session {
                     ring: vote.ring,
                     vote: vote.vote,
                 })
-            }
-            Message::AskForVote(request) => {
-                Message::AskForVoteReply(self.vote(request.seq, input)?)
             }
             Message::HeuristicsChange(request) => {
                 let vote = self.vote(request.seq, input)?;
@@ -264,81 +272,142 @@ impl Session {
             seq,
             vote: Some(*input.choose(&votes)?),
             ring: Some(RingId::new(1, self.ring.saturating_sub(age))),
-            server_id: None,
+            server_id: *input.choose(&[None, Some(5), Some(6)])?,
         })
     }
 
-    fn bytes(&mut self, input: &mut Unstructured<'_>) -> Result<()> {
+    fn bytes(&mut self, server: usize, input: &mut Unstructured<'_>) -> Result<()> {
         let count = input.int_in_range(0..=64)?;
         let mut unread = input.bytes(count.min(input.len()))?;
-        while self.connected && !self.handshaking && !self.ended {
-            let Some(frame) = self.stream.next_frame(&mut unread) else {
+        while self.servers[server].phase.is_readable() && !self.ended {
+            let Some(frame) = self.servers[server].stream.next_frame(&mut unread) else {
                 break;
             };
-            self.feed(Event::Link(Link::Received(frame)));
+            self.feed_link(server, Link::Received(frame));
         }
         Ok(())
     }
 
-    fn feed(&mut self, event: Event) {
-        let before = self.watch.clone();
-        self.watch.observe(&event);
-        let mut out = Vec::new();
-        let now = Time::from_millis(self.now);
-        self.client.handle(now, event, &mut out);
-        // A client that disconnects because of a message ignores its vote. The earlier vote remains in force.
-        if out.contains(&Action::Disconnect) {
-            self.watch = before;
+    fn feed_link(&mut self, server: usize, link: Link) {
+        let (now, connection) = (Time::from_millis(self.now), &mut self.servers[server]);
+        match &link {
+            Link::Received(Ok(message)) if !connection.phase.allows(message.msg_type()) => {
+                assert_valid(node_rejects(&self.node, now, server, message));
+            }
+            // The node disconnects unless the reply accepts it.
+            Link::Received(Ok(Message::InitReply(reply))) => {
+                let mut messages = reply.supported_messages.iter().flatten();
+                let has_relay = messages.any(|kind| *kind == MsgType::Relay.number());
+                connection.phase = Phase::Accepted { has_relay };
+            }
+            Link::Down(_) => connection.phase = Phase::Closed,
+            _ => {}
         }
+        let mut watch = connection.watch.clone();
+        watch.observe(&Event::Link(link.clone()));
+        let mut out = Vec::new();
+        self.node.handle_link(now, server, link, &mut out);
+        // A node that disconnects because of a message ignores its vote. The earlier vote remains in force.
+        if !out.contains(&(server, Action::Disconnect)) {
+            connection.watch = watch;
+        }
+        self.run_actions(out);
+        self.handle_timeouts();
+    }
+
+    fn feed(&mut self, event: Event) {
+        let mut out = Vec::new();
+        (self.node).handle(Time::from_millis(self.now), event, &mut out);
         self.run_actions(out);
         self.handle_timeouts();
     }
 
     fn handle_timeouts(&mut self) {
         let now = Time::from_millis(self.now);
-        let is_due = self.client.next_deadline().is_some_and(|due| due <= now);
+        let is_due = self.node.next_deadline().is_some_and(|due| due <= now);
         if is_due && !self.ended {
             let mut out = Vec::new();
-            self.client.handle_timeout(now, &mut out);
-            assert_valid(no_deadline_expired(now, self.client.next_deadline()));
+            self.node.handle_timeout(now, &mut out);
             self.run_actions(out);
-        }
-    }
-
-    fn run_actions(&mut self, out: Vec<Action>) {
-        assert_valid(self.watch.check_actions(&out));
-        for action in out {
-            assert!(!self.ended, "action after exit: {action:?}");
-            match action {
-                Action::Connect => {
-                    assert!(!self.connected, "a second connection");
-                    self.connecting = true;
-                }
-                Action::StartTls => self.handshaking = true,
-                Action::Send(message) | Action::Confirm(message) => {
-                    assert!(self.connected, "message without a connection: {message:?}");
-                    self.request = Some(message);
-                }
-                // A goodbye may be lost: the server may already be disconnected.
-                Action::SendGoodbye(_)
-                | Action::Ready
-                | Action::RememberServer(_)
-                | Action::StoreAgreement(_)
-                | Action::Tell(_) => {}
-                Action::Limit { receive, .. } => {
-                    self.stream
-                        .set_limit(usize::try_from(receive).expect("32 bits"));
-                }
-                Action::Disconnect => {
-                    (self.connecting, self.connected, self.handshaking) = (false, false, false);
-                    self.request = None;
-                }
-                Action::Cast { .. } => self.has_cast = true,
-                Action::RunHeuristics { run, .. } => self.run = Some(run),
-                Action::Exit { .. } | Action::LeaveVote(_) => self.ended = true,
+            if !self.ended {
+                assert_valid(no_deadline_expired(now, self.node.next_deadline()));
             }
         }
     }
+
+    fn run_actions(&mut self, out: Vec<(usize, Action)>) {
+        let new = || Connection {
+            phase: Phase::Closed,
+            watch: ClientWatch::default(),
+            stream: Deframer::new(32_768),
+            requests: VecDeque::new(),
+        };
+        self.servers.resize_with(self.node.clients().len(), new);
+        let mut cast = None;
+        for (server, action) in out {
+            assert!(!self.ended, "action after exit: {action:?}");
+            match action {
+                Action::Cast { ring, vote } => cast = Some((ring, vote)),
+                Action::StoreAgreement(_) => self.is_storing = true,
+                Action::RunHeuristics { run, .. } => self.run = Some(run),
+                Action::Exit { .. } | Action::LeaveVote(_) => self.ended = true,
+                action => self.servers[server].perform(action),
+            }
+        }
+        self.has_cast = cast.is_some();
+        if let Some((ring, true)) = cast {
+            let has_ack = |server: usize| self.servers[server].watch.has_ack(ring);
+            assert!(self.node.suffice(has_ack), "vote for {ring} without ACKs");
+        }
+    }
+}
+
+impl Connection {
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Connect => {
+                assert!(!self.phase.is_readable(), "a second connection");
+                (self.phase, self.stream) = (Phase::Connecting, Deframer::new(32_768));
+            }
+            Action::StartTls => self.phase = Phase::Handshake,
+            Action::Send(message) | Action::Confirm(message) => {
+                let is_open = self.phase != Phase::Closed;
+                assert!(is_open, "message without a connection: {message:?}");
+                match message {
+                    Message::PreInit(_) => self.phase = Phase::Awaits(MsgType::PreInitReply),
+                    Message::Init(_) => self.phase = Phase::Awaits(MsgType::InitReply),
+                    Message::StartTls(_) | Message::VoteInfoReply(_) | Message::Relay(_) => return,
+                    _ => {}
+                }
+                self.requests.push_back(message);
+            }
+            Action::Limit { receive, .. } => {
+                (self.stream).set_limit(usize::try_from(receive).expect("32 bits"));
+            }
+            Action::Disconnect => {
+                self.phase = Phase::Closed;
+                self.requests.clear();
+            }
+            // A goodbye may be lost: the server may already be disconnected.
+            _ => {}
+        }
+    }
+}
+
+/// Returns the INIT reply of one of two servers of ours, or of a C server.
+fn init_reply(expected: &Expected, input: &mut Unstructured<'_>) -> Result<InitReply> {
+    let mut reply = InitReply {
+        error: Some(if input.ratio(1, 8)? { 17 } else { 0 }),
+        run: Some(input.int_in_range(1..=2)?),
+        server_id: Some(input.int_in_range(5..=6)?),
+        ..expected.init_reply()
+    };
+    if input.ratio(1, 4)? {
+        reply.supported_messages = Some(MsgType::upstream().map(MsgType::number).collect());
+        reply.supported_options = Some(OptType::upstream().map(OptType::number).collect());
+        (reply.run, reply.server_id) = (None, None);
+    }
+    Ok(reply)
 }
 
 /// Returns a membership of up to three nodes. Node 1 is always a member.
@@ -355,7 +424,7 @@ fn quorum(input: &mut Unstructured<'_>) -> Result<Event> {
     for id in 0..=3 {
         nodes.push(NodeInfo {
             state: Some(*input.choose(&states)?),
-            ..NodeInfo::from(libqdevice::base::NodeId(id))
+            ..NodeInfo::from(NodeId(id))
         });
     }
     Ok(Event::Corosync(Corosync::Quorum {

@@ -12,6 +12,7 @@
 )]
 
 mod client;
+mod relay;
 mod server;
 mod texts;
 mod wire;

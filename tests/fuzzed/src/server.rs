@@ -1,17 +1,19 @@
 use crate::assert_valid;
+use crate::relay::{HOSTS, relay_of_node};
 use arbitrary::{Result, Unstructured};
 use libqdevice::base::{
     AboutNode, ClusterName, Fingerprint, Heuristics, KeepActivePartition, Millis, NodeId, NodeInfo,
-    NodeList, NodeState, Quorate, RingId, TieBreaker, Time, TlsSupport, Verbosity,
+    NodeList, NodeState, Quorate, RingId, TieBreaker, Time, Verbosity,
 };
 use libqdevice::report::{Heading, Moment};
 use libqdevice::server::{
     Action, Cursor, Event, Identity, PeerId, Server, ServerConfig, list_text, status_text,
 };
 use libqdevice::wire::{
-    Deframer, Echo, HeuristicsReport, Init, LeaseUpdate, Message, NodeListKind, NodeListReport,
-    Options, Plain, PreInit, SendFault,
+    Deframer, Echo, HeuristicsReport, Init, LeaseUpdate, Message, MsgType, NodeListKind,
+    NodeListReport, Options, Plain, PreInit, SendFault,
 };
+use sim::admission::{Expected, TLS_MODES, server_isolates};
 use sim::invariants::{ServerWatch, memory_is_bounded, no_deadline_expired};
 
 /// Feeds a server with random messages from several clients while time passes.
@@ -44,22 +46,25 @@ struct Peer {
 
 impl Session {
     fn begin(input: &mut Unstructured<'_>) -> Result<Self> {
-        let tls = [
-            TlsSupport::Unsupported,
-            TlsSupport::Supported,
-            TlsSupport::Required,
-        ];
         let config = ServerConfig {
-            tls: *input.choose(&tls)?,
+            tls: *input.choose(&TLS_MODES)?,
             client_cert_required: input.arbitrary()?,
             max_clients: input.arbitrary::<bool>()?.then_some(3),
             history: 4,
+            id: Some(5),
+            identity: Some(5),
+            run: Some(9),
             ..ServerConfig::default()
         };
+        let (mut server, now) = (Server::new(config), 1_000_000);
+        if input.arbitrary()? {
+            // After a crash, the server does not know who has the vote.
+            server.restore(Time::from_millis(now), None);
+        }
         Ok(Self {
-            server: Server::new(config),
+            server,
             watch: ServerWatch::default(),
-            now: 1_000_000,
+            now,
             peers: Vec::new(),
             last_peer: 0,
         })
@@ -87,6 +92,10 @@ impl Session {
             _ => {
                 let message = self.message(index, input)?;
                 let peer = self.peers[index].id;
+                if self.server.cluster_number(peer).is_none() {
+                    let now = Time::from_millis(self.now);
+                    assert_valid(server_isolates(&self.server, now, peer, &message));
+                }
                 let message = Ok(message);
                 self.feed(Event::Received { peer, message });
                 Ok(())
@@ -185,7 +194,7 @@ impl Session {
         let client = &mut self.peers[index];
         client.seq = client.seq.wrapping_add(1);
         let seq = Some(client.seq);
-        Ok(match input.int_in_range(0..=9)? {
+        Ok(match input.int_in_range(0..=12)? {
             0 => Message::PreInit(PreInit {
                 seq,
                 cluster: Some(cluster(input)?),
@@ -209,6 +218,17 @@ impl Session {
                 seq,
                 heuristics: heuristics(input)?,
             }),
+            9 => Message::Relay(relay_of_node(input)?),
+            10 => {
+                let expected = Expected {
+                    seq: client.seq,
+                    cluster: cluster(input)?,
+                    node: node(input)?,
+                    ring: ring(input)?,
+                };
+                let messages = expected.messages(*input.choose(MsgType::ALL)?);
+                input.choose(&messages)?.clone()
+            }
             _ => Message::NodeList(node_list(seq, input)?),
         })
     }
@@ -265,6 +285,7 @@ impl Session {
         let _ = self.server.security();
         for name in CLUSTERS {
             let name = ClusterName::new(name);
+            let _ = self.server.check_take_over(&name);
             for (_, grant) in self.server.grants(&name) {
                 assert!(
                     grant.ring.seq < 16,
@@ -309,9 +330,13 @@ fn init(seq: Option<u32>, input: &mut Unstructured<'_>) -> Result<Init> {
         TieBreaker::Highest,
         TieBreaker::Node(NodeId(2)),
     ];
+    let is_ours: bool = input.arbitrary()?;
     Ok(Init {
         seq,
-        supported_options: input.arbitrary::<bool>()?.then(|| vec![0x8000]),
+        supported_messages: is_ours.then(|| vec![MsgType::Relay.number()]),
+        supported_options: is_ours.then(|| vec![0x8000, 0x8001]),
+        server_name: is_ours.then(|| HOSTS[0].into()),
+        run: *input.choose(&[None, Some(1), Some(2)])?,
         node: Some(node(input)?),
         algorithm: Some(input.int_in_range(0..=4)?),
         heartbeat: Some(Millis(*input.choose(&[1_000, 8_000, 0, 500_000])?)),
@@ -350,6 +375,6 @@ fn node_list(seq: Option<u32>, input: &mut Unstructured<'_>) -> Result<NodeListR
         }),
         nodes: NodeList(nodes),
         heuristics: heuristics(input)?,
-        lease: input.choose(&[None, Some(LeaseUpdate::Kept)])?.to_owned(),
+        lease: LeaseUpdate::from_number(input.int_in_range(0..=7)?),
     })
 }

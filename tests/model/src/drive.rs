@@ -3,7 +3,8 @@
 use crate::world::{Item, Node, Path, START, Size, State, Step};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, Time};
 use libqdevice::client::{
-    Action, CastFault, Client, Corosync, Event as ClientEvent, Link, ServerSet,
+    Action, CastFault, Client, ClientConfig, Corosync, Event as ClientEvent, LastServers, Link,
+    ServerSet, StartFacts,
 };
 use libqdevice::wire::Message;
 use sim::invariants::{Checked, ClientWatch, Violation, majority_decided, no_deadline_expired};
@@ -22,6 +23,7 @@ impl State {
                 votequorum.syncing = false;
                 Node {
                     client: None,
+                    stored: LastServers::default(),
                     votequorum,
                     at: 0,
                     is_stopped: false,
@@ -74,14 +76,26 @@ impl State {
     pub(crate) fn start(&mut self, size: &Size, node: usize) -> Checked {
         let config = client_config(&size.plan(), node);
         let node_state = &mut self.nodes[node];
-        let clients: Result<_, _> = (0..size.servers)
-            .map(|_| Client::new(config.clone(), node_state.votequorum.facts(), 7))
-            .collect();
+        let client = |server: usize| {
+            let host = format!("192.0.2.{}", 100 + server);
+            let start = StartFacts {
+                last_server: node_state.stored.id(&host),
+                ..node_state.votequorum.facts()
+            };
+            let config = ClientConfig {
+                host,
+                has_several_servers: size.servers > 1,
+                ..config.clone()
+            };
+            Client::new(config, start, 7)
+        };
+        let clients: Result<_, _> = (0..size.servers).map(client).collect();
         let clients = clients.map_err(|_| Violation {
             rule: sim::invariants::Rule::NoPanic,
             how: "the client does not start".into(),
         })?;
-        node_state.client = Some(ServerSet::new(clients));
+        let agreement = node_state.stored.agreement.clone().unwrap_or_default();
+        node_state.client = Some(ServerSet::new(clients).agreeing(agreement, self.now));
         for path in &mut node_state.paths {
             path.watch = ClientWatch::default();
         }
@@ -196,7 +210,7 @@ impl State {
     }
 
     fn run_client_actions(&mut self, node: usize, actions: Vec<(usize, Action)>) -> Checked {
-        let mut refused = false;
+        let (mut refused, mut is_storing) = (false, false);
         for (server, action) in actions {
             match action {
                 Action::Connect => self.connect(node, server)?,
@@ -235,15 +249,26 @@ impl State {
                     self.nodes[node].client = None;
                     self.nodes[node].votequorum.unregister();
                 }
+                Action::RememberServer(id) => {
+                    let Node { client, stored, .. } = &mut self.nodes[node];
+                    let clients = client.iter().flat_map(ServerSet::clients);
+                    let hosts: Vec<&str> = clients.map(|one| one.config().host.as_str()).collect();
+                    stored.store(hosts[server], id, &hosts);
+                }
+                Action::StoreAgreement(state) => {
+                    self.nodes[node].stored.agreement = Some(state);
+                    is_storing = true;
+                }
                 Action::StartTls
                 | Action::LeaveVote(_)
                 | Action::Limit { .. }
                 | Action::RunHeuristics { .. }
                 | Action::Ready
-                | Action::RememberServer(_)
-                | Action::StoreAgreement(_)
                 | Action::Tell(_) => {}
             }
+        }
+        if is_storing {
+            self.handle_client_event(node, ClientEvent::AgreementStored(true))?;
         }
         Ok(())
     }

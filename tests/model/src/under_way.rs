@@ -1,8 +1,11 @@
 //! Connections between the nodes and the servers.
 
 use crate::world::{Item, Link, Size, State};
+use libqdevice::base::NodeId;
 use libqdevice::client::{self, LinkFault};
 use libqdevice::server::{self, Event as ServerEvent, PeerId};
+use libqdevice::wire::Message;
+use sim::admission::{Expected, node_rejects, server_isolates};
 use sim::invariants::Checked;
 use std::collections::VecDeque;
 
@@ -21,7 +24,28 @@ impl State {
         });
         let address = String::new();
         self.handle_server_event(server, ServerEvent::Accepted { peer, address })?;
-        self.handle_link(node, server, client::Link::Up)
+        self.handle_link(node, server, client::Link::Up)?;
+        self.check_admission(node, server, peer)
+    }
+
+    /// Checks that neither end of a new connection obeys a message of any type.
+    fn check_admission(&self, node: usize, server: usize, peer: PeerId) -> Checked {
+        let (now, node) = (self.time(), &self.nodes[node]);
+        let expected = Expected {
+            seq: 1,
+            cluster: "sim".into(),
+            node: NodeId(2),
+            ring: node.votequorum.ring,
+        };
+        for message in expected.all_messages() {
+            server_isolates(&self.servers[server].server, now, peer, &message)?;
+            // As in C, these two may end the daemon while it has no vote.
+            let is_reply = matches!(message, Message::PreInitReply(_) | Message::ServerError(_));
+            if let Some(client) = node.client.as_ref().filter(|_| !is_reply) {
+                node_rejects(client, now, server, &message)?;
+            }
+        }
+        Ok(())
     }
 
     /// Closes a node's end of its connection. The server is notified later, unless the path is cut.

@@ -3,9 +3,10 @@
 //! Time stands still until all messages are delivered. Then it jumps to the next deadline.
 
 use libqdevice::base::{Algorithm, Handover, RingId, Time};
-use libqdevice::client::ServerSet;
+use libqdevice::client::{LastServers, ServerSet};
 use libqdevice::server::{PeerId, Server, ServerConfig};
 use libqdevice::wire::Message;
+use sim::admission::IDENTITY;
 use sim::invariants::{ClientWatch, ServerWatch};
 use sim::{Plan, Votequorum};
 use std::collections::VecDeque;
@@ -92,6 +93,7 @@ pub(crate) struct Arbiter {
 #[derive(Debug, Clone, Hash)]
 pub(crate) struct Node {
     pub(crate) client: Option<ServerSet>,
+    pub(crate) stored: LastServers,
     pub(crate) votequorum: Votequorum,
     /// Index of the node's current membership.
     pub(crate) at: usize,
@@ -130,7 +132,11 @@ pub(crate) const START: u64 = 1_000;
 impl Size {
     /// Creates a server process.
     pub(crate) fn server(&self) -> Arbiter {
-        let mut config = ServerConfig::default();
+        let mut config = ServerConfig {
+            id: Some(IDENTITY),
+            identity: Some(IDENTITY),
+            ..ServerConfig::default()
+        };
         config.settings.vote_handover = self.handover;
         Arbiter {
             server: Server::new(config),

@@ -21,6 +21,8 @@ pub enum Rule {
     /// A node casts the vote only for a ring for which the server sent ACK. With several servers, it
     /// withdraws the vote as soon as half of them or fewer back it.
     OwnRing,
+    /// A message of a peer that is not admitted changes no vote, no stored file and no other connection.
+    Admission,
     /// A stable partition that should have the vote gets it in time and keeps it.
     Liveness,
     /// A single short fault does not cost the quorum.
@@ -51,7 +53,7 @@ impl fmt::Display for Violation {
 /// Result of a check.
 pub type Checked = Result<(), Violation>;
 
-fn broken(rule: Rule, how: String) -> Checked {
+pub(crate) fn broken(rule: Rule, how: String) -> Checked {
     Err(Violation { rule, how })
 }
 
@@ -171,16 +173,6 @@ impl ClientWatch {
     #[must_use]
     pub fn has_ack(&self, ring: RingId) -> bool {
         self.rulings.get(&ring) == Some(&true)
-    }
-
-    /// Checks that the actions of the client obey [`Rule::OwnRing`].
-    pub fn check_actions(&mut self, actions: &[client::Action]) -> Checked {
-        for action in actions {
-            if let client::Action::Cast { ring, vote: true } = action {
-                majority_decided(std::iter::once(&*self), *ring)?;
-            }
-        }
-        Ok(())
     }
 }
 
