@@ -131,22 +131,17 @@ fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::base::hex;
-    use libqdevice::certs::random;
     use std::os::unix::fs::{MetadataExt as _, symlink};
 
-    struct Dir(PathBuf);
+    struct Dir(tempfile::TempDir);
 
     impl Dir {
         fn new() -> Self {
-            let name = format!("conf-file-{}", hex(&random::<8>().unwrap()));
-            let dir = std::env::temp_dir().join(name);
-            fs::create_dir(&dir).unwrap();
-            Self(dir)
+            Self(tempfile::tempdir().unwrap())
         }
 
         fn names(&self) -> Vec<String> {
-            let found = fs::read_dir(&self.0).unwrap();
+            let found = fs::read_dir(self.0.path()).unwrap();
             let mut names: Vec<_> = found
                 .map(|entry| entry.unwrap().file_name().into_string().unwrap())
                 .collect();
@@ -155,16 +150,13 @@ mod tests {
         }
     }
 
-    impl Drop for Dir {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
-        }
-    }
-
     #[test]
     fn target_of_link_changes_and_keeps_its_mode() {
         let dir = Dir::new();
-        let (target, link) = (dir.0.join("real.conf"), dir.0.join("corosync.conf"));
+        let (target, link) = (
+            dir.0.path().join("real.conf"),
+            dir.0.path().join("corosync.conf"),
+        );
         let mut file = OpenOptions::new();
         let mut file = file
             .write(true)
@@ -174,7 +166,11 @@ mod tests {
             .unwrap();
         file.write_all(b"old").unwrap();
         symlink("real.conf", &link).unwrap();
-        fs::write(dir.0.join("corosync.conf.new"), "of the administrator").unwrap();
+        fs::write(
+            dir.0.path().join("corosync.conf.new"),
+            "of the administrator",
+        )
+        .unwrap();
         // Both in the same second.
         for (old, new) in [("old", "new"), ("new", "newer")] {
             let change = NewFile::write(&link, old.as_bytes(), new.as_bytes()).unwrap();
@@ -192,7 +188,7 @@ mod tests {
     #[test]
     fn unfinished_change_leaves_nothing() {
         let dir = Dir::new();
-        let file = dir.0.join("corosync.conf");
+        let file = dir.0.path().join("corosync.conf");
         fs::write(&file, "old").unwrap();
         drop(NewFile::write(&file, b"old", b"new").unwrap());
         assert_eq!(dir.names(), ["corosync.conf"]);
@@ -206,7 +202,7 @@ mod tests {
     #[test]
     fn huge_file_is_refused() {
         let dir = Dir::new();
-        let file = dir.0.join("corosync.conf");
+        let file = dir.0.path().join("corosync.conf");
         File::create(&file).unwrap().set_len(1 << 40).unwrap();
         assert!(
             read(&file)

@@ -243,12 +243,11 @@ fn print_conflicts(env: &mut Env<'_>, heading: &str, conflicts: &[Conflict]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::certs::random;
     use std::fs;
 
     fn configured(conf: &str, proxmox: bool) -> (String, Vec<String>, String) {
-        let number = u64::from_ne_bytes(random().unwrap());
-        let root = std::env::temp_dir().join(format!("configure-{number:016x}"));
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
         let etc = root.join("corosync");
         fs::create_dir_all(&etc).unwrap();
         fs::write(etc.join("corosync.conf"), conf).unwrap();
@@ -273,7 +272,6 @@ mod tests {
             .map(|file| file.unwrap().file_name().into_string().unwrap())
             .collect();
         names.sort();
-        fs::remove_dir_all(&root).unwrap();
         (new, names, String::from_utf8(out).unwrap())
     }
 

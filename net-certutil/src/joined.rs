@@ -181,14 +181,12 @@ mod tests {
 
     #[test]
     fn links_to_other_directories_are_refused() {
-        let number = hex(&random::<8>().unwrap());
-        let dir = std::env::temp_dir().join(format!("joined-{number}"));
-        fs::create_dir(&dir).unwrap();
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path();
         let link = dir.join("joined");
-        symlink(&dir, &link).unwrap();
+        symlink(dir, &link).unwrap();
         assert!(check_place(&link).is_err());
-        assert!(create_dir(&link, Owner::of(&dir)).is_err());
-        assert!(check_place(&dir).is_ok());
-        fs::remove_dir_all(&dir).unwrap();
+        assert!(create_dir(&link, Owner::of(dir)).is_err());
+        assert!(check_place(dir).is_ok());
     }
 }

@@ -174,19 +174,15 @@ fn exit(env: &mut Env<'_>, side: Side, outcome: Result<(), Failure>) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::certs::{Access, Database, random};
-    use std::fs;
+    use libqdevice::certs::{Access, Database};
     use std::path::PathBuf;
 
     /// Temporary directory in place of `/etc/corosync`.
-    struct Etc(PathBuf);
+    struct Etc(tempfile::TempDir);
 
     impl Etc {
         fn new() -> Self {
-            let number = u64::from_ne_bytes(random().unwrap());
-            let path = std::env::temp_dir().join(format!("net-certutil-{number:016x}"));
-            fs::create_dir(&path).unwrap();
-            Self(path)
+            Self(tempfile::tempdir().unwrap())
         }
 
         /// Runs a command. Returns exit status, standard output and standard error.
@@ -194,7 +190,7 @@ mod tests {
             let (mut out, mut err) = (Vec::new(), Vec::new());
             let mut env = Env {
                 program: "PROGRAM".to_owned(),
-                etc: self.0.clone(),
+                etc: self.0.path().to_owned(),
                 database: None,
                 out: &mut out,
                 err: &mut err,
@@ -210,13 +206,7 @@ mod tests {
         }
 
         fn path(&self, below: &str) -> String {
-            self.0.join(below).to_str().unwrap().to_owned()
-        }
-    }
-
-    impl Drop for Etc {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
+            self.0.path().join(below).to_str().unwrap().to_owned()
         }
     }
 
@@ -225,7 +215,7 @@ mod tests {
         let etc = Etc::new();
         let first = etc.call(Side::Server, &["-i"]);
         if first.2.contains("libsoftokn3.so cannot be loaded") {
-            eprintln!("skipped: {}", first.2);
+            test_support::skip::because(&first.2);
             return;
         }
         assert_eq!((first.0, &*first.2), (0, ""));

@@ -14,9 +14,10 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
+use tempfile::TempDir;
 
 /// Runs the quick start.
 pub(crate) fn run(env: &mut Env<'_>, call: NodeCall) -> Result<(), Failure> {
@@ -183,7 +184,7 @@ struct Remote {
     shell: Vec<OsString>,
     copy: Vec<OsString>,
     /// Temporary directory for files on their way between two other hosts. Removed on drop.
-    temp_dir: PathBuf,
+    temp_dir: TempDir,
 }
 
 /// Whether the output of a remote command is shown.
@@ -200,11 +201,13 @@ impl Remote {
         if shell.is_empty() || copy.is_empty() {
             return Err(Failure::usage("The remote shell or copy command is empty."));
         }
-        let number = u64::from_ne_bytes(random()?);
-        let name = format!("corosync-qdevice-net-certutil-{number:016x}");
-        let temp_dir = std::env::temp_dir().join(name);
-        let created = fs::DirBuilder::new().mode(0o700).create(&temp_dir);
-        created.map_err(|error| Failure::failed(format!("{}: {error}", temp_dir.display())))?;
+        let temp_dir = tempfile::Builder::new()
+            .prefix("corosync-qdevice-net-certutil-")
+            .permissions(fs::Permissions::from_mode(0o700))
+            .tempdir()
+            .map_err(|error| {
+                Failure::failed(format!("Cannot create a temporary directory: {error}"))
+            })?;
         Ok(Self {
             shell,
             copy,
@@ -227,7 +230,7 @@ impl Remote {
     /// The copy goes through this host, because the two hosts may not be able to log in to each
     /// other.
     fn copy(&self, from: (&OsStr, &Path), to: (&OsStr, &Path)) -> Result<(), Failure> {
-        let temp_file = self.temp_dir.join("file");
+        let temp_file = self.temp_dir.path().join("file");
         let (from_host, from) = from;
         let (to_host, to) = to;
         let fetched = command(&self.copy)
@@ -256,12 +259,6 @@ impl Remote {
         )?;
         let _ = fs::remove_file(&temp_file);
         Ok(())
-    }
-}
-
-impl Drop for Remote {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.temp_dir);
     }
 }
 
@@ -332,7 +329,7 @@ mod tests {
     fn temp_dir_is_private_and_removed_on_drop() {
         use std::os::unix::fs::MetadataExt as _;
         let remote = Remote::new(OsStr::new("ssh"), OsStr::new("scp")).unwrap();
-        let temp_dir = remote.temp_dir.clone();
+        let temp_dir = remote.temp_dir.path().to_owned();
         assert_eq!(fs::metadata(&temp_dir).unwrap().mode() & 0o777, 0o700);
         drop(remote);
         assert!(!temp_dir.exists());

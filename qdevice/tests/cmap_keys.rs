@@ -16,7 +16,6 @@ use rows::{Block, Ends, Place, Programs, Row, Value};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use test_support::corosync::ENCRYPTION;
@@ -27,6 +26,7 @@ fn cmap_keys_match_c_program() {
         return;
     }
     hide_system_directories();
+    let with_c = !test_support::skip::without(&[C_PROGRAM]);
     let blocks = rows::read(include_str!("../../tests/cmap/keys.txt"));
     let mut differences = Vec::new();
     let usual = configuration(None);
@@ -41,7 +41,7 @@ fn cmap_keys_match_c_program() {
                         corosync = corosync.restart(&usual);
                     }
                     set_row(block, row);
-                    differences.extend(compare_row(block, row));
+                    differences.extend(compare_row(block, row, with_c));
                     if is_logging {
                         corosync.configuration.clear();
                     } else {
@@ -51,11 +51,14 @@ fn cmap_keys_match_c_program() {
                 Place::File => {
                     let other = configuration(Some((&block.key, &row.value)));
                     if !is_supported(&other) {
-                        println!("skipped for this corosync: {} {:?}", block.key, row.value);
+                        test_support::skip::because(format!(
+                            "this corosync does not support {} {:?}",
+                            block.key, row.value
+                        ));
                         continue;
                     }
                     corosync = corosync.restart(&other);
-                    differences.extend(compare_row(block, row));
+                    differences.extend(compare_row(block, row, with_c));
                 }
             }
         }
@@ -87,12 +90,11 @@ const C_PROGRAM: &str = "/usr/sbin/corosync-qdevice";
 
 /// Tests a row of `tests/cmap/keys.txt` with both programs. Returns the differences from the
 /// expected result.
-fn compare_row(block: &Block, row: &Row) -> Vec<String> {
+fn compare_row(block: &Block, row: &Row, with_c: bool) -> Vec<String> {
     let mut differences = Vec::new();
     let mut texts = Vec::new();
     for program in [OUR_PROGRAM, C_PROGRAM] {
-        let is_left_out = program == C_PROGRAM && block.programs == Programs::Ours;
-        if is_left_out || !Path::new(program).exists() {
+        if program == C_PROGRAM && (!with_c || block.programs == Programs::Ours) {
             continue;
         }
         let (ends, status) = match start(program, &block.settings) {

@@ -178,8 +178,8 @@ fn starts_with_extreme_settings() {
         unshare.args(["--net", "--", program]).args(args);
         unshare.output()
     };
-    if !isolated("true", &[]).is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: needs root to create namespaces");
+    if test_support::skip::without_namespaces() {
+        return;
     }
     for end in [0, 1] {
         for program in [PROGRAMS.ours, PROGRAMS.theirs] {

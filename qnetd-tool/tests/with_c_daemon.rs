@@ -18,8 +18,7 @@ fn ask(server: &Server, tool: &str, args: &[&str]) -> (Vec<u8>, Vec<u8>, Option<
 
 #[test]
 fn matches_c_tool_and_stops_c_daemon() {
-    if !Path::new(DAEMON).is_file() || !Path::new(THEIRS).is_file() {
-        println!("skipped: {DAEMON} or {THEIRS} is not installed");
+    if test_support::skip::without(&[DAEMON, THEIRS]) {
         return;
     }
     let mut server = Server::start(Path::new(DAEMON), &[]).expect("the daemon starts");

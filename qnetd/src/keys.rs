@@ -109,10 +109,9 @@ mod tests {
 
     #[test]
     fn typing_error_readmits_no_certificate() {
-        let dir = std::env::temp_dir().join(format!("deny-list-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let source = KeySource {
-            dir,
+            dir: dir.path().to_owned(),
             nickname: String::new(),
             ask: ClientCertificate::Required,
             revoked: Mutex::default(),
@@ -126,6 +125,5 @@ mod tests {
         assert_eq!(revoked(format!("{one}\n{two}\n")), [true, true, false]);
         assert_eq!(revoked(format!("{one}x\n{three}\n")), [true; 3]);
         assert_eq!(revoked(format!("{three}\n")), [false, false, true]);
-        fs::remove_dir_all(&source.dir).unwrap();
     }
 }

@@ -160,18 +160,17 @@ mod tests {
     use std::time::Duration;
 
     /// Directory of one test, with the files that a server leaves after a clean stop.
-    struct Dir(PathBuf);
+    struct Dir(tempfile::TempDir);
 
     impl Dir {
-        fn new(name: &str) -> Self {
-            let dir = std::env::temp_dir().join(format!("state-{}-{name}", std::process::id()));
-            fs::create_dir_all(&dir).unwrap();
-            fs::write(dir.join("lock"), "1\n").unwrap();
+        fn new() -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join("lock"), "1\n").unwrap();
             Self(dir)
         }
 
         fn settings(&self) -> QnetdSettings {
-            let path = |name| self.0.join(name).to_string_lossy().into_owned();
+            let path = |name| self.0.path().join(name).to_string_lossy().into_owned();
             QnetdSettings {
                 state_file: path("state.json"),
                 lock_file: path("lock"),
@@ -185,17 +184,11 @@ mod tests {
         }
 
         fn write(&self, name: &str, text: &str) {
-            fs::write(self.0.join(name), text).unwrap();
+            fs::write(self.0.path().join(name), text).unwrap();
         }
 
         fn read(&self, name: &str) -> String {
-            fs::read_to_string(self.0.join(name)).unwrap()
-        }
-    }
-
-    impl Drop for Dir {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
+            fs::read_to_string(self.0.path().join(name)).unwrap()
         }
     }
 
@@ -212,17 +205,17 @@ mod tests {
 
     #[test]
     fn saved_state_is_used_once() {
-        let dir = Dir::new("once");
+        let dir = Dir::new();
         let file = dir.state_file();
         file.save(&memory(boot_id()));
         assert!(file.take().is_some());
         assert!(file.take().is_none());
-        assert_eq!(fs::read_dir(&dir.0).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(dir.0.path()).unwrap().count(), 1);
     }
 
     #[test]
     fn ignores_state_of_another_boot() {
-        let dir = Dir::new("boot");
+        let dir = Dir::new();
         dir.state_file().save(&memory("another boot".into()));
         assert!(dir.state_file().take().is_none());
     }
@@ -230,7 +223,7 @@ mod tests {
     /// State of 73f043d does not contain the time of the stop.
     #[test]
     fn undated_state_needs_traces_of_clean_stop() {
-        let dir = Dir::new("undated");
+        let dir = Dir::new();
         let write = || dir.write("state.json", r#"{"version": 1, "clusters": []}"#);
         let take = || {
             write();
@@ -238,26 +231,26 @@ mod tests {
         };
         assert!(take().is_some());
         write();
-        let written = fs::metadata(dir.0.join("state.json")).unwrap();
+        let written = fs::metadata(dir.0.path().join("state.json")).unwrap();
         let later = written.modified().unwrap() + Duration::from_secs(1);
         let lock = File::options()
             .write(true)
-            .open(dir.0.join("lock"))
+            .open(dir.0.path().join("lock"))
             .unwrap();
         lock.set_modified(later).unwrap();
         assert!(dir.state_file().take().is_none(), "after the C server");
         dir.write("lock", "1\n");
         dir.write("socket", "");
         assert!(take().is_none(), "after a crash");
-        fs::remove_file(dir.0.join("socket")).unwrap();
-        fs::remove_file(dir.0.join("lock")).unwrap();
+        fs::remove_file(dir.0.path().join("socket")).unwrap();
+        fs::remove_file(dir.0.path().join("lock")).unwrap();
         assert!(take().is_none(), "after a reboot");
     }
 
     /// A newer server has stopped, this one runs for a while, and the newer one starts again.
     #[test]
     fn keeps_state_that_it_cannot_read() {
-        let dir = Dir::new("newer");
+        let dir = Dir::new();
         for (text, reason) in [
             (
                 r#"{"version": 4, "clusters": {}}"#,
@@ -267,7 +260,7 @@ mod tests {
         ] {
             dir.write("state.json", text);
             let fault = dir.state_file().read_and_delete().unwrap_err();
-            let path = dir.0.join("state.json");
+            let path = dir.0.path().join("state.json");
             let start = format!("Can't use {}: {reason}", path.display());
             assert!(fault.starts_with(&start), "{fault}");
             let kept = fault.rsplit('/').next().unwrap();
@@ -280,7 +273,7 @@ mod tests {
 
     #[test]
     fn stored_id_comes_before_identity() {
-        let dir = Dir::new("id");
+        let dir = Dir::new();
         assert_eq!(server_id(&dir.settings(), None), Some(1));
         assert_eq!(server_id(&dir.settings(), Some(5)), Some(5));
         dir.write("state.id", "77\n");
@@ -307,14 +300,14 @@ mod tests {
 
     #[test]
     fn ignores_only_empty_id() {
-        let dir = Dir::new("damaged-id");
+        let dir = Dir::new();
         for text in ["version 2\n7\n", "12 34\n"] {
             dir.write("state.id", text);
             assert_eq!(server_id(&dir.settings(), Some(5)), None);
             assert_eq!(dir.read("state.id"), text);
         }
         dir.write("state.id", "version 2\n7\n");
-        let fault = read_id(&dir.0.join("state.id")).unwrap_err();
+        let fault = read_id(&dir.0.path().join("state.id")).unwrap_err();
         assert_eq!(
             fault,
             "it has version 2, but this program supports version 1"

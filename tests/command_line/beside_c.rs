@@ -5,7 +5,6 @@
 
 use libqdevice::settings::Spec;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Expected result of a command line.
@@ -81,11 +80,7 @@ impl Programs {
     }
 
     pub(crate) fn is_c_installed(&self) -> bool {
-        let installed = Path::new(self.theirs).is_file();
-        if !installed {
-            println!("C program skipped: {} is not installed", self.theirs);
-        }
-        installed
+        !test_support::skip::without(&[self.theirs])
     }
 
     /// Whether the C program supports a setting.

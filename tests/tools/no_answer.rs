@@ -10,12 +10,12 @@ use std::thread;
 /// Returns the exit code of `tool`. Panics unless the tool prints one line to stderr and nothing to
 /// stdout.
 pub(crate) fn exit_code(tool: &str) -> Option<i32> {
-    let socket = std::env::temp_dir().join(format!("no-answer-{}", std::process::id()));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let socket = dir.path().join("socket");
     let daemon = UnixListener::bind(&socket).expect("the path is ours");
     let close = thread::spawn(move || drop(daemon.accept()));
     let output = Command::new(tool).arg("-s").arg("-p").arg(&socket).output();
     close.join().expect("accepting does not panic");
-    let _ = std::fs::remove_file(&socket);
 
     let output = output.expect("a tool can be started");
     assert!(output.stdout.is_empty());

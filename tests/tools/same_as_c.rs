@@ -1,14 +1,12 @@
 //! Compares a tool with the C program of the same name. The tests of both tools include this file.
 
-use std::path::Path;
 use std::process::{Command, Output};
 
 /// Compares stdout, stderr and exit code for every list of arguments.
 ///
 /// Our usage text has one more line, which names `--help`.
 pub(crate) fn compare(ours: &str, theirs: &str, command_lines: &[&[&str]]) {
-    if !Path::new(theirs).is_file() {
-        println!("skipped: {theirs} is not installed");
+    if test_support::skip::without(&[theirs]) {
         return;
     }
     for args in command_lines {

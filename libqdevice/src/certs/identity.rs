@@ -330,7 +330,7 @@ mod tests {
             assert!(own.key.public_eq(&credential.key));
         };
         if !as_nobody(read) {
-            eprintln!("skipped: only root can become nobody");
+            test_support::skip::because("needs root");
             return;
         }
         mode("key4.db", 0o400);

@@ -1,18 +1,19 @@
 //! Temporary directories for tests.
 
-use super::{Database, random};
-use std::fs;
-use std::path::{Path, PathBuf};
+use super::Database;
+use std::path::Path;
 
 /// Temporary directory, removed on drop.
-pub(super) struct Scratch(PathBuf);
+pub(super) struct Scratch(tempfile::TempDir);
 
 impl Scratch {
     pub(super) fn new() -> Self {
-        let number = u64::from_ne_bytes(random().unwrap());
-        let path = std::env::temp_dir().join(format!("certs test '{number:016x}'"));
-        fs::create_dir(&path).unwrap();
-        Self(path)
+        // The name needs quotes in a shell and in the parameters of NSS.
+        let dir = tempfile::Builder::new()
+            .prefix("certs test '")
+            .suffix("'")
+            .tempdir();
+        Self(dir.unwrap())
     }
 
     /// Creates a directory with an empty database. `None` if NSS is not installed; the test is then skipped.
@@ -21,7 +22,7 @@ impl Scratch {
         match Database::create(&scratch) {
             Ok(_) => Some(scratch),
             Err(missing @ super::CertError::NoLibrary { .. }) => {
-                eprintln!("skipped: {missing}");
+                test_support::skip::because(missing);
                 None
             }
             Err(error) => panic!("{error}"),
@@ -33,12 +34,6 @@ impl std::ops::Deref for Scratch {
     type Target = Path;
 
     fn deref(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        fs::remove_dir_all(&self.0).unwrap();
+        self.0.path()
     }
 }

@@ -89,15 +89,15 @@ const NOFOLLOW: i32 = i32::from_ne_bytes(rustix::fs::OFlags::NOFOLLOW.bits().to_
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::test_dir::TestDir;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
+    use tempfile::TempDir;
 
     // Locks do not conflict within a process, so the tests of the daemons cover a second instance.
 
     #[test]
     fn lock_file_contains_only_process_id() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("made").join("lock");
         drop(LockFile::acquire(&path).unwrap());
         fs::write(&path, "1234567890 and more\n").unwrap();
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn lock_file_is_no_link() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let (file, link) = (dir.path().join("file"), dir.path().join("lock"));
         fs::write(&file, "important").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn running_server_excludes_move() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let lock = |operation| lock_directory(dir.path(), operation);
         let server = lock(FlockOperation::NonBlockingLockShared).unwrap();
         assert!(lock(FlockOperation::NonBlockingLockExclusive).is_err());
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn lock_error_names_path_and_reason() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("a/b/lock");
         let error = LockFile::acquire(&path).unwrap_err();
         let text = "Can't acquire lock (2): No such file or directory";

@@ -17,8 +17,6 @@ mod priority;
 mod sockets;
 pub mod stored_file;
 pub mod systemd;
-#[cfg(test)]
-mod test_dir;
 pub mod watched;
 
 pub use help::{help, help_hint, help_options, show_help};

@@ -100,8 +100,8 @@ const MAX_SIZE: u64 = 256 << 20;
 
 #[cfg(test)]
 mod tests {
-    use super::super::test_dir::TestDir;
     use super::*;
+    use tempfile::TempDir;
 
     fn parse(text: &[u8]) -> Result<Vec<u8>, &'static str> {
         if text == b"good" {
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn keeps_every_unusable_file() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("state");
         assert_eq!(read(&path, parse), Ok(None));
         for number in [1, 2] {
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn failed_write_changes_nothing() {
         use std::os::unix::fs::PermissionsExt;
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("state");
         replace(&path, PRIVATE, |file| file.write_all(b"good")).unwrap();
         let mode = fs::metadata(&path).unwrap().permissions().mode();

@@ -170,11 +170,11 @@ mod tests {
 
     #[test]
     fn hanging_service_manager_does_not_block() {
-        let path = std::env::temp_dir().join(format!("notify-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("notify");
         let manager = UnixDatagram::bind(&path).unwrap();
         let beat = || send_to(path.as_os_str(), &[NotifyState::Watchdog], Busy::GiveUp);
         let full = (0..100_000).find_map(|_| beat().err());
-        std::fs::remove_file(&path).unwrap();
         assert_eq!(full.unwrap().kind(), io::ErrorKind::WouldBlock);
         let mut text = [0; 100];
         let length = manager.recv(&mut text).unwrap();

@@ -67,22 +67,13 @@ fn transcript(driver: &str, programs: &str) -> String {
 /// same.
 fn same_output(driver: &str, with_daemons: bool) -> Option<String> {
     Host::with_scripts()?;
-    if Command::new("certutil").arg("-H").output().is_err() {
-        eprintln!("skipped: certutil of NSS is not installed");
+    if test_support::skip::without(&["certutil"]) {
         return None;
     }
     let expected = transcript(driver, &replacements(SCRIPTS, with_daemons));
     let ours = transcript(driver, &replacements(OURS, with_daemons));
     assert_eq!(ours, expected, "ours is on the left");
     Some(ours)
-}
-
-fn is_installed(file: &str) -> bool {
-    let is_installed = Path::new(file).exists();
-    if !is_installed {
-        eprintln!("skipped: {file} is not installed; cargo xtask callers installs it");
-    }
-    is_installed
 }
 
 #[test]
@@ -113,7 +104,7 @@ fn proxmox_setup_fails_on_nodes_of_another_server() {
 
 #[test]
 fn crmsh_enrols_joins_and_removes_nodes() {
-    if !is_installed("/usr/lib/python3/dist-packages/crmsh/qdevice.py") {
+    if test_support::skip::without(&["/usr/lib/python3/dist-packages/crmsh/qdevice.py"]) {
         return;
     }
     let Some(shown) = same_output("crmsh.sh", false) else {
@@ -128,7 +119,7 @@ fn crmsh_enrols_joins_and_removes_nodes() {
 #[test]
 #[ignore = "some minutes; cargo xtask callers runs it"]
 fn pcs_sets_up_and_destroys_qdevice() {
-    if !is_installed("/usr/share/pcsd/pcsd") {
+    if test_support::skip::without(&["/usr/share/pcsd/pcsd"]) {
         return;
     }
     let Some(shown) = same_output("pcs.sh", true) else {

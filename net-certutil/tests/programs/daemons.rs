@@ -6,7 +6,6 @@ use crate::host::{Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, SERVER_DB, si
 use chrono::{Days, Utc};
 use libqdevice::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, SERVER_NICKNAME};
 use std::fs;
-use std::process::Command;
 use test_support::servers;
 
 /// Shell script that runs corosync, the server and the node's daemon on one host.
@@ -86,10 +85,7 @@ fn enrolled(server: Programs, node: Programs) -> Option<Host> {
 
 fn enrolled_with_key(server: Programs, node: Programs, key_type: &str) -> Option<Host> {
     let host = Host::with_scripts()?;
-    let there = |program: &&str| Command::new(program).arg("-h").output().is_ok();
-    let needed = ["corosync", "corosync-qnetd", "corosync-qdevice", "ip"];
-    if let Some(missing) = needed.iter().find(|program| !there(program)) {
-        eprintln!("skipped: {missing} is not installed");
+    if test_support::skip::without(&["corosync", "corosync-qnetd", "corosync-qdevice", "ip"]) {
         return None;
     }
     host.enrol_with_key(server, node, "c", key_type);

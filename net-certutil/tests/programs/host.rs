@@ -7,7 +7,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use test_support::skip;
 
 /// Our programs.
 pub(crate) const OURS: Programs = Programs {
@@ -67,13 +67,13 @@ pub(crate) struct RunResult {
 }
 
 impl Host {
-    /// Creates a host with the directories of the packages. Returns `None` and prints why if the test cannot run.
+    /// Creates a host with the directories of the packages. Returns `None` if the test is skipped.
     pub(crate) fn new() -> Option<Self> {
-        let namespaces = Command::new("unshare")
-            .args(["-m", "sh", "-c", "mount --bind /tmp /etc/corosync"])
-            .output();
-        if !namespaces.is_ok_and(|output| output.status.success()) {
-            eprintln!("skipped: needs root, mount namespaces and a directory /etc/corosync");
+        if skip::without_namespaces() {
+            return None;
+        }
+        if !Path::new("/etc/corosync").is_dir() {
+            skip::because("corosync is not installed");
             return None;
         }
         let scratch = Scratch::new();
@@ -85,7 +85,7 @@ impl Host {
     pub(crate) fn with_scripts() -> Option<Self> {
         for script in [SCRIPTS.server, SCRIPTS.node] {
             if !fs::read(script).is_ok_and(|text| text.starts_with(b"#!")) {
-                eprintln!("skipped: {script} of the C packages is not installed");
+                skip::because(format!("{script} of the C packages is not installed"));
                 return None;
             }
         }
@@ -250,9 +250,7 @@ pub(crate) fn enrolled() -> Option<Host> {
 
 /// Like [`enrolled`], with this type of keys.
 pub(crate) fn enrolled_with_key(key_type: &str) -> Option<Host> {
-    let tools = Command::new("certutil").arg("-H").output();
-    if tools.is_err() {
-        eprintln!("skipped: certutil of NSS is not installed");
+    if skip::without(&["certutil"]) {
         return None;
     }
     let host = Host::new()?;
@@ -316,16 +314,11 @@ pub(crate) fn signed(name: &str) -> String {
 }
 
 /// Temporary directory, removed on drop.
-pub(crate) struct Scratch(PathBuf);
+pub(crate) struct Scratch(tempfile::TempDir);
 
 impl Scratch {
     pub(crate) fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("certutil-{}-{number}", std::process::id());
-        let path = scratch_parent().join(name);
-        fs::create_dir(&path).unwrap();
-        Self(path)
+        Self(tempfile::tempdir_in(scratch_parent()).unwrap())
     }
 }
 
@@ -350,18 +343,12 @@ impl std::ops::Deref for Scratch {
     type Target = Path;
 
     fn deref(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 }
 
 impl AsRef<OsStr> for Scratch {
     fn as_ref(&self) -> &OsStr {
-        self.0.as_os_str()
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        self.0.path().as_os_str()
     }
 }

@@ -7,7 +7,6 @@ use crate::host::{
 use crate::remedies::follow;
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
 
 #[test]
 fn certutil_verifies_our_databases() {
@@ -168,9 +167,7 @@ fn c_server_starts_on_our_database() {
     let Some(host) = enrolled() else {
         return;
     };
-    let there = |program| Command::new(program).arg("-h").output().is_ok();
-    if !there("corosync-qnetd") || !there("corosync-qnetd-tool") {
-        eprintln!("skipped: corosync-qnetd is not installed");
+    if test_support::skip::without(&["corosync-qnetd", "corosync-qnetd-tool"]) {
         return;
     }
     let server = format!(

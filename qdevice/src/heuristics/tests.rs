@@ -7,33 +7,25 @@ use libqdevice::base::Heuristics::{Fail, Pass};
 use libqdevice::io::clock;
 use libqdevice::report::CommandEnd::{NotStarted, Unfinished};
 use std::future::Future;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 /// Temporary directory for files written by the commands. Removed on drop.
-struct TempDir(PathBuf);
+struct TempDir(tempfile::TempDir);
 
 impl TempDir {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("heuristics.{}.{name}", std::process::id()));
-        std::fs::create_dir(&path).unwrap();
-        Self(path)
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
     }
 
     fn path(&self, name: &str) -> String {
-        self.0.join(name).display().to_string()
+        self.0.path().join(name).display().to_string()
     }
 
     /// Returns the pid written by `echo $$ > NAME`.
     fn process(&self, name: &str) -> Option<i32> {
-        let text = std::fs::read_to_string(self.0.join(name)).ok()?;
+        let text = std::fs::read_to_string(self.0.path().join(name)).ok()?;
         text.trim().parse().ok()
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
@@ -129,7 +121,7 @@ fn all_commands_must_succeed() {
 
 #[test]
 fn first_failure_terminates_other_commands() {
-    let dir = TempDir::new("first");
+    let dir = TempDir::new();
     run_test(async |mut heuristics| {
         let pid = dir.path("pid");
         let slow = shell(&format!(
@@ -152,7 +144,7 @@ fn first_failure_terminates_other_commands() {
 
 #[test]
 fn hanging_command_is_killed_with_children() {
-    let dir = TempDir::new("hangs");
+    let dir = TempDir::new();
     run_test_with(&settings(250, 160), async |mut heuristics| {
         let (child, pid) = (dir.path("child"), dir.path("pid"));
         let stubborn = shell(&format!(
@@ -175,7 +167,7 @@ fn hanging_command_is_killed_with_children() {
 
 #[test]
 fn leftover_processes_are_terminated() {
-    let dir = TempDir::new("leaves");
+    let dir = TempDir::new();
     run_test(async |mut heuristics| {
         let pid = dir.path("pid");
         let script = shell(&format!(
@@ -243,7 +235,7 @@ fn execvp_setting_searches_path() {
 
 #[test]
 fn process_limit_includes_terminating_processes() {
-    let dir = TempDir::new("most");
+    let dir = TempDir::new();
     run_test_with(&settings(60_000, 2), async |mut heuristics| {
         let ready = dir.path("ready");
         let stubborn = shell(&format!(
@@ -263,7 +255,7 @@ fn process_limit_includes_terminating_processes() {
 
 #[test]
 fn runs_32_commands_in_parallel() {
-    let dir = TempDir::new("many");
+    let dir = TempDir::new();
     run_test(async |mut heuristics| {
         let all = dir.path("all");
         // Each command exits only once all are running.
@@ -292,7 +284,7 @@ fn keeps_only_last_lines_of_output() {
 
 #[test]
 fn shutdown_terminates_commands() {
-    let dir = TempDir::new("end");
+    let dir = TempDir::new();
     run_test(async |mut heuristics| {
         let pid = dir.path("pid");
         let endless = shell(&format!(

@@ -134,7 +134,7 @@ fn wrong_address_is_an_error() {
 fn has_ipv6() -> bool {
     let has = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
     if !has {
-        println!("skipped: IPv6 is not available");
+        test_support::skip::because("IPv6 is not available");
     }
     has
 }

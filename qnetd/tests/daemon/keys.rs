@@ -37,7 +37,7 @@ impl Keys {
         }
     }
 
-    /// Creates the server's database. Returns false and prints the reason if NSS is not installed.
+    /// Creates the server's database. Skips the test and returns false if NSS is not installed.
     pub(crate) fn install(&self, dir: &Path) -> bool {
         self.install_from(dir, Utc::now())
     }
@@ -49,7 +49,7 @@ impl Keys {
             Ok(database) => database,
             Err(CertError::Exists { .. }) => Database::open(dir, Access::Write).unwrap(),
             Err(missing @ CertError::NoLibrary { .. }) => {
-                eprintln!("skipped: {missing}");
+                test_support::skip::because(missing);
                 return false;
             }
             Err(error) => panic!("{error}"),

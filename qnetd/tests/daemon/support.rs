@@ -1,10 +1,9 @@
 use libqdevice::base::{Millis, NodeId, NodeList, RingId};
 use libqdevice::io::ipc_client;
 use libqdevice::wire::{Deframer, Echo, Init, Message, NodeListKind, NodeListReport, PreInit};
-use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 pub(crate) use test_support::daemon::Daemon;
@@ -17,22 +16,20 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A directory and a loopback address used by one test only.
 pub(crate) struct TestEnv {
-    pub(crate) dir: PathBuf,
+    pub(crate) dir: tempfile::TempDir,
     pub(crate) address: SocketAddr,
 }
 
 impl TestEnv {
     pub(crate) fn new() -> Self {
         let address = free_address().unwrap();
-        let number = address.ip().to_string();
-        let dir = std::env::temp_dir().join(format!("qnetd-{}-{number}", std::process::id()));
-        fs::create_dir(&dir).unwrap();
-        write_clean_state(&dir.join("state")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        write_clean_state(&dir.path().join("state")).unwrap();
         Self { dir, address }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.join(name)
+        self.dir.path().join(name)
     }
 
     /// Returns the command that starts our daemon with the directory and address of this test.
@@ -76,7 +73,7 @@ impl TestEnv {
 
     /// Starts a daemon in the foreground and waits until it is ready.
     pub(crate) fn start_with(&self, command: Command) -> Daemon {
-        Daemon::start(command, &self.dir).unwrap()
+        Daemon::start(command, self.dir.path()).unwrap()
     }
 
     pub(crate) fn client(&self) -> Client {
@@ -92,12 +89,6 @@ impl TestEnv {
     }
 }
 
-impl Drop for TestEnv {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.dir);
-    }
-}
-
 /// Runs a command and returns its output.
 pub(crate) fn output(mut command: Command) -> Output {
     command.stdin(Stdio::null()).output().unwrap()
@@ -107,13 +98,9 @@ pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Whether a C program is installed. Prints a message if not.
+/// Whether a C program is installed. Skips the test if not.
 pub(crate) fn is_installed(program: &str) -> bool {
-    let installed = Path::new(program).is_file();
-    if !installed {
-        println!("skipped: {program} is not installed");
-    }
-    installed
+    !test_support::skip::without(&[program])
 }
 
 /// A test client that can send any message.

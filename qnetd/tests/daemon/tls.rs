@@ -372,7 +372,7 @@ fn missing_database_error_names_the_fix() {
 /// cluster's certificate.
 #[test]
 fn unreadable_database_error_names_its_owner() {
-    if !rustix::process::geteuid().is_root() || !is_installed("/usr/bin/setpriv") {
+    if test_support::skip::without_root() || !is_installed("/usr/bin/setpriv") {
         return;
     }
     let env = TestEnv::new();

@@ -116,7 +116,7 @@ fn port_in_use_is_reported() {
 fn line_of(program: &str, case: &Unavailable) -> String {
     let env = TestEnv::new();
     std::fs::write(env.path("file"), "").unwrap();
-    let dir = env.dir.display().to_string();
+    let dir = env.dir.path().display().to_string();
     let args: Vec<String> = case
         .args
         .iter()

@@ -1,21 +1,21 @@
 use crate::clock;
-use crate::scratch::Scratch;
 use crate::server::ToolReply;
 use anyhow::{Context as _, Result, bail};
 use std::fs;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// A private bus. Dropping it stops the bus.
 pub(crate) struct Bus {
     child: Child,
     address: String,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Bus {
     pub(crate) fn start() -> Result<Self> {
-        let scratch = Scratch::new()?;
+        let scratch = TempDir::new()?;
         let (config, socket) = (scratch.path().join("conf"), scratch.path().join("bus"));
         let address = format!("unix:path={}", socket.display());
         let text = format!(

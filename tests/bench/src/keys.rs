@@ -1,4 +1,3 @@
-use crate::scratch::Scratch;
 use anyhow::Result;
 use chrono::Utc;
 use libqdevice::certs::{
@@ -7,13 +6,14 @@ use libqdevice::certs::{
 };
 use std::fs;
 use std::path::Path;
+use tempfile::TempDir;
 
 /// Cluster name of all TLS clients.
 pub(crate) const CLUSTER: &str = "fleet";
 
 /// Certificate database of the server, and the clients' certificate. Dropping it removes the files.
 pub(crate) struct Keys {
-    dir: Scratch,
+    dir: TempDir,
     pub(crate) cluster: Credential,
 }
 
@@ -22,7 +22,7 @@ impl Keys {
     ///
     /// The clients use P-256, which costs them little CPU.
     pub(crate) fn make(kind: KeyKind) -> Result<Self> {
-        let dir = Scratch::new()?;
+        let dir = TempDir::new()?;
         let authority = Authority::new(generate_key(kind)?, Utc::now())?;
         let key = generate_key(kind)?;
         let server = authority.certify_server(&key, Utc::now())?;

@@ -14,7 +14,6 @@ mod load;
 mod member;
 mod page;
 mod plot;
-mod scratch;
 mod server;
 
 use anyhow::{Context as _, Result, ensure};

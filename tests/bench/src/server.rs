@@ -1,7 +1,6 @@
 use crate::bus::Bus;
 use crate::clock;
 use crate::keys::Keys;
-use crate::scratch::Scratch;
 use anyhow::{Context as _, Result, bail};
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -10,6 +9,7 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tempfile::TempDir;
 use test_support::servers::write_clean_state;
 
 /// Server program to measure.
@@ -25,7 +25,7 @@ pub(crate) struct Server {
     child: Child,
     socket: PathBuf,
     pub(crate) address: SocketAddr,
-    _scratch: Scratch,
+    _scratch: TempDir,
 }
 
 impl Server {
@@ -64,7 +64,7 @@ impl Server {
         port: u16,
         bus: Option<&Bus>,
     ) -> Result<Self> {
-        let scratch = Scratch::new()?;
+        let scratch = TempDir::new()?;
         let file = |name: &str| scratch.path().join(name);
         let manager = UnixDatagram::bind(file("notify"))?;
         manager.set_read_timeout(Some(Duration::from_secs(20)))?;

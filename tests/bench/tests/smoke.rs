@@ -2,17 +2,16 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// Returns the path of our server in the build directory. `None` if the server was not built.
+/// Returns the path of our server in the build directory. Skips the test if the server was not built.
 fn server() -> Option<PathBuf> {
     let beside = PathBuf::from(env!("CARGO_BIN_EXE_bench")).with_file_name("corosync-qnetd");
-    beside.is_file().then_some(beside)
+    (!test_support::skip::without(&[beside.to_str().unwrap()])).then_some(beside)
 }
 
 #[test]
@@ -32,9 +31,7 @@ fn measures_few_clients_with_all_servers() {
 
 #[test]
 fn measures_few_clients_on_a_bus() {
-    let has_bus = ["dbus-daemon", "busctl"]
-        .iter()
-        .all(|name| fs::exists(format!("/usr/bin/{name}")).unwrap());
+    let has_bus = !test_support::skip::without(&["dbus-daemon", "busctl"]);
     let Some(server) = server().filter(|_| has_bus) else {
         return;
     };
@@ -66,15 +63,14 @@ fn measure(server: &Path, arguments: &[&str]) -> String {
 #[test]
 fn killed_benchmark_leaves_no_server() {
     // This server keeps the benchmark's output open while it runs, and never reports that it is ready.
-    let folder = std::env::temp_dir().join(format!("killed-bench-{}", std::process::id()));
-    fs::create_dir(&folder).unwrap();
-    let server = folder.join("server");
+    let folder = tempfile::tempdir().unwrap();
+    let server = folder.path().join("server");
     let script = "#!/bin/sh\necho started\nexec sleep 60\n";
     test_support::script::install(&server, 0o700, script);
     let mut bench = Command::new(env!("CARGO_BIN_EXE_bench"))
         .args(["load", "--only", "ours", "--clients", "2", "--ours"])
         .arg(&server)
-        .env("TMPDIR", &folder)
+        .env("TMPDIR", folder.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
@@ -84,7 +80,6 @@ fn killed_benchmark_leaves_no_server() {
     output.read_line(&mut line).unwrap();
     bench.kill().unwrap();
     bench.wait().unwrap();
-    fs::remove_dir_all(&folder).unwrap();
     assert_eq!(line, "started\n");
     let (over, end) = mpsc::channel();
     std::thread::spawn(move || over.send(output.read_to_end(&mut Vec::new()).is_ok()));

@@ -6,21 +6,20 @@ use e2e::stage::{Programs, Testbed};
 use libqdevice::base::RingId;
 use std::ffi::OsStr;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 const ALL: &str = env!("CARGO_BIN_EXE_loopback-demo");
 
 /// Directory with a fake `corosync-qnetd-tool` that logs its arguments. It comes first in `PATH`.
-struct Tool(PathBuf);
+struct Tool(tempfile::TempDir);
 
 impl Tool {
     /// Creates a tool that runs this line of shell code.
-    fn running(name: &str, line: &str) -> Self {
-        let dir = std::env::temp_dir().join(format!("completions-{}-{name}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        let tool = dir.join("corosync-qnetd-tool");
-        let log = dir.join("calls");
+    fn running(line: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let tool = dir.path().join("corosync-qnetd-tool");
+        let log = dir.path().join("calls");
         let text = format!("#!/bin/sh\necho \"$@\" >> {}\n{line}\n", log.display());
         test_support::script::install(&tool, 0o755, &text);
         Self(dir)
@@ -29,13 +28,7 @@ impl Tool {
     /// Runs a script in a shell and returns its stdout. `None` if the shell is not installed.
     fn in_shell(&self, shell: &[&str], script: &str) -> Option<String> {
         let path = std::env::var("PATH").unwrap();
-        if Command::new(shell[0])
-            .arg("-c")
-            .arg("exit")
-            .output()
-            .is_err()
-        {
-            eprintln!("skipped: {} is not installed", shell[0]);
+        if test_support::skip::without(&shell[..1]) {
             return None;
         }
         // A shell that waits for more input must not block the tests.
@@ -44,10 +37,10 @@ impl Tool {
             .arg("60")
             .args(shell)
             .args(["-c", script])
-            .env("PATH", format!("{}:{path}", self.0.display()))
-            .env("HOME", &self.0)
+            .env("PATH", format!("{}:{path}", self.0.path().display()))
+            .env("HOME", self.0.path())
             .env("TERM", "dumb")
-            .current_dir(&self.0)
+            .current_dir(self.0.path())
             .stdin(Stdio::null());
         let output = command.output().unwrap();
         Some(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -85,13 +78,7 @@ impl Tool {
             functions.display()
         );
         self.in_shell(&["zsh", "-f"], &script)?;
-        Some(fs::read_to_string(self.0.join("calls")).unwrap_or_default())
-    }
-}
-
-impl Drop for Tool {
-    fn drop(&mut self) {
-        fs::remove_dir_all(&self.0).unwrap();
+        Some(fs::read_to_string(self.0.path().join("calls")).unwrap_or_default())
     }
 }
 
@@ -123,7 +110,7 @@ fn completes_names_of_known_clusters() {
         .unwrap();
     let socket = testbed.arbiter_socket();
     let ask = format!("exec {ALL} qnetd-tool -p {} \"$@\"", socket.display());
-    let tool = Tool::running("daemon", &ask);
+    let tool = Tool::running(&ask);
     let words = ["corosync-qnetd-tool", "-l", "-c"];
     for shell in ["bash", "fish"] {
         if let Some(completions) = tool.completions(shell, &words, "lo") {
@@ -140,7 +127,7 @@ fn completes_names_of_known_clusters() {
 
 #[test]
 fn completes_long_options() {
-    let tool = Tool::running("options", "exit 3");
+    let tool = Tool::running("exit 3");
     for shell in ["bash", "fish"] {
         if let Some(completions) = tool.completions(shell, &["corosync-qnetd-tool", "-v"], "--exp")
         {
@@ -162,7 +149,7 @@ fn skips_cluster_names_with_shell_syntax() {
         "good-1",
     ];
     let lines: String = names.map(|name| format!("Cluster \"{name}\":\n")).concat();
-    let tool = Tool::running("names", &format!("cat <<'END'\n{lines}END"));
+    let tool = Tool::running(&format!("cat <<'END'\n{lines}END"));
     let words = ["corosync-qnetd-tool", "-l", "-c"];
     for shell in ["bash", "fish"] {
         if let Some(completions) = tool.completions(shell, &words, "") {
@@ -175,7 +162,7 @@ fn skips_cluster_names_with_shell_syntax() {
             "{calls}"
         );
     }
-    let entries = fs::read_dir(&tool.0)
+    let entries = fs::read_dir(tool.0.path())
         .unwrap()
         .map(|entry| entry.unwrap().file_name());
     let made: Vec<_> = entries

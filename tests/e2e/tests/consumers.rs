@@ -27,11 +27,8 @@ fn testbed() -> Testbed {
 }
 
 fn run(program: &str, args: &[&OsStr]) -> Option<Output> {
-    let output = Command::new(program).args(args).output();
-    if output.is_err() {
-        println!("skipped: {program} is not installed");
-    }
-    output.ok()
+    let run = || Command::new(program).args(args).output().unwrap();
+    (!test_support::skip::without(&[program])).then(run)
 }
 
 /// Returns the stdout of a tool. Panics if the tool fails.

@@ -3,16 +3,15 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 /// A directory with test versions of both programs. They log their arguments and input.
-struct TestPrograms(PathBuf);
+struct TestPrograms(tempfile::TempDir);
 
 impl TestPrograms {
-    fn new(name: &str) -> Self {
-        let folder = std::env::temp_dir().join(format!("hooks-{name}-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
         for (program, script) in [
             (
                 "notify-send",
@@ -20,22 +19,22 @@ impl TestPrograms {
             ),
             ("sendmail", "printf '%s\\n' \"$@\"; cat"),
         ] {
-            let log = folder.join("said");
+            let log = folder.path().join("said");
             let text = format!("#!/bin/sh\n({script}) > '{}'\n", log.display());
-            test_support::script::install(&folder.join(program), 0o755, &text);
+            test_support::script::install(&folder.path().join(program), 0o755, &text);
         }
         Self(folder)
     }
 
     /// Runs an example hook for an event. Returns the logged call, or an empty string if there was none.
     fn run_hook(&self, example: &str, event: &str, new: &str) -> String {
-        let log = self.0.join("said");
+        let log = self.0.path().join("said");
         // The file does not exist before the first call.
         let _ = fs::remove_file(&log);
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/hooks");
         let ended = Command::new(examples.join(example))
             .env_clear()
-            .env("PATH", format!("{}:/usr/bin:/bin", self.0.display()))
+            .env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()))
             .env("COROSYNC_EVENT", event)
             .env("COROSYNC_EVENT_SOURCE", "qnetd")
             .env("COROSYNC_EVENT_NEW", new)
@@ -48,16 +47,9 @@ impl TestPrograms {
     }
 }
 
-impl Drop for TestPrograms {
-    fn drop(&mut self) {
-        // Errors are ignored: the test has ended.
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
 #[test]
 fn desktop_hook_shows_lost_vote_as_urgent() {
-    let programs = TestPrograms::new("desktop");
+    let programs = TestPrograms::new();
     let shown = programs.run_hook("desktop-notification", "vote-changed", "nack");
     let lines: Vec<&str> = shown.lines().collect();
     assert_eq!(
@@ -79,7 +71,7 @@ fn desktop_hook_shows_lost_vote_as_urgent() {
 
 #[test]
 fn mail_hook_reports_losses_only() {
-    let programs = TestPrograms::new("mail");
+    let programs = TestPrograms::new();
     let mail = programs.run_hook("mail", "node-disconnected", "");
     assert!(mail.starts_with("-i\nroot\nTo: root\nSubject: corosync-qnetd on "));
     assert!(mail.contains(": node-disconnected\n"));

@@ -6,12 +6,10 @@ use e2e::stage::{Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::NodeId;
 use libqdevice::wire::{Deframer, Init, Message, PreInit};
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
@@ -177,7 +175,10 @@ fn testbed(journal: &Journal) -> Testbed {
         let wrapped = ["unshare", "--mount", "sh", "-c", INSIDE];
         let wrapped = wrapped.into_iter().map(PathBuf::from);
         let words = words.iter().map(PathBuf::from);
-        wrapped.chain([journal.dir.clone()]).chain(words).collect()
+        wrapped
+            .chain([journal.dir.path().to_owned()])
+            .chain(words)
+            .collect()
     };
     Testbed::new(Programs {
         arbiter: inside(&[env!("CARGO_BIN_EXE_loopback-demo"), "qnetd"]),
@@ -189,23 +190,18 @@ fn testbed(journal: &Journal) -> Testbed {
 
 /// Replacement for journald's socket.
 struct Journal {
-    dir: PathBuf,
+    dir: tempfile::TempDir,
     socket: UnixDatagram,
 }
 
 impl Journal {
-    /// Creates the socket. Prints a message and returns `None` if namespaces are not available.
+    /// Creates the socket. Skips the test and returns `None` if namespaces are not available.
     fn new() -> Option<Self> {
-        let may = rustix::process::geteuid().is_root() && Path::new("/usr/bin/unshare").exists();
-        if !may {
-            eprintln!("skipped: needs root and unshare to create namespaces");
+        if test_support::skip::without_namespaces() {
             return None;
         }
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("journal-{}-{number}", std::process::id());
-        let dir = std::env::temp_dir().join(name);
-        fs::create_dir(&dir).unwrap();
-        let socket = UnixDatagram::bind(dir.join("socket")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let socket = UnixDatagram::bind(dir.path().join("socket")).unwrap();
         Some(Self { dir, socket })
     }
 
@@ -223,12 +219,6 @@ impl Journal {
             }
         });
         entries
-    }
-}
-
-impl Drop for Journal {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 
@@ -277,9 +267,6 @@ impl Entry {
         self.field(name) == value
     }
 }
-
-/// Number that makes the name of the next test directory unique.
-static NEXT: AtomicU8 = AtomicU8::new(1);
 
 /// Cluster name in the simulated corosync.
 const CLUSTER: &str = "loopback";

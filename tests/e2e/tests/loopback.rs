@@ -20,7 +20,7 @@ fn with_each_arbiter(test: fn(Testbed)) {
     test(testbed(ours));
     match upstream_arbiter() {
         Some(path) => test(testbed(vec![path])),
-        None => eprintln!("skipped for the C version of corosync-qnetd: it is not installed"),
+        None => test_support::skip::because("corosync-qnetd is not installed"),
     }
 }
 

@@ -127,8 +127,8 @@ pub fn missing_system() -> Vec<String> {
         ("corosync-quorumtool", "corosync"),
     ];
     let mut missing = Vec::new();
-    if !rustix::process::geteuid().is_root() {
-        missing.push("root is needed to create namespaces".to_owned());
+    if !test_support::skip::may_create_namespaces() {
+        missing.push(test_support::skip::NO_NAMESPACES.to_owned());
     }
     for (name, package) in needed {
         if installed(name).is_none() {

@@ -61,9 +61,7 @@ impl Report {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .skipped += count;
-        for reason in why {
-            println!("skip  {what} ({count} scenarios): {reason}");
-        }
+        println!("skip  {what} ({count} scenarios): {}", why.join("; "));
     }
 
     fn note(&self, scenario: &str, pairing: Pairing, outcome: &Outcome) {

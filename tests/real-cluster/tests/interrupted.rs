@@ -27,7 +27,6 @@ fn missing() -> Vec<String> {
 /// Starts a test run and sends it a signal when corosync runs. Waits until all its processes have
 /// exited.
 fn interrupted_run(folder: &Path, signal: Signal) -> Result<ExitStatus> {
-    fs::create_dir_all(folder)?;
     let mut run = Command::new(PROGRAM)
         .args(["run", "--pairing", "c-c", "--scenario", "isolate1"])
         .env("TMPDIR", folder)
@@ -51,21 +50,14 @@ fn interrupted_run(folder: &Path, signal: Signal) -> Result<ExitStatus> {
     Ok(status)
 }
 
-fn private_folder(name: &str) -> PathBuf {
-    std::env::temp_dir().join(format!(
-        "corosync-test-folder.{}.{name}",
-        std::process::id()
-    ))
-}
-
 #[test]
 fn terminated_run_cleans_up_and_exits_with_130() {
     let missing = missing();
     if !missing.is_empty() {
-        return eprintln!("skipped: {}", missing.join(", "));
+        return test_support::skip::because(missing.join("; "));
     }
-    let folder = private_folder("term");
-    let status = interrupted_run(&folder, Signal::TERM).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let status = interrupted_run(folder.path(), Signal::TERM).unwrap();
     assert_eq!(status.code(), Some(130));
     fs::remove_dir(&folder).expect("nothing is left in it");
 }
@@ -74,12 +66,16 @@ fn terminated_run_cleans_up_and_exits_with_130() {
 fn killed_run_ends_programs_and_can_be_cleaned() {
     let missing = missing();
     if !missing.is_empty() {
-        return eprintln!("skipped: {}", missing.join(", "));
+        return test_support::skip::because(missing.join("; "));
     }
-    let folder = private_folder("kill");
-    interrupted_run(&folder, Signal::KILL).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    interrupted_run(folder.path(), Signal::KILL).unwrap();
     let mut clean = Command::new(PROGRAM);
-    let cleaned = clean.arg("clean").env("TMPDIR", &folder).output().unwrap();
+    let cleaned = clean
+        .arg("clean")
+        .env("TMPDIR", folder.path())
+        .output()
+        .unwrap();
     assert!(cleaned.status.success());
     fs::remove_dir(&folder).expect("nothing is left in it");
 }

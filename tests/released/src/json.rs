@@ -54,13 +54,13 @@ pub(crate) fn names(program: &Path) -> Result<Names> {
 
 /// Adds the output of the certificate programs.
 fn certificates(fields: &mut Fields) -> Result<()> {
-    let dir = std::env::temp_dir().join(format!("released-{}", std::process::id()));
-    std::fs::create_dir_all(dir.join("qnetd"))?;
+    let dir = tempfile::tempdir()?;
+    std::fs::create_dir_all(dir.path().join("qnetd"))?;
     let run = |words: &str| {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let mut env = Env {
             program: "corosync-qnetd-certutil".to_owned(),
-            etc: dir.clone(),
+            etc: dir.path().to_owned(),
             database: None,
             out: &mut out,
             err: &mut err,
@@ -79,7 +79,6 @@ fn certificates(fields: &mut Fields) -> Result<()> {
             .unwrap_or_default();
         (format!("certutil-{name}"), run(&format!("{option} --json")))
     });
-    std::fs::remove_dir_all(&dir)?;
     for (name, output) in outputs {
         fields.add_output(&name, &output)?;
     }

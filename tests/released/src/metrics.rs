@@ -35,7 +35,8 @@ fn first(schema: &Schema, report: &str) -> Result<Value> {
 
 /// Returns the metrics that a tool prints when the daemon sends these reports.
 fn printed(program: &Path, tool: &str, reports: Vec<(&'static str, Value)>) -> Result<Names> {
-    let socket = std::env::temp_dir().join(format!("released-{}-{tool}", std::process::id()));
+    let dir = tempfile::tempdir()?;
+    let socket = dir.path().join("socket");
     let daemon = UnixListener::bind(&socket)?;
     let daemon = thread::spawn(move || {
         for _ in 0..reports.len() {
@@ -47,7 +48,6 @@ fn printed(program: &Path, tool: &str, reports: Vec<(&'static str, Value)>) -> R
         .args([tool, "--metrics", "-p"])
         .arg(&socket)
         .output();
-    std::fs::remove_file(&socket)?;
     let text = String::from_utf8(output?.stdout)?;
     anyhow::ensure!(
         text.lines().count() > 10,

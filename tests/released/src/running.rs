@@ -3,7 +3,7 @@
 use crate::Names;
 use anyhow::{Context, Result, bail, ensure};
 use e2e::stage::{Programs, TOGETHER, Testbed};
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, geteuid, kill_process, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,19 +16,14 @@ use std::thread;
 use std::time::Duration;
 use test_support::bus::{SOCKET, configuration};
 use test_support::namespaces::empty;
-use test_support::script;
+use test_support::{script, skip};
 
 /// Kinds of names that need root, because the daemons run in their own namespaces.
 pub(crate) const KINDS: [&str; 4] = ["dbus", "hook", "journal", "watch"];
 
-/// Returns the names that [`print_names`] prints in its own namespaces. Without root, returns none.
+/// Returns the names that [`print_names`] prints in its own namespaces. Returns none if it must skip them.
 pub(crate) fn names(program: &Path) -> Result<Names> {
-    let is_installed = |name: &&str| Path::new("/usr/bin").join(name).exists();
-    let programs = ["unshare", "dbus-daemon", "busctl", "ip"];
-    if !geteuid().is_root() || !programs.iter().all(is_installed) {
-        eprintln!(
-            "skipped: D-Bus, hooks and journal need root, unshare, dbus-daemon, busctl and ip"
-        );
+    if skip::without_namespaces() || skip::without(&["dbus-daemon", "busctl", "ip"]) {
         return Ok(Names::new());
     }
     // When unshare dies, the kernel kills everything inside.

@@ -38,22 +38,25 @@ fn comparison_finds_missing_names() {
 
 #[test]
 fn list_of_a_release_never_changes() {
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: a complete list needs root");
+    if test_support::skip::without_namespaces()
+        || test_support::skip::without(&["dbus-daemon", "busctl", "ip"])
+    {
         return;
     }
-    let folder = std::env::temp_dir().join(format!("released-lists-{}", std::process::id()));
-    let file = folder.join("1.0.txt");
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("1.0.txt");
     // As `cargo xtask release` runs it.
     let add = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
-        command.args(["add", "1.0"]).arg(&folder).output().unwrap()
+        command
+            .args(["add", "1.0"])
+            .arg(folder.path())
+            .output()
+            .unwrap()
     };
-    fs::create_dir(&folder).unwrap();
     let (added, list) = (add(), fs::read_to_string(&file));
     fs::write(&file, "option of the release\n").unwrap();
     let (refused, kept) = (add(), fs::read_to_string(&file));
-    fs::remove_dir_all(&folder).unwrap();
     assert!(added.status.success(), "{added:?}");
     let list = names(&list.unwrap());
     assert!(list.contains("hook COROSYNC_EVENT") && list.contains("option corosync-qnetd -f"));

@@ -136,8 +136,7 @@ fn recorded() -> PathBuf {
 
 #[test]
 fn tools_understand_older_daemons() {
-    let sockets = env::temp_dir().join(format!("older-programs-{}", std::process::id()));
-    fs::create_dir(&sockets).unwrap();
+    let sockets = tempfile::tempdir().unwrap();
     let mut count = 0;
     for release in fs::read_dir(recorded()).unwrap() {
         for state in fs::read_dir(release.unwrap().path()).unwrap() {
@@ -149,7 +148,7 @@ fn tools_understand_older_daemons() {
                     continue;
                 };
                 count += 1;
-                let socket = sockets.join(count.to_string());
+                let socket = sockets.path().join(count.to_string());
                 serve(&socket, replies.clone());
                 let shown = run_tool(Path::new(TODAY), tool, &socket);
                 if tool == SERVER {
@@ -158,7 +157,6 @@ fn tools_understand_older_daemons() {
             }
         }
     }
-    fs::remove_dir_all(&sockets).unwrap();
     assert!(count > 10, "only {count} daemons are recorded");
 }
 

@@ -8,6 +8,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// A daemon in the foreground. Killed on drop.
 #[derive(Debug)]
@@ -126,7 +127,7 @@ pub struct Server {
     /// The process.
     pub daemon: Daemon,
     address: SocketAddr,
-    folder: PathBuf,
+    folder: TempDir,
 }
 
 impl Server {
@@ -138,24 +139,21 @@ impl Server {
     pub fn start(program: &Path, options: &[&str]) -> io::Result<Self> {
         let address = free_address()?;
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
-        let name = format!("test-server-{}-{ip}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        fs::create_dir(&folder)?;
+        let folder = TempDir::new()?;
         let files = format!(
             "lock_file={0}/lock,local_socket_file={0}/socket",
-            folder.display()
+            folder.path().display()
         );
         let mut command = Command::new(program);
         command.args(["-s", "off", "-l", &ip, "-p", &port, "-S", &files]);
         command.args(options);
-        match Daemon::start(command, &folder) {
+        match Daemon::start(command, folder.path()) {
             Ok(daemon) => Ok(Self {
                 daemon,
                 address,
                 folder,
             }),
             Err(error) => {
-                let _ = fs::remove_dir_all(&folder);
                 let text = format!("cannot start {}: {error}", program.display());
                 Err(io::Error::new(error.kind(), text))
             }
@@ -171,14 +169,6 @@ impl Server {
     /// Returns the path of the socket for the tool.
     #[must_use]
     pub fn socket(&self) -> PathBuf {
-        self.folder.join("socket")
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.daemon.child.kill();
-        let _ = self.daemon.child.wait();
-        let _ = fs::remove_dir_all(&self.folder);
+        self.folder.path().join("socket")
     }
 }

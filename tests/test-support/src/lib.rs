@@ -11,6 +11,7 @@
 //! script        executable scripts
 //! refusing      port that refuses connections
 //! servers       finds the C server and its release, and free addresses; builds our daemons
+//! skip          the one way to skip a test
 //! ```
 
 pub mod bus;
@@ -23,3 +24,4 @@ pub mod refusing;
 pub mod schema;
 pub mod script;
 pub mod servers;
+pub mod skip;

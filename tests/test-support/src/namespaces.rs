@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use crate::skip;
 use std::fs;
 use std::process::Command;
 
@@ -18,8 +19,8 @@ impl IsolatedTest<'_> {
     /// Returns whether this process runs in the test's own namespaces. If not, runs the test `name`
     /// in them.
     ///
-    /// A test must return at once if the result is false. Without root or a required program, the
-    /// test is skipped with a message.
+    /// A test must return at once if the result is false. Without namespaces or a required program, the
+    /// test is skipped.
     ///
     /// # Panics
     ///
@@ -29,16 +30,8 @@ impl IsolatedTest<'_> {
         if std::env::var_os(INSIDE).is_some() {
             return true;
         }
-        if !rustix::process::geteuid().is_root() {
-            eprintln!("skipped: needs root to create namespaces");
+        if skip::without_namespaces() || skip::without(self.programs) {
             return false;
-        }
-        for program in ["unshare"].iter().chain(self.programs) {
-            let is_in = |folder| fs::exists(format!("{folder}/{program}")).unwrap();
-            if !["/usr/sbin", "/usr/bin"].into_iter().any(is_in) {
-                eprintln!("skipped: {program} is not installed");
-                return false;
-            }
         }
         // When unshare dies, the kernel kills everything inside, so no process is left behind.
         let output = Command::new("unshare")
@@ -54,9 +47,12 @@ impl IsolatedTest<'_> {
             .output()
             .unwrap();
         // `print!` is captured: the output appears only if the test fails, and not as the result of another test.
-        print!("{}", String::from_utf8_lossy(&output.stdout));
-        eprint!("{}", String::from_utf8_lossy(&output.stderr));
+        let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+        print!("{out}");
+        eprint!("{err}");
         assert!(output.status.success());
+        assert!(out.contains("running 1 test"), "no test is named {name}");
+        skip::repeat(&err);
         false
     }
 }

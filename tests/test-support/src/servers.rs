@@ -1,9 +1,10 @@
 //! Servers for tests: the C server and ours.
 
+use crate::skip;
 use std::env;
 use std::fmt;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::io::{self, Write as _};
+use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -27,7 +28,7 @@ pub enum Release {
 }
 
 impl CServer {
-    /// Finds the installed C server. Prints a note if there is none.
+    /// Finds the installed C server. Skips the test if there is none.
     ///
     /// The environment variable `C_QNETD` selects another program, and `C_QNETD_VERSION` its
     /// version.
@@ -45,7 +46,7 @@ impl CServer {
         ];
         let found = places.into_iter().map(PathBuf::from).find(|p| p.is_file());
         if found.is_none() {
-            eprintln!("skipped: the C server is not installed (apt-get install corosync-qnetd)");
+            skip::because("corosync-qnetd is not installed");
         }
         found.map(|path| Self {
             version: package_version(&path),
@@ -62,25 +63,24 @@ impl CServer {
 
     /// Fails if there are differences from the expected behaviour.
     ///
-    /// Only prints them if the version of the C server is unknown.
+    /// Skips the test instead if the version of the C server is unknown: the differences may be its own.
     ///
     /// # Panics
     ///
     /// A known release has differences.
     pub fn expect_none(&self, differences: &[String]) {
-        let count = differences.len();
-        let text = differences.join("\n");
-        if self.known_release().is_some() {
-            assert!(differences.is_empty(), "{count} differences:\n{text}");
+        let Some(first) = differences.first() else {
             return;
-        }
-        let _ = writeln!(
-            io::stderr(),
-            "{} {} is not a known version of the C server; {count} differences from {}:\n{text}",
-            self.path.display(),
+        };
+        let (count, text) = (differences.len(), differences.join("\n"));
+        let is_known = self.known_release().is_some();
+        assert!(!is_known, "{count} differences:\n{text}");
+        println!("{text}");
+        skip::because(format!(
+            "the unknown C server {} has {count} differences from {}, such as {first}",
             self.version,
             Release::NEWEST,
-        );
+        ));
     }
 
     fn known_release(&self) -> Option<Release> {
@@ -223,8 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_version_reports_differences() {
-        server("3.0.4-1").expect_none(&["one".into()]);
+    fn unknown_version_counts_as_newest() {
         assert_eq!(server("3.0.4-1").release(), Release::NEWEST);
     }
 

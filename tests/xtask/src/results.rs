@@ -250,12 +250,11 @@ error: 3 targets failed:
         };
         let script = "echo 'FAIL  a b 1 s'; exit 1";
         results.check_many("three", shell(script), ScenarioReader::default());
-        let output = std::env::temp_dir().join(format!("xtask-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
         let script = "echo 'ok    c d 1 s'; echo 'FAIL  e f 1 s' >&2; exit 1";
-        let started = Background::start("four", shell(script), output.clone());
+        let started = Background::start("four", shell(script), dir.path().join("output"));
         results.check_many("five", shell("exit 1"), ScenarioReader::default());
         results.finish("four", started, ScenarioReader::default());
-        std::fs::remove_file(output).unwrap();
         let failed = ["one", "scenario a b", "five", "scenario e f"];
         let expected = Results {
             passed: 2,

@@ -123,17 +123,15 @@ mod tests {
 
     #[test]
     fn lists_hooks_that_run_and_others() {
-        let dir = std::env::temp_dir().join(format!("doctor-hooks-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
-            test_support::script::install(&dir.join(name), mode, "#!/bin/sh\n");
-        }
-        let found = hooks(&dir);
-        fs::remove_dir_all(&dir).unwrap();
-        if !rustix::process::geteuid().is_root() {
-            eprintln!("skipped: needs root, who must own the hooks");
+        // Root must own the hooks.
+        if test_support::skip::without_root() {
             return;
         }
+        let dir = tempfile::tempdir().unwrap();
+        for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
+            test_support::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
+        }
+        let found = hooks(dir.path());
         let texts: Vec<&str> = found.iter().map(|finding| &*finding.text).collect();
         let [refused, runs, skipped] = texts[..] else {
             panic!("{texts:?}");

@@ -293,17 +293,16 @@ mod tests {
     }
 
     /// Configuration files of a node in a temporary directory.
-    struct Node(PathBuf);
+    struct Node(tempfile::TempDir);
 
     impl Node {
-        fn new(name: &str, conf: &str) -> Self {
-            let dir = std::env::temp_dir().join(format!("doctor-{}-{name}", std::process::id()));
-            fs::create_dir_all(&dir).unwrap();
-            fs::write(dir.join("conf"), conf).unwrap();
+        fn new(conf: &str) -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join("conf"), conf).unwrap();
             let answer = r#"{"schema":1,"side":"node","result":"error","findings":[
                 {"severity":"error","text":"It has ended","remedy":"renew it"}]}"#;
             let script = format!("#!/bin/sh\ncat <<'END'\n{answer}\nEND\n");
-            test_support::script::install(&dir.join("certutil"), 0o755, &script);
+            test_support::script::install(&dir.path().join("certutil"), 0o755, &script);
             Self(dir)
         }
 
@@ -318,7 +317,7 @@ mod tests {
         }
 
         fn places(&self) -> Places {
-            let place = |name: &str| self.0.join(name);
+            let place = |name: &str| self.0.path().join(name);
             Places {
                 conf: place("conf"),
                 proxmox: place("pve"),
@@ -348,12 +347,6 @@ mod tests {
         }
     }
 
-    impl Drop for Node {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
-        }
-    }
-
     fn conf() -> String {
         include_str!("example.conf").to_owned()
     }
@@ -365,7 +358,7 @@ mod tests {
     #[test]
     fn reports_two_node_beside_device() {
         let conf = conf().replace("quorum {", "quorum {\n two_node: 1");
-        let (text, worst) = Node::new("two-node", &conf).examined();
+        let (text, worst) = Node::new(&conf).examined();
         assert!(
             text.contains(
                 "ERROR    corosync.conf, line 6: corosync does not start with quorum.two_node"
@@ -378,7 +371,7 @@ mod tests {
     #[test]
     fn reports_missing_device_with_its_lines() {
         let conf = conf().replace("device {", "other {");
-        let (text, _) = Node::new("no-device", &conf).examined();
+        let (text, _) = Node::new(&conf).examined();
         assert!(
             text.contains("has no quorum device\n         Fix: add"),
             "{text}"
@@ -388,8 +381,8 @@ mod tests {
 
     #[test]
     fn proposes_shared_file_on_proxmox() {
-        let node = Node::new("proxmox", &conf().replace("device {", "other {"));
-        fs::write(node.0.join("pve"), "").unwrap();
+        let node = Node::new(&conf().replace("device {", "other {"));
+        fs::write(node.0.path().join("pve"), "").unwrap();
         let (text, _) = node.examined();
         assert!(
             text.contains("Fix: run pvecm qdevice setup ADDRESS"),
@@ -401,7 +394,7 @@ mod tests {
         );
         assert!(text.contains("\n           device {\n"), "{text}");
         let conf = conf().replace("device {", "device {\n sync_timeout: 5000");
-        fs::write(node.0.join("conf"), conf).unwrap();
+        fs::write(node.0.path().join("conf"), conf).unwrap();
         let (text, _) = node.examined();
         assert!(text.contains("in the file that all nodes share:"), "{text}");
         assert!(!text.contains("on every node, then run"), "{text}");
@@ -409,7 +402,7 @@ mod tests {
 
     #[test]
     fn reports_stopped_corosync() {
-        let (text, _) = Node::new("no-corosync", &conf()).examined();
+        let (text, _) = Node::new(&conf()).examined();
         assert!(
             text.contains("ERROR    corosync does not answer: Error CS_ERR_LIBRARY"),
             "{text}"
@@ -420,7 +413,7 @@ mod tests {
     fn reports_reachable_server_without_tls() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (text, _) = Node::new("server", &conf_with_port(port)).examined();
+        let (text, _) = Node::new(&conf_with_port(port)).examined();
         assert!(text.contains("accepts connections at 127.0.0.1"), "{text}");
         assert!(
             text.contains("tls: off: anybody on the network path can change votes"),
@@ -435,7 +428,7 @@ mod tests {
     #[test]
     fn reports_unreachable_server_with_fix() {
         let port = RefusingPort::reserve();
-        let node = Node::new("no-server", &conf_with_port(port.address().port()));
+        let node = Node::new(&conf_with_port(port.address().port()));
         let (text, worst) = node.examined();
         assert!(
             text.contains("ERROR    Cannot connect to the server"),
@@ -450,16 +443,16 @@ mod tests {
 
     #[test]
     fn forecast_warns_about_watchdog() {
-        let node = Node::new("watchdog", &conf());
+        let node = Node::new(&conf());
         let risky = || text(&risky_settings(&node.places()), "Fix");
         assert_eq!(risky(), "");
-        fs::write(node.0.join("sbd"), "SBD_WATCHDOG_TIMEOUT=5").unwrap();
+        fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5").unwrap();
         assert!(risky().contains("a node may be reset while it waits for the quorum device"));
     }
 
     #[test]
     fn known_findings_need_no_network() {
-        let node = Node::new("known", &conf());
+        let node = Node::new(&conf());
         let mut known = Vec::new();
         let all = node.findings_after(&mut |findings| known = findings.to_vec());
         assert_eq!(known, all[..known.len()]);
@@ -472,14 +465,14 @@ mod tests {
     #[test]
     fn reports_servers_that_fail_together() {
         let conf = conf().replace("host: 127.0.0.1", "host: 127.0.0.1, localhost");
-        let (text, _) = Node::new("same-host", &conf).examined();
+        let (text, _) = Node::new(&conf).examined();
         assert!(
             text.contains("The servers 127.0.0.1 and localhost are the same machine"),
             "{text}"
         );
         assert!(!text.contains("is a node of this cluster"), "{text}");
         let conf = conf.replace("nodeid: 1", "nodeid: 1\n ring1_addr: 127.0.0.1");
-        let (text, _) = Node::new("same-host", &conf).examined();
+        let (text, _) = Node::new(&conf).examined();
         assert!(
             text.contains("The server 127.0.0.1 is a node of this cluster"),
             "{text}"
@@ -488,22 +481,22 @@ mod tests {
 
     #[test]
     fn tls_includes_findings_of_certificate_program() {
-        let node = Node::new("tls", &conf().replace("tls: off", "tls: required"));
+        let node = Node::new(&conf().replace("tls: off", "tls: required"));
         let (text, _) = node.examined();
         assert!(
             text.contains("ERROR    It has ended\n         Fix: renew it"),
             "{text}"
         );
         let usage = "#!/bin/sh\necho usage\n";
-        test_support::script::install(&node.0.join("certutil"), 0o755, usage);
+        test_support::script::install(&node.0.path().join("certutil"), 0o755, usage);
         assert!(node.examined().0.contains("does not support --check"));
-        fs::remove_file(node.0.join("certutil")).unwrap();
+        fs::remove_file(node.0.path().join("certutil")).unwrap();
         assert!(node.examined().0.contains("No such file"));
     }
 
     #[test]
     fn json_matches_text_and_schema() {
-        let node = Node::new("json", &conf().replace("tls: off", "tls: required"));
+        let node = Node::new(&conf().replace("tls: off", "tls: required"));
         let report = node.report();
         assert_eq!(report["report"], "qdevice-doctor");
         assert_eq!(report["result"], "error");
@@ -538,7 +531,7 @@ mod tests {
                 "Unknown decision algorithm best",
             ),
         ] {
-            let (text, worst) = Node::new("refused", &conf().replace(from, to)).examined();
+            let (text, worst) = Node::new(&conf().replace(from, to)).examined();
             assert!(text.contains(expected), "{text}");
             assert_eq!(worst, Severity::Error);
         }
@@ -546,16 +539,16 @@ mod tests {
 
     #[test]
     fn device_votes_must_suit_algorithm() {
-        let report = |from, to| Node::new("votes", &conf().replace(from, to)).examined().0;
+        let report = |from, to| Node::new(&conf().replace(from, to)).examined().0;
         assert!(
             report("votes: 1", "votes: 2")
                 .contains("does not start unless quorum.device.votes is 1")
         );
         assert!(report("votes: 1", "").contains("does not start unless"));
         let lms = conf().replace("algorithm: ffsplit", "algorithm: lms");
-        let suits = Node::new("votes", &lms).examined().0;
+        let suits = Node::new(&lms).examined().0;
         assert!(!suits.contains("The device has"), "{suits}");
-        let three = Node::new("votes", &lms.replace("votes: 1", "votes: 3"));
+        let three = Node::new(&lms.replace("votes: 1", "votes: 3"));
         assert!(
             three
                 .examined()
@@ -566,9 +559,9 @@ mod tests {
 
     #[test]
     fn checks_watchdog_only_if_sbd_is_active() {
-        let node = Node::new("sbd", &conf());
+        let node = Node::new(&conf());
         assert!(!node.examined().0.contains("SBD"));
-        fs::write(node.0.join("sbd"), "SBD_WATCHDOG_TIMEOUT=5\n").unwrap();
+        fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5\n").unwrap();
         assert!(node.examined().0.contains("set SBD_WATCHDOG_TIMEOUT=35 in"));
     }
 }

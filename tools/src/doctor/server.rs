@@ -277,71 +277,57 @@ mod tests {
     /// User id and group id of an unprivileged user.
     const USER: (u32, u32) = (65_534, 65_534);
 
-    /// Directory that is removed on drop.
-    struct Dir(PathBuf);
-
-    impl Dir {
-        fn new(name: &str) -> Self {
-            let dir =
-                std::env::temp_dir().join(format!("server-doctor-{}-{name}", std::process::id()));
-            fs::create_dir_all(&dir).unwrap();
-            Self(dir)
-        }
-    }
-
-    impl Drop for Dir {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
-        }
-    }
-
-    fn is_root() -> bool {
-        let is_root = rustix::process::geteuid().is_root();
-        if !is_root {
-            eprintln!("skipped: needs root to change owners");
-        }
-        is_root
-    }
-
     #[test]
     fn proposed_owner_can_read_the_database() {
-        if !is_root() {
+        if test_support::skip::without_root() {
             return;
         }
-        let dir = Dir::new("owner");
-        fs::write(dir.0.join("key4.db"), "").unwrap();
-        fs::set_permissions(dir.0.join("key4.db"), fs::Permissions::from_mode(0o600)).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("key4.db"), "").unwrap();
+        fs::set_permissions(
+            dir.path().join("key4.db"),
+            fs::Permissions::from_mode(0o600),
+        )
+        .unwrap();
         // The C package leaves such files.
-        fs::write(dir.0.join("noise.txt"), "a7").unwrap();
-        fs::set_permissions(dir.0.join("noise.txt"), fs::Permissions::from_mode(0o600)).unwrap();
-        let finding = check_access(&dir.0, USER).unwrap();
+        fs::write(dir.path().join("noise.txt"), "a7").unwrap();
+        fs::set_permissions(
+            dir.path().join("noise.txt"),
+            fs::Permissions::from_mode(0o600),
+        )
+        .unwrap();
+        let finding = check_access(dir.path(), USER).unwrap();
         assert_eq!(finding.severity, Severity::Error);
         apply(&finding);
-        chown(dir.0.join("noise.txt"), Some(0), Some(0)).unwrap();
-        assert_eq!(check_access(&dir.0, USER), None);
+        chown(dir.path().join("noise.txt"), Some(0), Some(0)).unwrap();
+        assert_eq!(check_access(dir.path(), USER), None);
     }
 
     #[test]
     fn proposed_mode_hides_the_private_keys() {
-        let dir = Dir::new("mode");
-        fs::set_permissions(&dir.0, fs::Permissions::from_mode(0o755)).unwrap();
-        fs::write(dir.0.join("key4.db"), "").unwrap();
-        fs::set_permissions(dir.0.join("key4.db"), fs::Permissions::from_mode(0o644)).unwrap();
-        let own = fs::metadata(&dir.0).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(dir.path().join("key4.db"), "").unwrap();
+        fs::set_permissions(
+            dir.path().join("key4.db"),
+            fs::Permissions::from_mode(0o644),
+        )
+        .unwrap();
+        let own = fs::metadata(dir.path()).unwrap();
         let user = (own.uid(), own.gid());
-        let finding = check_access(&dir.0, user).unwrap();
+        let finding = check_access(dir.path(), user).unwrap();
         assert!(finding.text.starts_with("Every user"), "{finding:?}");
         apply(&finding);
-        assert_eq!(check_access(&dir.0, user), None);
+        assert_eq!(check_access(dir.path(), user), None);
     }
 
     #[test]
     fn proposed_directory_can_hold_the_state() {
-        if !is_root() {
+        if test_support::skip::without_root() {
             return;
         }
-        let dir = Dir::new("state");
-        let state = dir.0.join("state");
+        let dir = tempfile::tempdir().unwrap();
+        let state = dir.path().join("state");
         for break_it in [
             |_: &Path| (),
             |state: &Path| chown(state, Some(0), Some(0)).unwrap(),
@@ -363,20 +349,20 @@ mod tests {
         if !isolated.is_inside("doctor::server::tests::reports_full_file_system") {
             return;
         }
-        let dir = Dir::new("full");
+        let dir = tempfile::tempdir().unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=2m", "tmpfs"])
-            .arg(&dir.0)
+            .arg(dir.path())
             .status();
         assert!(mounted.unwrap().success());
-        let file = dir.0.join("file");
-        assert_eq!(check_state(&dir.0, None).severity, Severity::Ok);
+        let file = dir.path().join("file");
+        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
         fs::write(&file, vec![0; 3 << 19]).unwrap();
-        let finding = check_state(&dir.0, None);
+        let finding = check_state(dir.path(), None);
         assert!(finding.text.contains("is full"), "{finding:?}");
         fs::remove_file(&file).unwrap();
-        assert_eq!(check_state(&dir.0, None).severity, Severity::Ok);
-        let unmounted = Command::new("umount").arg(&dir.0).status();
+        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        let unmounted = Command::new("umount").arg(dir.path()).status();
         assert!(unmounted.unwrap().success());
     }
 

@@ -177,9 +177,9 @@ const EVENTS: usize = 16;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::test_dir::TestDir;
     use crate::ipc::SendMode;
     use std::path::Path;
+    use tempfile::TempDir;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixStream;
 
@@ -211,7 +211,7 @@ mod tests {
 
     #[tokio::test]
     async fn replies_and_closes_connection() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 10);
         let mut tool = UnixStream::connect(&path).await.unwrap();
@@ -225,7 +225,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_shutdown_after_reply() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 10);
         let mut tool = UnixStream::connect(&path).await.unwrap();
@@ -239,7 +239,7 @@ mod tests {
 
     /// Replies piece by piece and returns what the client reads.
     async fn reply_in_pieces(mode: SendMode, pieces: &[&str]) -> String {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 10);
         let mut tool = UnixStream::connect(&path).await.unwrap();
@@ -273,7 +273,7 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_command_over_limit() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 10);
         let mut tool = UnixStream::connect(&path).await.unwrap();
@@ -291,7 +291,7 @@ mod tests {
 
     #[tokio::test]
     async fn disconnects_clients_over_limit() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 1);
         let mut first = UnixStream::connect(&path).await.unwrap();
@@ -308,7 +308,7 @@ mod tests {
 
     #[tokio::test]
     async fn watchers_do_not_block_other_clients() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 1);
         let mut watcher = UnixStream::connect(&path).await.unwrap();
@@ -332,7 +332,7 @@ mod tests {
 
     #[tokio::test]
     async fn disconnected_watcher_ends_its_lines() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let mut ipc = server(&path, 1);
         let mut watcher = UnixStream::connect(&path).await.unwrap();
@@ -345,7 +345,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn silent_ipc_client_times_out() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let _ipc = server(&path, 1);
         let silent = UnixStream::connect(&path).await.unwrap();

@@ -160,9 +160,9 @@ fn saturating(size: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::test_dir::TestDir;
     use std::os::unix::fs::PermissionsExt;
     use std::os::unix::net::UnixStream;
+    use tempfile::TempDir;
 
     fn options(path: &Path) -> IpcOptions {
         IpcOptions {
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn replaces_only_stale_socket() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         drop(StdListener::bind(&path).unwrap());
         let living = IpcSocket::bind(&options(&path)).unwrap();
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn keeps_file_that_is_not_a_socket() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("precious");
         fs::write(&path, "data").unwrap();
         assert!(IpcSocket::bind(&options(&path)).is_err());
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn keeps_socket_of_successor() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let first = IpcSocket::bind(&options(&path)).unwrap();
         fs::remove_file(&path).unwrap();
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn applies_umask_and_group() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("socket");
         let own_group = fs::metadata(dir.path()).unwrap().gid();
         let options = IpcOptions {

@@ -89,7 +89,7 @@ const FACILITY_DAEMON: u8 = 3 << 3;
 mod tests {
     use super::super::fields::Fields;
     use super::*;
-    use crate::io::test_dir::TestDir;
+    use tempfile::TempDir;
 
     fn received(daemon: &UnixDatagram) -> String {
         let mut buffer = [0; 1024];
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn reconnects_after_restart_of_syslog() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("log");
         let mut syslog = Syslog {
             path: path.clone(),
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn missing_syslog_loses_only_the_line() {
-        let dir = TestDir::new();
+        let dir = TempDir::new().unwrap();
         let path = dir.path().join("log");
         let mut syslog = Syslog {
             path: path.clone(),

@@ -9,37 +9,32 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
 /// Temporary directory, removed on drop.
-struct Folder(PathBuf);
+struct Folder(tempfile::TempDir);
 
 impl Folder {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("hooks.{}.{name}", std::process::id()));
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path();
         fs::create_dir_all(path.join("hooks.d")).unwrap();
         fs::set_permissions(path.join("hooks.d"), Permissions::from_mode(0o755)).unwrap();
-        Self(path)
+        Self(dir)
     }
 
     fn hooks(&self) -> PathBuf {
-        self.0.join("hooks.d")
+        self.0.path().join("hooks.d")
     }
 
     /// Adds a shell script. `$OUT` in it names an output file in this directory.
     fn add(&self, name: &str, mode: u32, script: &str) -> PathBuf {
         let path = self.hooks().join(name);
-        let out = self.0.join("out").display().to_string();
+        let out = self.0.path().join("out").display().to_string();
         let script = script.replace("$OUT", &out);
         test_support::script::install(&path, mode, &format!("#!/bin/sh\n{script}\n"));
         path
     }
 
     fn out(&self) -> String {
-        fs::read_to_string(self.0.join("out")).unwrap_or_default()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        fs::read_to_string(self.0.path().join("out")).unwrap_or_default()
     }
 }
 
@@ -100,7 +95,7 @@ const LONG: Duration = Duration::from_secs(30);
 
 #[test]
 fn hook_gets_only_event_variables() {
-    let folder = Folder::new("environment");
+    let folder = Folder::new();
     folder.add(
         "tell",
         0o755,
@@ -136,7 +131,7 @@ fn hook_gets_only_event_variables() {
 
 #[test]
 fn hooks_get_events_in_order() {
-    let folder = Folder::new("order");
+    let folder = Folder::new();
     folder.add("tell", 0o755, "echo $COROSYNC_EVENT_NODE >> $OUT");
     let silent = EventKind::MembershipReported {
         ring: RingId::new(1, 8),
@@ -152,7 +147,7 @@ fn hooks_get_events_in_order() {
 
 #[test]
 fn late_hook_is_killed_with_its_children() {
-    let folder = Folder::new("late");
+    let folder = Folder::new();
     folder.add(
         "hang",
         0o755,
@@ -161,7 +156,7 @@ fn late_hook_is_killed_with_its_children() {
     // On a busy machine the hook may need longer than the first limit to write everything.
     let served = [200, 2_000, 20_000].map(Duration::from_millis).into_iter();
     let served = served.map(|patience| {
-        let _ = fs::remove_file(folder.0.join("out"));
+        let _ = fs::remove_file(folder.0.path().join("out"));
         serve(&folder.hooks(), patience, [vote(1), vote(2)]);
         folder.out()
     });
@@ -173,7 +168,7 @@ fn late_hook_is_killed_with_its_children() {
 
 #[test]
 fn background_children_of_hook_are_killed() {
-    let folder = Folder::new("left");
+    let folder = Folder::new();
     folder.add("leave", 0o755, "sleep 1000 & echo $! > $OUT");
     serve(&folder.hooks(), LONG, [vote(1)]);
     assert!(ends(folder.out().trim()));
@@ -181,7 +176,7 @@ fn background_children_of_hook_are_killed() {
 
 #[test]
 fn rejects_hooks_writable_by_others() {
-    let folder = Folder::new("trust");
+    let folder = Folder::new();
     let good = folder.add("20-good", 0o755, "true");
     let bad = folder.add("10-bad", 0o775, "true");
     folder.add("note", 0o644, "no program");
@@ -210,7 +205,7 @@ fn rejects_hooks_writable_by_others() {
 
 #[test]
 fn skips_backups_and_disabled_hooks() {
-    let folder = Folder::new("names");
+    let folder = Folder::new();
     let run = [
         "10-mail.py",
         "20_page",
@@ -249,7 +244,7 @@ fn skips_backups_and_disabled_hooks() {
 
 #[test]
 fn runs_at_most_16_hooks() {
-    let folder = Folder::new("many");
+    let folder = Folder::new();
     for number in 10..40 {
         folder.add(&number.to_string(), 0o755, "true");
     }

@@ -132,7 +132,7 @@ mod tests {
         // SAFETY: the library only contains tables.
         let library = match unsafe { libloading::Library::new("libcorosync_common.so.4") } {
             Ok(library) => library,
-            Err(error) => return eprintln!("skipped: {error}"),
+            Err(error) => return test_support::skip::because(error),
         };
         // SAFETY: `const char *cs_strerror(cs_error_t)` of corotypes.h.
         let cs_strerror = unsafe {

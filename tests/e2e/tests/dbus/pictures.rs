@@ -22,7 +22,10 @@ use std::{env, fs};
 
 /// Folder for the pictures. `None` if nobody wants any.
 fn folder(test: &str) -> Option<PathBuf> {
-    let folder = env::var_os("COCKPIT_PICTURES")?;
+    let Some(folder) = env::var_os("COCKPIT_PICTURES") else {
+        test_support::skip::because("COCKPIT_PICTURES is not set");
+        return None;
+    };
     is_inside(&format!("pictures::{test}")).then(|| folder.into())
 }
 

@@ -50,8 +50,7 @@ fn changes_need_root_or_polkit() {
     let refused = error_output(&dismiss("nobody", 2));
     assert!(refused.contains("polkit does not answer"), "{refused}");
 
-    if !fs::exists(POLKITD).unwrap() {
-        eprintln!("skipped with polkit: polkitd is not installed");
+    if test_support::skip::without(&[POLKITD]) {
         return;
     }
     let _polkit = start_polkit();

@@ -21,7 +21,7 @@ fn check_with_promtool(text: &str) {
     command.args(["check", "metrics"]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let Ok(mut child) = command.stdout(Stdio::null()).spawn() else {
-        println!("skipped: promtool is not installed");
+        test_support::skip::because("promtool is not installed");
         return;
     };
     // Fails if the program exits without reading.

@@ -44,7 +44,7 @@ fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32
         .args(["--tool", &format!("'{ALL}' {tool}"), "--socket"])
         .arg(socket);
     let Ok(output) = command.output() else {
-        println!("skipped: python3 is not installed");
+        test_support::skip::because("python3 is not installed");
         return None;
     };
     Some((

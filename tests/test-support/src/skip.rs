@@ -1,0 +1,99 @@
+//! The one way to skip a test, or a part of it.
+//!
+//! ```text
+//! if skip::without(&["certutil"]) || skip::without_namespaces() {
+//!     return;
+//! }
+//! ```
+//!
+//! `cargo test` has no result "skipped" and prints `ok`. So a skip prints the line `skip  TEST: REASON`, and
+//! `cargo xtask test` counts that test as skipped. Call these functions in the test's own thread, which has its name.
+
+use std::fmt::Display;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+use std::{env, thread};
+
+const MARK: &str = "skip  ";
+
+/// Reports the current test as skipped.
+pub fn because(reason: impl Display) {
+    let reason = reason.to_string();
+    let reason = reason.trim().replace('\n', " ");
+    let thread = thread::current();
+    let line = format!("{MARK}{}: {reason}\n", thread.name().unwrap_or("a test"));
+    // `eprintln!` would be captured.
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
+/// Skips the test if one of these programs or absolute paths is missing. Returns whether it is skipped.
+///
+/// Add the package to `NEEDS` in `tests/xtask/src/setup.rs`, so that CI has it.
+#[must_use]
+pub fn without(files: &[&str]) -> bool {
+    let missing = files.iter().find(|file| !is_installed(file));
+    missing
+        .inspect(|file| because(format!("{file} is not installed")))
+        .is_some()
+}
+
+/// Skips the test if it may not create namespaces. Returns whether it is skipped.
+#[must_use]
+pub fn without_namespaces() -> bool {
+    unless(may_create_namespaces(), NO_NAMESPACES)
+}
+
+/// Skips the test if it may not change users and owners. Returns whether it is skipped.
+#[must_use]
+pub fn without_root() -> bool {
+    unless(rustix::process::geteuid().is_root(), "needs root")
+}
+
+/// Reason of [`without_namespaces`].
+pub const NO_NAMESPACES: &str = "no permission to create namespaces";
+
+/// Returns whether the machine permits namespaces. Root in a container often may not create them.
+#[must_use]
+pub fn may_create_namespaces() -> bool {
+    static MAY: LazyLock<bool> = LazyLock::new(|| {
+        let kinds = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
+        let tried = Command::new("unshare").args(kinds).arg("true").output();
+        tried.is_ok_and(|output| output.status.success())
+    });
+    *MAY
+}
+
+/// Reports the skips in the standard error of a child process as skips of the current test.
+pub fn repeat(stderr: &str) {
+    let skips = stderr.lines().filter_map(|line| line.strip_prefix(MARK));
+    for (_, reason) in skips.filter_map(|skip| skip.split_once(": ")) {
+        because(reason);
+    }
+}
+
+fn unless(is_possible: bool, reason: &str) -> bool {
+    if !is_possible {
+        because(reason);
+    }
+    !is_possible
+}
+
+fn is_installed(file: &str) -> bool {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let mut folders = env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
+    // An absolute path replaces the folder.
+    folders.any(|folder| Path::join(&folder, file).is_file())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_programs_and_paths() {
+        assert!(is_installed("sh") && is_installed("/bin/sh"));
+        assert!(!is_installed("no-such-program") && !is_installed("/no/sh"));
+    }
+}
