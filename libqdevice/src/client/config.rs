@@ -114,7 +114,10 @@ impl ClientConfig {
         let heuristics = heuristics(cmap, settings, &mut notices)?;
         let nodes = configured_nodes(cmap)?;
         let heartbeat = heartbeat(timeouts.normal, settings, &mut notices);
-        let host = cmap.text(HOST).ok_or(ConfigFault::NoHost)?.into_owned();
+        let mut host = cmap.text(HOST).ok_or(ConfigFault::NoHost)?.into_owned();
+        if let Some(more) = more_hosts(cmap) {
+            host = format!("{host},{more}");
+        }
         let servers = checked_names(&host)?.len();
         if servers % 2 == 0 {
             notices.push(Notice::EvenNumberOfServers(servers));
@@ -154,7 +157,7 @@ impl ClientConfig {
 }
 
 impl ClientConfig {
-    /// Returns one configuration for each server, in the order of `quorum.device.net.host`.
+    /// Returns one configuration for each server, in the order of `host` and `more_hosts`.
     pub fn each_server(&self) -> Vec<Self> {
         if !self.has_several_servers {
             return vec![self.clone()];
@@ -170,6 +173,12 @@ impl ClientConfig {
 /// Splits the value of `quorum.device.net.host`, which can name several servers.
 pub fn server_names(hosts: &str) -> impl Iterator<Item = &str> {
     hosts.split(',').map(str::trim)
+}
+
+/// Returns the servers that follow `host`. pcs and crmsh take `host` for one name and ignore this key.
+fn more_hosts(cmap: &CmapSnapshot) -> Option<String> {
+    let more = cmap.text("quorum.device.net.more_hosts")?;
+    (!more.is_empty()).then(|| more.into_owned())
 }
 
 /// Returns the servers in the value of `quorum.device.net.host`. Rejects empty and repeated names.
@@ -337,8 +346,23 @@ fn connect_timeout(
         .transpose()
 }
 
+/// Reads `force_ip_version`: a number, or a word beside `more_hosts`.
+///
+/// A daemon that does not know `more_hosts` would cast the vote of `host` alone, while another partition has the vote of the
+/// other servers. Such a daemon does not start with a word here, so the word is required.
 fn addresses(cmap: &CmapSnapshot) -> Result<AddressFamily, ConfigFault> {
     let text = cmap.text("quorum.device.net.force_ip_version");
+    if more_hosts(cmap).is_some() {
+        return match text.as_deref() {
+            Some("any") => Ok(AddressFamily::Any),
+            Some("ipv4") => Ok(AddressFamily::V4),
+            Some("ipv6") => Ok(AddressFamily::V6),
+            Some(_) | None => Err(ConfigFault::NotValid(
+                "With more_hosts, set quorum.device.net.force_ip_version to any, ipv4 or ipv6. That stops daemons which \
+                 would use only the first server. The current",
+            )),
+        };
+    }
     match text.map_or(Some(0), |text| number(&text, 10)) {
         Some(0) => Ok(AddressFamily::Any),
         Some(4) => Ok(AddressFamily::V4),
@@ -560,6 +584,30 @@ pub(super) mod tests {
                 text
             );
         }
+    }
+
+    #[test]
+    fn more_hosts_follow_host_and_need_a_word() {
+        let with_more = |more: &str, version: Option<&str>| {
+            read(&[
+                ("quorum.device.net.more_hosts", Some(more.into())),
+                (
+                    "quorum.device.net.force_ip_version",
+                    version.map(Into::into),
+                ),
+            ])
+        };
+        let config = with_more("b,c", Some("ipv6")).unwrap();
+        let hosts: Vec<_> = config.each_server().into_iter().map(|c| c.host).collect();
+        assert_eq!(hosts, ["qnetd.example", "b", "c"]);
+        assert_eq!(config.addresses, AddressFamily::V6);
+        for accepted_by_c in [None, Some("0"), Some("4")] {
+            let fault = with_more("b,c", accepted_by_c).unwrap_err().to_string();
+            assert!(fault.contains("to any, ipv4 or ipv6"), "{fault}");
+        }
+        let repeated = with_more("b,qnetd.example", Some("any"));
+        assert_eq!(repeated, Err(ConfigFault::BadServerList));
+        assert!(!with_more("", None).unwrap().has_several_servers);
     }
 
     #[test]
