@@ -1,130 +1,78 @@
-//! Validates JSON with docs/json-schema.json. Supports only the keywords used there.
+//! Validates JSON with docs/json-schema.json.
 
 use serde_json::{Value, json};
 
 /// A JSON schema.
 #[derive(Debug, Clone)]
-pub struct Schema {
-    rules: Value,
-    /// Rejects fields and words that the schema does not name.
-    is_strict: bool,
-}
+pub struct Schema(Value);
 
 impl Schema {
     /// Returns the schema in docs/, as readers of the reports use it. It allows fields and words of later releases.
     #[must_use]
     pub fn published() -> Self {
         let text = include_str!("../../../docs/json-schema.json");
-        Self {
-            rules: serde_json::from_str(text).unwrap_or_default(),
-            is_strict: false,
-        }
+        Self(serde_json::from_str(text).unwrap_or_default())
     }
 
     /// Returns the same schema for reports of today's programs: it must name all their fields and words.
     #[must_use]
     pub fn strict() -> Self {
-        Self {
-            is_strict: true,
-            ..Self::published()
-        }
+        let mut schema = Self::published();
+        tighten(&mut schema.0);
+        schema
     }
 
     /// Validates a report or an event.
     ///
     /// # Errors
     ///
-    /// The path of the first invalid value, and the reason.
+    /// The paths of the invalid values, and the reasons.
     pub fn check(&self, report: &Value) -> Result<(), String> {
         // Events, the lines of --watch, have no field `report`.
         let name = report["report"].as_str().unwrap_or("event");
-        let rule = self.rules["$defs"].get(name);
-        let rule = rule.ok_or_else(|| format!("unknown report {name:?}"))?;
-        self.fits(rule, report, "")
+        validate(&self.0, name, report)
     }
+}
 
-    fn fits(&self, rule: &Value, value: &Value, at: &str) -> Result<(), String> {
-        if let Some(name) = rule["$ref"].as_str() {
-            let name = name.rsplit('/').next().unwrap_or_default();
-            return self.fits(&self.rules["$defs"][name], value, at);
+#[cfg(feature = "validator")]
+fn validate(schema: &Value, name: &str, report: &Value) -> Result<(), String> {
+    const FILE: &str = "file:///json-schema.json";
+    let (mut compiler, mut rules) = (boon::Compiler::new(), boon::Schemas::new());
+    let broken = |error| format!("{error:#}");
+    compiler
+        .add_resource(FILE, schema.clone())
+        .map_err(broken)?;
+    let rule = compiler.compile(&format!("{FILE}#/$defs/{name}"), &mut rules);
+    let valid = rules.validate(report, rule.map_err(broken)?);
+    valid.map_err(|error| error.to_string())
+}
+
+#[cfg(not(feature = "validator"))]
+fn validate(_: &Value, _: &str, _: &Value) -> Result<(), String> {
+    Err("test-support is built without its feature validator".to_owned())
+}
+
+/// Makes a rule and all below it reject what they do not name, and require what today's programs write.
+fn tighten(rule: &mut Value) {
+    if let Some(fields) = rule["properties"].as_object() {
+        let written = fields.keys().filter(|name| is_written(rule, name));
+        rule["required"] = written.cloned().collect();
+        if rule.get("additionalProperties").is_none() {
+            rule["additionalProperties"] = json!(false);
         }
-        if let Some(rules) = rule["oneOf"].as_array() {
-            let fitting = rules
-                .iter()
-                .filter(|rule| self.fits(rule, value, at).is_ok());
-            return match fitting.count() {
-                1 => Ok(()),
-                count => Err(format!(
-                    "{at}: {value} matches {count} alternatives instead of one"
-                )),
-            };
-        }
-        if let Some(rules) = rule["anyOf"].as_array() {
-            // Next to a list of words, any string stands for the words of later releases.
-            let any_string = json!({"type": "string"});
-            let mut rules = rules
-                .iter()
-                .filter(|rule| !self.is_strict || **rule != any_string);
-            let fits = rules.any(|rule| self.fits(rule, value, at).is_ok());
-            let wrong = || format!("{at}: {value} matches no alternative");
-            return if fits { Ok(()) } else { Err(wrong()) };
-        }
-        let wrong = |what: &str| Err(format!("{at}: {value} {what} {rule}"));
-        if rule.get("const").is_some_and(|only| only != value) {
-            return wrong("is not");
-        }
-        if rule["enum"]
-            .as_array()
-            .is_some_and(|all| !all.contains(value))
-        {
-            return wrong("is not one of");
-        }
-        if rule
-            .get("type")
-            .is_some_and(|types| !has_type(types, value))
-        {
-            return wrong("does not have the type of");
-        }
-        let (least, most) = (rule["minimum"].as_i64(), rule["maximum"].as_i64());
-        if let Some(number) = value.as_i64() {
-            if least.is_some_and(|least| number < least) || most.is_some_and(|most| number > most) {
-                return wrong("is out of range:");
-            }
-        }
-        if let (Some(items), Some(values)) = (rule.get("items"), value.as_array()) {
-            for (index, value) in values.iter().enumerate() {
-                self.fits(items, value, &format!("{at}[{index}]"))?;
-            }
-        }
-        value
-            .as_object()
-            .map_or(Ok(()), |fields| self.fields_fit(rule, fields, at))
     }
-
-    fn fields_fit(
-        &self,
-        rule: &Value,
-        fields: &serde_json::Map<String, Value>,
-        at: &str,
-    ) -> Result<(), String> {
-        let known = rule["properties"].as_object().into_iter().flatten();
-        for (name, _) in known {
-            let is_required = is_required(rule, name) || self.is_strict && is_written(rule, name);
-            if is_required && !fields.contains_key(name) {
-                return Err(format!("{at}: {name} is missing"));
+    for (keyword, below) in rule.as_object_mut().into_iter().flatten() {
+        match (keyword.as_str(), below) {
+            ("$defs" | "properties", Value::Object(rules)) => rules.values_mut().for_each(tighten),
+            ("items" | "additionalProperties", below) => tighten(below),
+            ("oneOf", Value::Array(rules)) => rules.iter_mut().for_each(tighten),
+            ("anyOf", Value::Array(rules)) => {
+                // Next to a list of words, any string stands for the words of later releases.
+                rules.retain(|rule| *rule != json!({"type": "string"}));
+                rules.iter_mut().for_each(tighten);
             }
+            _ => {}
         }
-        for (name, value) in fields {
-            let at = format!("{at}.{name}");
-            let others = rule.get("additionalProperties");
-            match rule["properties"].get(name).or(others) {
-                Some(Value::Bool(true)) => {}
-                Some(rule) => self.fits(rule, value, &at)?,
-                None if self.is_strict => return Err(format!("{at} is not in the schema")),
-                None => {}
-            }
-        }
-        Ok(())
     }
 }
 
@@ -141,21 +89,8 @@ pub fn is_written(rule: &Value, name: &str) -> bool {
     is_required(rule, name) || rule["properties"][name].get("$comment").is_some()
 }
 
-fn has_type(types: &Value, value: &Value) -> bool {
-    let actual = match value {
-        Value::Null => "null",
-        Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() => "number",
-        Value::Number(_) => "integer",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-        Value::Object(_) => "object",
-    };
-    let several = types.as_array().into_iter().flatten();
-    types == actual || several.into_iter().any(|name| name == actual)
-}
-
 #[cfg(test)]
+#[cfg(feature = "validator")]
 mod tests {
     use super::*;
 
@@ -172,23 +107,20 @@ mod tests {
             schema
                 .check(&report(json!("3")))
                 .unwrap_err()
-                .starts_with(".run: ")
+                .contains("at '/run'")
         );
         assert!(
             schema
                 .check(&report(json!(-1)))
                 .unwrap_err()
-                .starts_with(".run: ")
+                .contains("at '/run'")
         );
         let mut wrong = report(json!(3));
         wrong["result"] = json!("good");
-        assert!(schema.check(&wrong).unwrap_err().starts_with(".result: "));
+        assert!(schema.check(&wrong).unwrap_err().contains("at '/result'"));
         wrong["result"] = json!("pass");
         wrong["more"] = json!(1);
-        assert_eq!(
-            schema.check(&wrong),
-            Err(".more is not in the schema".to_owned())
-        );
+        assert!(schema.check(&wrong).unwrap_err().contains("'more'"));
         assert!(schema.check(&json!({"report": "weather"})).is_err());
     }
 
@@ -208,8 +140,8 @@ mod tests {
         let older = json!({"schema": 1, "report": "qnetd-history", "version": "x", "at_ms": 1, "cluster": "K",
             "connected": true, "decisions": []});
         assert_eq!(Schema::published().check(&older), Ok(()));
-        let missing = Err(": failures is missing".to_owned());
-        assert_eq!(Schema::strict().check(&older), missing);
+        let missing = Schema::strict().check(&older).unwrap_err();
+        assert!(missing.contains("'failures'"), "{missing}");
         let published = include_str!("../../../docs/json-schema.json");
         assert!(!published.contains("\"additionalProperties\": false"));
     }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// Allowed licences, as the crates write them. Before you add one, check that we may distribute the crate.
-const ALLOWED: [&str; 12] = [
+const ALLOWED: [&str; 13] = [
     "(MIT OR Apache-2.0) AND Unicode-3.0",
     "Apache-2.0",
     "Apache-2.0 OR MIT",
@@ -17,6 +17,7 @@ const ALLOWED: [&str; 12] = [
     "MIT",
     "MIT OR Apache-2.0",
     "MIT OR Apache-2.0 OR LGPL-2.1-or-later",
+    "MIT-0",
     "MIT/Apache-2.0",
     "Unlicense OR MIT",
 ];
