@@ -35,12 +35,12 @@ quick_root() {
     "$here/mkroot.sh" "$work/quick-root" bookworm corosync,libnss3-tools && touch "$work/quick-root.made"
 }
 
-can_boot() {
-    local groups
-    groups=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)
-    command -v mmdebstrap dh && unshare -m -p -f -C true && [ -w "$groups" ]
-}
-can_boot >/dev/null 2>&1 || { echo "skipped: needs mmdebstrap, debhelper, namespaces and cgroup2"; exit 0; }
+skip() { echo "skip  installed packages: $1"; exit 0; }
+unshare -m -p -f -C true 2>/dev/null || skip "no permission to create namespaces"
+[ -w "$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)" ] || skip "no permission to create cgroups"
+for program in mmdebstrap dh; do
+    command -v $program >/dev/null || skip "$program is not installed"
+done
 
 check "the packages are built" pack
 check "a machine is installed" quick_root

@@ -5,21 +5,25 @@
 mod circles;
 mod contents;
 mod crates;
+mod demo;
 mod dependencies;
 mod dist;
 mod layers;
 mod licences;
+mod machine;
+mod oldest_rust;
 mod packaging;
 mod results;
 mod run;
 mod sbom;
 mod setup;
 mod sizes;
+mod skips;
 mod third_party;
 mod version;
 
 use results::{Results, ScenarioReader, TestReader};
-use run::{Background, Outcome, cargo, cargo_command};
+use run::{Background, Outcome, beside_xtask, cargo, cargo_command};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -27,10 +31,11 @@ const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
   demo     set up and run a demo: a cluster gets its vote, splits and heals
-  test     set up and run all tests (same as CI)
+  test     set up and run all tests (same as CI); with a NAME or options of cargo test, only those tests
   gates    check formatting, lints, layers, file sizes and more; no set-up, no tests
+  oldest-rust  install the oldest supported Rust with micromamba or rustup, and check the code with it
   cluster  test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
-  callers  install pcs and crmsh and test them with our certificate programs
+  callers  install pcs, and test it and crmsh with our certificate programs
   man      regenerate the manual pages and completions from options and settings
   dist     create the release tarball of the last commit, with all crates, in target/dist
   packages build and test packages in clean root directories: deb, rpm or container (needs root; up to an hour);
@@ -50,19 +55,22 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let outcome = match words.first().map(String::as_str) {
-        Some("demo") => demo(&root),
-        Some("test") => match test(&root) {
-            Ok(results) => return results.conclude(),
+        Some("demo") => demo::run(&root),
+        Some("test") => match test(&root, &words[1..]) {
+            Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
-        Some("gates") => return gates(&root).conclude(),
+        Some("gates") => return conclude(gates(&root)),
+        Some("oldest-rust") => {
+            setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
+        }
         Some("cluster") => cluster(&root, &words[1..]),
         Some("callers") => callers(&root),
         Some("man") => cargo(&root, &["run", "-q", "-p", "manuals"]),
         Some("dist") => dist(&root),
         Some("packages") => packages(&root, &words[1..]),
         Some("release") => release(&root, &words[1..]),
-        Some("setup") => setup::install_or_name(&setup::NEEDS).map(|_| ()),
+        Some("setup") => setup::install_or_name(&setup::ALL),
         _ => {
             print!("{USAGE}");
             return ExitCode::FAILURE;
@@ -99,41 +107,64 @@ fn workspace_root() -> PathBuf {
         .to_path_buf()
 }
 
-/// Runs the demo: with real corosync nodes as root, otherwise with a fake corosync on loopback.
-fn demo(root: &Path) -> Outcome {
-    let missing = setup::install_or_name(&setup::NEEDS)?;
-    build(root)?;
-    if setup::is_root() && missing.is_empty() {
-        return cargo(root, &["run", "-q", "-p", "real-cluster", "--", "demo"]);
+fn is_ci() -> bool {
+    std::env::var_os("CI").is_some_and(|value| value == "true")
+}
+
+/// Prints the results. In CI, unexpected skips fail unless the machine forbids some tests.
+fn conclude(mut results: Results) -> ExitCode {
+    if is_ci() {
+        if machine::permits_everything() {
+            results.reject_skips();
+        } else {
+            println!(
+                "Skips do not fail CI here, because the machine does not permit namespaces or cgroups."
+            );
+        }
     }
-    println!("Without root or corosync: two nodes with a fake corosync on loopback.\n");
-    cargo(root, &["run", "-q", "-p", "e2e", "--bin", "loopback-demo"])
+    results.conclude()
 }
 
 /// Runs everything that must pass before a change is merged. A failed check does not stop the others.
 ///
 /// Real nodes and the trial of the packages mostly wait. So they run beside the lints and the other tests.
-fn test(root: &Path) -> Result<Results, String> {
-    setup::install_or_name(&setup::NEEDS)?;
-    let mut results = quick_gates(root);
+///
+/// With `words`, runs only the tests that these arguments of `cargo test` select.
+fn test(root: &Path, words: &[String]) -> Result<Results, String> {
+    setup::install_or_name(&setup::ALL)?;
+    let mut results = if words.is_empty() {
+        quick_gates(root)
+    } else {
+        Results::default()
+    };
     let all = ["test", "--workspace", "--all-features"];
     let build = || cargo(root, &[&all[..], &["--no-run", "--quiet"]].concat());
     if !results.check("build of programs and tests", build) {
         return Ok(results);
     }
-    // The build has put all programs into the directory of this one.
-    let xtask = std::env::current_exe().map_err(|error| error.to_string())?;
+    let mut tests = cargo_command(root, &[&all[..], &["--no-fail-fast"]].concat());
+    tests
+        .args(words)
+        .env("PROGRAMS_ARE_BUILT", "1")
+        .env("PATH", machine::path());
+    // The readers need plain text.
+    tests
+        .env("CARGO_TERM_COLOR", "never")
+        .env("CARGO_TERM_QUIET", "false");
+    if !words.is_empty() {
+        results.check_many("tests", tests, TestReader::default());
+        return Ok(results);
+    }
+    let xtask = beside_xtask("xtask")?;
     let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
     scenarios.args(["run", "--pairing", "ours"]);
     scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
-    let mut waiting = vec![("real corosync nodes", scenarios)];
-    if setup::is_root() {
-        let mut trial = package_script(root, "quick")?;
-        trial.args(xtask.parent());
-        waiting.push(("installed packages", trial));
-    } else {
-        println!("    installed packages skipped: needs root");
-    }
+    let mut trial = package_script(root, "quick")?;
+    trial.args(xtask.parent());
+    let waiting = vec![
+        ("real corosync nodes", scenarios),
+        ("installed packages", trial),
+    ];
     let waiting: Vec<_> = waiting
         .into_iter()
         .map(|(name, command)| {
@@ -142,8 +173,9 @@ fn test(root: &Path) -> Result<Results, String> {
         })
         .collect();
     lints(root, &mut results);
-    let mut tests = cargo_command(root, &[&all[..], &["--no-fail-fast"]].concat());
-    tests.env("PROGRAMS_ARE_BUILT", "1");
+    if is_ci() {
+        results.check("oldest Rust", || oldest_rust::check(root));
+    }
     results.check_many("tests", tests, TestReader::default());
     for (name, started) in waiting {
         results.finish(name, started, ScenarioReader::default());
@@ -155,8 +187,8 @@ fn test(root: &Path) -> Result<Results, String> {
 ///
 /// `cargo xtask test` skips the tests with pcs, because they take some minutes.
 fn callers(root: &Path) -> Outcome {
-    setup::install_or_name(&setup::NEEDS)?;
-    setup::install_or_name(&setup::CALLERS)?;
+    setup::install_or_name(&setup::ALL)?;
+    setup::install_or_name(&[setup::CALLERS])?;
     let package = ["test", "-p", "corosync-net-certutil", "--test", "programs"];
     let tests = ["callers", "--", "--include-ignored"];
     cargo(root, &[&package[..], &tests].concat())
@@ -177,8 +209,8 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
         _ => return Err("packages: name one of deb, rpm or container".into()),
     };
     let needs: &[setup::Need] = match kind.as_str() {
-        "deb" => &setup::DEB,
-        "rpm" => &setup::RPM,
+        "deb" => setup::DEB,
+        "rpm" => setup::RPM,
         "container" => &[],
         _ => {
             return Err(format!(
@@ -186,10 +218,13 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
             ));
         }
     };
-    if !setup::is_root() {
-        return Err("packages: needs root to create namespaces".into());
+    if !machine::may_create_namespaces() {
+        return Err(
+            "packages: no permission to create namespaces; run it as root, outside a container"
+                .into(),
+        );
     }
-    setup::install_or_name(needs)?;
+    setup::install_or_name(&[needs])?;
     let subject = if kind == "container" {
         let mut build = vec!["build", "--release"];
         build.extend(["-p", "corosync-qnetd", "-p", "corosync-qnetd-tool"]);
@@ -206,8 +241,11 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
 
 /// Builds everything that a release publishes from the last commit, and installs from it.
 fn release(root: &Path, words: &[String]) -> Outcome {
-    if !setup::is_root() {
-        return Err("release: needs root to create namespaces".into());
+    if !machine::may_create_namespaces() {
+        return Err(
+            "release: no permission to create namespaces; run it as root, outside a container"
+                .into(),
+        );
     }
     add_names(root)?;
     if words.iter().any(|word| word == "--names-only") {
@@ -221,7 +259,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
         return Err(format!("release: {text}:\n{changed}"));
     }
     dependencies::check_rules(root)?;
-    setup::install_or_name(&setup::RELEASE)?;
+    setup::install_or_name(&[setup::RELEASE])?;
     let tarball = dist::make(root)?;
     let bill = sbom::make(&tarball)?;
     let mut build = package_script(root, "deb")?;
@@ -279,15 +317,19 @@ fn gates(root: &Path) -> Results {
 /// Runs the static checks that compile nothing.
 fn quick_gates(root: &Path) -> Results {
     let mut results = Results::default();
-    let mut gate = |name: &str, check: &dyn Fn() -> Outcome| results.check(name, check);
-    gate("formatting", &|| {
+    results.check_with(&[env!("CARGO"), "fmt"], "formatting", || {
         run::cargo_tool(root, "fmt", &["--all", "--check"])
     });
+    results.check_with(&["systemd-analyze"], "units", || {
+        packaging::check_units(root)
+    });
+    let mut gate = |name: &str, check: &dyn Fn() -> Outcome| results.check(name, check);
     gate("layers", &|| layers::check(root));
     gate("files in circles", &|| circles::check(root));
     gate("file sizes", &|| sizes::check(root));
     gate("single version number", &|| version::check(root));
-    gate("units and package scripts", &|| packaging::check(root));
+    gate("one way to skip", &|| skips::check(root));
+    gate("package scripts", &|| packaging::check_scripts(root));
     gate("contents of packages", &|| contents::check(root));
     gate("licences and sources of crates", &|| licences::check(root));
     gate("reasons of dependencies", &|| dependencies::check(root));
@@ -300,7 +342,7 @@ fn lints(root: &Path, results: &mut Results) {
         let package = ["-p", "libqdevice", "--no-default-features"];
         cargo(root, &[&["check", "-q"], &package[..]].concat())
     });
-    results.check("lints", || {
+    results.check_with(&[env!("CARGO"), "clippy"], "lints", || {
         let all = ["-q", "--workspace", "--all-targets", "--all-features"];
         run::cargo_tool(
             root,

@@ -8,18 +8,18 @@ use std::process::{Command, Stdio};
 /// Highest allowed result of `systemd-analyze security` for the server's unit, in tenths.
 const EXPOSURE: &str = "30";
 
-/// Checks the syntax of scripts and units, and the sandbox of the server's unit.
-pub(crate) fn check(root: &Path) -> Outcome {
+/// Checks the syntax of scripts.
+pub(crate) fn check_scripts(root: &Path) -> Outcome {
     for script in scripts(root)? {
         let mut shell = Command::new("sh");
         shell.arg("-n").arg(&script);
         status_of(shell, &format!("sh -n {}", script.display()))?;
     }
-    let probe = Command::new("systemd-analyze").arg("--version").output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        println!("    units skipped: systemd-analyze is not installed");
-        return Ok(());
-    }
+    Ok(())
+}
+
+/// Checks the syntax of units, and the sandbox of the server's unit.
+pub(crate) fn check_units(root: &Path) -> Outcome {
     let units = ["corosync-qnetd", "corosync-qdevice"];
     let units = units.map(|name| root.join(format!("dist/{name}.service")));
     let mut security = Command::new("systemd-analyze");

@@ -1,13 +1,19 @@
-//! Collects the results of all checks, and lists the failed ones at the end.
+//! Collects the results of all checks, and lists the skipped and the failed ones at the end.
 
 use crate::run::{Background, Outcome, lines_of, step};
+use crate::{machine, skips};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 use std::process::{Command, ExitCode};
 
-/// Number of passed checks and the names of failed ones. Each gate, test or scenario counts as one check.
+/// Passed, failed and skipped checks. Each gate, test or scenario counts as one check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Results {
     passed: usize,
     failed: Vec<String>,
+    skipped: usize,
+    /// Names of the skipped checks, by reason. A check may have several reasons.
+    reasons: BTreeMap<String, Vec<String>>,
 }
 
 impl Results {
@@ -24,6 +30,41 @@ impl Results {
                 false
             }
         }
+    }
+
+    /// Like [`check`](Self::check), but skips the check unless `PROGRAM ARGS --version` works.
+    pub(crate) fn check_with(
+        &mut self,
+        tool: &[&str],
+        name: &str,
+        check: impl FnOnce() -> Outcome,
+    ) {
+        if machine::succeeds(tool[0], &[&tool[1..], &["--version"]].concat()) {
+            self.check(name, check);
+        } else {
+            let tool = tool[tool.len() - 1];
+            self.skip(name, 1, [format!("{tool} is not installed")]);
+        }
+    }
+
+    fn skip(&mut self, name: &str, count: usize, reasons: impl IntoIterator<Item = String>) {
+        self.skipped += count;
+        for reason in reasons {
+            self.reasons
+                .entry(reason)
+                .or_default()
+                .push(name.to_owned());
+        }
+    }
+
+    /// Records a failure for each reason to skip that CI does not expect.
+    pub(crate) fn reject_skips(&mut self) {
+        let reasons = self
+            .reasons
+            .keys()
+            .filter(|reason| !skips::is_expected(reason));
+        self.failed
+            .extend(reasons.map(|reason| format!("CI must not skip: {reason}")));
     }
 
     /// Runs a command that performs many checks. `reader` finds their results in its output.
@@ -55,18 +96,34 @@ impl Results {
         }
     }
 
-    /// Prints the failed checks and the closing line. Returns the exit code.
+    /// Prints the summary. Returns the exit code.
     pub(crate) fn conclude(&self) -> ExitCode {
-        let failed = self.failed.len();
-        if failed > 0 {
-            println!("\nfailed:\n    {}", self.failed.join("\n    "));
-        }
-        println!("\n{} passed, {failed} failed", self.passed);
-        if failed == 0 {
+        println!("{}", self.summary());
+        if self.failed.is_empty() {
             ExitCode::SUCCESS
         } else {
             ExitCode::FAILURE
         }
+    }
+
+    /// Returns the reasons for skips, the failed checks and the closing line.
+    fn summary(&self) -> String {
+        let mut text = String::new();
+        if !self.reasons.is_empty() {
+            text.push_str("\nskipped:\n");
+        }
+        // Writing to a string cannot fail.
+        for (reason, names) in &self.reasons {
+            let _ = match names.len() - 1 {
+                0 => writeln!(text, "    {reason}: {}", names[0]),
+                more => writeln!(text, "    {reason}: {} and {more} more", names[0]),
+            };
+        }
+        if !self.failed.is_empty() {
+            let _ = writeln!(text, "\nfailed:\n    {}", self.failed.join("\n    "));
+        }
+        let (passed, failed, skipped) = (self.passed, self.failed.len(), self.skipped);
+        format!("{text}\n{passed} passed, {failed} failed, {skipped} skipped")
     }
 }
 
@@ -88,29 +145,45 @@ pub(crate) struct TestReader {
     is_failing: bool,
     names: Vec<String>,
     passed: usize,
+    /// Reasons of the tests of the current target that have skipped something. cargo counts them as passed.
+    skips: BTreeMap<String, BTreeSet<String>>,
     has_failures: bool,
+}
+
+impl TestReader {
+    fn end_target(&mut self, results: &mut Results) {
+        results.passed += std::mem::take(&mut self.passed).saturating_sub(self.skips.len());
+        for (name, reasons) in std::mem::take(&mut self.skips) {
+            results.skip(&name, 1, reasons);
+        }
+    }
 }
 
 impl Reader for TestReader {
     fn read(&mut self, line: &str, results: &mut Results) {
-        if line == "failures:" {
+        if let Some((name, reason)) = skipped(line) {
+            let reasons = self.skips.entry(name.to_owned()).or_default();
+            reasons.insert(reason.to_owned());
+        } else if let Some((name, reason)) = ignored(line) {
+            results.skip(name, 1, [reason.to_owned()]);
+        } else if line == "failures:" {
             self.is_failing = true;
             self.names.clear();
         } else if let Some(passed) = passed(line) {
-            if self.is_failing {
-                self.passed = passed;
-            } else {
-                results.passed += passed;
+            self.passed = passed;
+            if !self.is_failing {
+                self.end_target(results);
             }
         } else if let Some(target) = failed_target(line) {
             // A target that was killed has no list.
             if self.names.is_empty() {
                 self.names.push("did not run to its end".to_owned());
             }
+            self.skips.retain(|name, _| !self.names.contains(name));
             let names = self.names.drain(..);
             let names = names.map(|name| format!("{target}: {name}"));
             results.failed.extend(names);
-            results.passed += std::mem::take(&mut self.passed);
+            self.end_target(results);
             (self.is_failing, self.has_failures) = (false, true);
         } else if let Some(name) = line.strip_prefix("    ").filter(|_| self.is_failing) {
             self.names.push(name.to_owned());
@@ -119,6 +192,24 @@ impl Reader for TestReader {
 
     fn has_failures(&self) -> bool {
         self.has_failures
+    }
+}
+
+/// Returns name and reason in `skip  NAME: REASON`. The line of an unfinished test may come first.
+fn skipped(line: &str) -> Option<(&str, &str)> {
+    line.split_once("skip  ")?.1.split_once(": ")
+}
+
+/// Returns name and reason in `test NAME ... ignored, REASON`.
+fn ignored(line: &str) -> Option<(&str, &str)> {
+    let test = line.strip_prefix("test ");
+    // Another test may have interrupted the line.
+    let (name, result) = test
+        .and_then(|test| test.split_once(" ... "))
+        .unwrap_or(("a test", line));
+    match result.strip_prefix("ignored")? {
+        "" => Some((name, "#[ignore] without a reason")),
+        reason => Some((name, reason.strip_prefix(", ")?)),
     }
 }
 
@@ -149,6 +240,16 @@ impl Reader for ScenarioReader {
     fn read(&mut self, line: &str, results: &mut Results) {
         if line.starts_with("ok    ") {
             results.passed += 1;
+        } else if let Some((name, reasons)) = skipped(line) {
+            // For example: `c-ours (12 scenarios)`.
+            let count = name
+                .strip_suffix(" scenarios)")
+                .and_then(|name| name.rsplit_once('(')?.1.parse().ok());
+            results.skip(
+                name,
+                count.unwrap_or(1),
+                reasons.split("; ").map(str::to_owned),
+            );
         } else if let Some(scenario) = line.strip_prefix("FAIL  ") {
             let words: Vec<&str> = scenario.split_whitespace().take(2).collect();
             results.failed.push(format!("scenario {}", words.join(" ")));
@@ -221,8 +322,57 @@ error: 3 targets failed:
         let expected = Results {
             passed: 3,
             failed: failed.map(str::to_owned).to_vec(),
+            ..Results::default()
         };
         assert_eq!(read(TestReader::default(), text), expected);
+    }
+
+    #[test]
+    fn skipped_test_is_not_passed() {
+        let text = "\
+skip  m::a: certutil is not installed
+test b ... skip  m::a: needs root
+ok
+test m::a ... ok
+test c ... ignored, beside.sh runs it
+test result: ok. 2 passed; 0 failed; 1 ignored
+skip  m::a: needs root
+skip  d: needs root
+failures:
+    d
+test result: FAILED. 1 passed; 1 failed; 0 ignored
+error: test failed, to rerun pass `-p two --lib`
+";
+        let expected = "
+skipped:
+    beside.sh runs it: c
+    certutil is not installed: m::a
+    needs root: m::a and 1 more
+
+failed:
+    -p two --lib: d
+
+1 passed, 1 failed, 3 skipped";
+        assert_eq!(read(TestReader::default(), text).summary(), expected);
+    }
+
+    #[test]
+    fn ci_rejects_only_unexpected_skips() {
+        let text = "skip  c-ours (12 scenarios): no tool; IPv6 is not available\n\
+                    skip  installed packages: no tool\n";
+        let mut results = read(ScenarioReader::default(), text);
+        results.check_with(&["no-such-tool"], "gate", || Ok(()));
+        assert!(
+            results
+                .summary()
+                .ends_with("\n0 passed, 0 failed, 14 skipped")
+        );
+        results.reject_skips();
+        let failed = ["no tool", "no-such-tool is not installed"];
+        assert_eq!(
+            results.failed,
+            failed.map(|reason| format!("CI must not skip: {reason}"))
+        );
     }
 
     #[test]
@@ -234,6 +384,7 @@ error: 3 targets failed:
         let expected = Results {
             passed: 1,
             failed: failed.map(str::to_owned).to_vec(),
+            ..Results::default()
         };
         assert_eq!(read(ScenarioReader::default(), text), expected);
     }
@@ -259,6 +410,7 @@ error: 3 targets failed:
         let expected = Results {
             passed: 2,
             failed: failed.map(str::to_owned).to_vec(),
+            ..Results::default()
         };
         assert_eq!(results, expected);
     }

@@ -29,15 +29,14 @@ pub(crate) fn cargo_command(root: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Runs a cargo component. Skips it with a message if it is not installed.
+/// Returns the path of a file in the directory of this program, where cargo puts all programs.
+pub(crate) fn beside_xtask(name: &str) -> Result<PathBuf, String> {
+    let xtask = std::env::current_exe().map_err(|error| error.to_string())?;
+    Ok(xtask.with_file_name(name))
+}
+
+/// Runs a cargo component.
 pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
-    let probe = Command::new(env!("CARGO"))
-        .args([tool, "--version"])
-        .output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        println!("    skipped: cargo {tool} is not installed");
-        return Ok(());
-    }
     // Real nodes may run at the same time, and their reaction times are checked.
     let mut command = Command::new("nice");
     command.current_dir(root).arg(env!("CARGO"));

@@ -1,6 +1,6 @@
-//! Installs the required system packages. Only lists them without root or on other systems than
-//! Debian.
+//! Installs the required system packages. Only lists them if it may not install them, or on other systems than Debian.
 
+use crate::machine;
 use crate::run::{Outcome, status_of};
 use std::fs;
 use std::path::Path;
@@ -29,43 +29,49 @@ const fn program(name: &'static str, package: &'static str) -> Need {
     Need { thing, package }
 }
 
-/// Packages that the build and the tests need, in this order:
-///
-/// - build and certificates
-/// - real corosync nodes, and comparisons with the C programs
-/// - Cockpit pages, completions, manual pages and metrics
-/// - packages on a booted machine
-pub(crate) const NEEDS: [Need; 28] = [
+const fn header(name: &'static str, package: &'static str) -> Need {
+    let thing = Thing::Header(name);
+    Need { thing, package }
+}
+
+const fn library(name: &'static str, package: &'static str) -> Need {
+    let thing = Thing::Library(name);
+    Need { thing, package }
+}
+
+const fn module(name: &'static str, package: &'static str) -> Need {
+    let thing = Thing::Module(name);
+    Need { thing, package }
+}
+
+/// Packages that the build needs.
+pub(crate) const BUILD: &[Need] = &[
     program("pkg-config", "pkg-config"),
-    Need {
-        thing: Thing::Header("openssl/ssl.h"),
-        package: "libssl-dev",
-    },
-    Need {
-        thing: Thing::Library("libsoftokn3.so"),
-        package: "libnss3",
-    },
+    header("openssl/ssl.h", "libssl-dev"),
+];
+
+/// Packages that real corosync nodes need, also those of the demo.
+pub(crate) const CLUSTER: &[Need] = &[
     program("corosync", "corosync"),
+    program("ip", "iproute2"),
+    program("iptables", "iptables"),
+    program("nsenter", "util-linux"),
+];
+
+/// Further packages that tests need. A test that skips without a package needs a line here, or CI fails.
+pub(crate) const NEEDS: &[Need] = &[
+    library("libsoftokn3.so", "libnss3"),
     program("corosync-qnetd", "corosync-qnetd"),
     program("corosync-qdevice", "corosync-qdevice"),
     program("certutil", "libnss3-tools"),
     program("openssl", "openssl"),
-    program("ip", "iproute2"),
-    program("iptables", "iptables"),
     program("nft", "nftables"),
-    program("nsenter", "util-linux"),
     program("dbus-daemon", "dbus-daemon"),
     program("dbus-send", "dbus-bin"),
     program("busctl", "systemd"),
     program("pkcheck", "polkitd"),
-    Need {
-        thing: Thing::Module("gi"),
-        package: "python3-gi",
-    },
-    Need {
-        thing: Thing::Module("dbus"),
-        package: "python3-dbus",
-    },
+    module("gi", "python3-gi"),
+    module("dbus", "python3-dbus"),
     program("chromium", "chromium"),
     program("cockpit-ws", "cockpit-ws"),
     program("cockpit-bridge", "cockpit-bridge"),
@@ -73,19 +79,21 @@ pub(crate) const NEEDS: [Need; 28] = [
     program("fish", "fish"),
     program("man", "man-db"),
     program("mandoc", "mandoc"),
-    Need {
-        thing: Thing::Module("prometheus_client"),
-        package: "python3-prometheus-client",
-    },
+    module("prometheus_client", "python3-prometheus-client"),
     program("dh", "debhelper"),
     program("mmdebstrap", "mmdebstrap"),
+    program("crm", "crmsh"),
+    program("promtool", "prometheus"),
 ];
 
-/// Programs that call our certificate programs.
-pub(crate) const CALLERS: [Need; 2] = [program("pcs", "pcs"), program("crm", "crmsh")];
+/// Everything that `cargo xtask test` installs.
+pub(crate) const ALL: [&[Need]; 3] = [BUILD, CLUSTER, NEEDS];
+
+/// Packages that only `cargo xtask callers` needs.
+pub(crate) const CALLERS: &[Need] = &[program("pcs", "pcs")];
 
 /// Packages needed to build and test the Debian packages.
-pub(crate) const DEB: [Need; 4] = [
+pub(crate) const DEB: &[Need] = &[
     program("mmdebstrap", "mmdebstrap"),
     program("lintian", "lintian"),
     program("dpkg-deb", "dpkg"),
@@ -93,7 +101,7 @@ pub(crate) const DEB: [Need; 4] = [
 ];
 
 /// Packages needed to build and test the rpm packages.
-pub(crate) const RPM: [Need; 4] = [
+pub(crate) const RPM: &[Need] = &[
     program("rpmbuild", "rpm"),
     program("rpmlint", "rpmlint"),
     program("mmdebstrap", "mmdebstrap"),
@@ -101,47 +109,40 @@ pub(crate) const RPM: [Need; 4] = [
 ];
 
 /// Packages needed to build a release and to install from it.
-pub(crate) const RELEASE: [Need; 4] = [
+pub(crate) const RELEASE: &[Need] = &[
     program("mmdebstrap", "mmdebstrap"),
     program("gpg", "gnupg"),
     program("python3", "python3"),
     program("xz", "xz-utils"),
 ];
 
-pub(crate) fn is_root() -> bool {
-    use std::os::unix::fs::MetadataExt as _;
-    fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
-}
-
-/// Installs missing packages, or lists them if it cannot install them. Returns the packages that are still missing.
-pub(crate) fn install_or_name(needs: &[Need]) -> Result<Vec<&'static str>, String> {
+/// Installs missing packages, or lists them if it cannot install them.
+pub(crate) fn install_or_name(needs: &[&[Need]]) -> Outcome {
     let missing = missing(needs);
     if missing.is_empty() {
-        return Ok(missing);
+        return Ok(());
     }
-    if !is_root() || !Path::new("/usr/bin/apt-get").exists() {
+    if !machine::may_install() {
         println!(
-            "missing packages; dependent tests are skipped or do not build: {}",
+            "Packages are missing. On Debian, run as root: apt-get install --no-install-recommends {}\n",
             missing.join(" ")
         );
-        println!(
-            "install them as root: apt-get install --no-install-recommends {}\n",
-            missing.join(" ")
-        );
-        return Ok(missing);
+        return Ok(());
     }
     println!("==> installing {}", missing.join(" "));
     let _quiet = NoServices::start()?;
     apt(&["update", "-qq"])?;
     let mut words = vec!["install", "-y", "-qq", "--no-install-recommends"];
     words.extend(&missing);
-    apt(&words)?;
-    Ok(self::missing(needs))
+    apt(&words)
 }
 
-fn missing(needs: &[Need]) -> Vec<&'static str> {
+/// Returns the packages that are not installed.
+pub(crate) fn missing(needs: &[&[Need]]) -> Vec<&'static str> {
     needs
         .iter()
+        .copied()
+        .flatten()
         .filter(|need| !need.thing.is_installed())
         .map(|need| need.package)
         .collect()
@@ -151,8 +152,7 @@ impl Thing {
     fn is_installed(&self) -> bool {
         match self {
             Self::Program(name) => {
-                let path = std::env::var("PATH").unwrap_or_default();
-                let path = path + ":/usr/sbin:/sbin:/usr/bin:/bin:/usr/lib/cockpit";
+                let path = machine::path() + ":/usr/lib/cockpit";
                 path.split(':')
                     .any(|folder| Path::new(folder).join(name).is_file())
             }
@@ -179,7 +179,9 @@ fn in_or_below(folder: &str, name: &str) -> bool {
 fn apt(words: &[&str]) -> Outcome {
     let mut command = Command::new("/usr/bin/apt-get");
     command
+        .args(["-o", "DPkg::Lock::Timeout=600"])
         .args(words)
+        .env("PATH", machine::path())
         .env("DEBIAN_FRONTEND", "noninteractive")
         .stdout(std::process::Stdio::null());
     status_of(command, "apt-get")
@@ -224,19 +226,6 @@ impl Drop for NoServices {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn readme_lists_required_packages_in_order() {
-        let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"));
-        let readme = readme.unwrap();
-        let words: Vec<&str> = readme.split_whitespace().collect();
-        let packages = NEEDS.map(|need| need.package).join(" ");
-        let sentence = format!("It is: {packages}.");
-        assert!(
-            words.join(" ").contains(&sentence),
-            "write into README.md: {sentence}"
-        );
-    }
 
     #[test]
     fn finds_installed_files_only() {

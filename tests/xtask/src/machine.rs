@@ -1,0 +1,55 @@
+//! Finds out what this machine permits, by trying it. Root in a container may do less than root on a host.
+
+use std::fs::{self, OpenOptions};
+use std::path::Path;
+use std::process::Command;
+
+/// Returns whether Debian packages can be installed.
+pub(crate) fn may_install() -> bool {
+    Path::new("/usr/bin/apt-get").exists() && may_write("/var/lib/dpkg/status")
+}
+
+/// Returns whether namespaces can be created.
+pub(crate) fn may_create_namespaces() -> bool {
+    succeeds_in_namespaces("true")
+}
+
+/// Returns whether namespaces can be connected and cut apart. Needs `ip` and `iptables`.
+pub(crate) fn may_create_networks() -> bool {
+    succeeds_in_namespaces(
+        "ip link add type bridge && ip link add type veth && iptables -A INPUT -j DROP",
+    )
+}
+
+/// Returns whether every test may run, also those that boot systemd.
+pub(crate) fn permits_everything() -> bool {
+    let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
+    let mut groups = mounts.lines().filter_map(|line| {
+        let fields: Vec<&str> = line.split(' ').collect();
+        (fields.get(2) == Some(&"cgroup2")).then(|| format!("{}/cgroup.procs", fields[1]))
+    });
+    may_create_namespaces() && groups.next().is_some_and(|file| may_write(&file))
+}
+
+/// Returns `PATH` with the directories that only root has in it.
+pub(crate) fn path() -> String {
+    std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin:/usr/bin:/bin"
+}
+
+/// Returns whether a program starts and succeeds. Discards its output.
+pub(crate) fn succeeds(program: &str, args: &[&str]) -> bool {
+    let output = Command::new(program)
+        .args(args)
+        .env("PATH", path())
+        .output();
+    output.is_ok_and(|output| output.status.success())
+}
+
+fn succeeds_in_namespaces(script: &str) -> bool {
+    let kinds = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
+    succeeds("unshare", &[&kinds[..], &["sh", "-c", script]].concat())
+}
+
+fn may_write(file: &str) -> bool {
+    OpenOptions::new().append(true).open(file).is_ok()
+}

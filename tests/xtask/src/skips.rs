@@ -1,0 +1,51 @@
+//! Rules for skipped tests. `test_support::skip` is the one way to skip.
+
+use crate::run::{Outcome, output};
+use std::path::Path;
+
+/// Parts of the only reasons for which CI may skip, on a machine that permits everything.
+const EXPECTED: &[&str] = &[
+    // Run on demand: see "Longer campaigns" in tests/README.md.
+    "COCKPIT_PICTURES is not set",
+    "beside.sh",
+    "cargo xtask callers runs it",
+    // No package provides these.
+    "IPv6 is not available",
+    "this version of NSS no longer knows the old format",
+];
+
+pub(crate) fn is_expected(reason: &str) -> bool {
+    EXPECTED.iter().any(|part| reason.contains(part))
+}
+
+/// Rejects tests that only print that they are skipped. They would count as passed.
+pub(crate) fn check(root: &Path) -> Outcome {
+    let pattern = r#"println!\("skipped"#;
+    let search = [
+        "-rnE",
+        "--include=*.rs",
+        "--exclude-dir=target",
+        "--exclude-dir=vendor",
+        "--exclude-dir=xtask",
+        pattern,
+    ];
+    // grep fails if it finds nothing.
+    match output(root, "grep", &search) {
+        Ok(found) => Err(format!("{found}\nuse test_support::skip instead")),
+        Err(error) if error.ends_with("exit status: 1") => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_skip_that_is_only_printed() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(check(root.path()), Ok(()));
+        std::fs::write(root.path().join("a.rs"), "eprintln!(\"skipped: x\");").unwrap();
+        assert!(check(root.path()).unwrap_err().starts_with("a.rs:1:"));
+    }
+}
