@@ -24,6 +24,7 @@ contained() {
             for node in null urandom; do mount --bind /dev/$node dev/$node; done
             mount -t tmpfs -o mode=0777 tmpfs run/corosync-qnetd
             mount --bind "$volume" data
+            [ ! -d "$volume/../restore" ] || mount --bind "$volume/../restore" restore
             mount -o remount,bind,ro "$image"
             exec unshare --user --map-user=5403 --map-group=5403 --root=. --wd=/ "$@"' \
         container "$image" "$work/volume" "$@"
@@ -48,7 +49,7 @@ enrols_node() {
 moves() {
     contained /usr/bin/corosync-qnetd-certutil --move - >"$work/qnetd.tar" && tar -tf "$work/qnetd.tar" | grep cert9.db
 }
-refuses() { ! contained /usr/bin/start >"$work/refused" 2>&1 && grep -q INITIALIZE=1 "$work/refused"; }
+refuses() { ! contained /usr/bin/start >"$work/refused" 2>&1 && grep -q "${1:-INITIALIZE=1}" "$work/refused"; }
 # A check that finds nothing wrong has to have found the thing itself.
 has_none_of_these() {
     find "$image" -name 'libc.so*' | grep -q . &&
@@ -60,7 +61,7 @@ has_kept() { test -n "$1" && test "$1" = "$(certificates)"; }
 privileges() { joined /bin/sh -c 'while read -r key value; do [ "$key" != CapEff: ] || echo "$value"; done </proc/self/status'; }
 
 say "File system"
-rm -rf "$image" "$work/volume" "$work/qnetd.log"
+rm -rf "$image" "$work/restore" "$work/volume" "$work/qnetd.log"
 mkdir "$work/volume"
 chown $nobody:$nobody "$work/volume"
 chmod a+rx "$work"
@@ -76,7 +77,7 @@ check "has no library of corosync, D-Bus or systemd" has_none_of_these
 
 # Ends the daemon, and with it the container and its runtime.
 ends() {
-    kill -TERM "$(pgrep -x -u $nobody corosync-qnetd | head -n 1)"
+    kill -TERM "$(server_pid)"
     wait $runtime
 }
 
@@ -99,5 +100,17 @@ check "with the certificates of before" has_kept "$before"
 ends
 check "its identity moves to a file" moves
 check "and then it does not start" refuses
-rm -f "$work/qnetd.tar"
+
+say "A further arbiter, from a backup"
+rm -rf "$work"/volume/*
+install -D -m 400 "$work/qnetd.tar" "$work/restore/qnetd.tar"
+check "a backup that it cannot read stops it" refuses 'chown 5403'
+chown $nobody "$work/restore/qnetd.tar"
+contained /usr/bin/start -s req >>"$work/qnetd.log" 2>&1 &
+runtime=$!
+soon "it serves" joined /usr/bin/corosync-qnetd-tool -s
+check "with the authority of the first" sh -c 'tar -xOf "$1/qnetd.tar" --wildcards "*qnetd-cacert.crt" |
+    cmp - "$1/volume/qnetd/nssdb/qnetd-cacert.crt"' same "$work"
+ends
+rm -rf "$work/qnetd.tar" "$work/restore"
 summary
