@@ -10,6 +10,8 @@ as_installed() { # ROOT
     # As where a cluster manager starts the server, so the unit has never run.
     inside systemctl mask --quiet corosync-qnetd
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
+    check "all links in the guides lead to a file" links_work
+    check "the test in debian/tests passes, without root" smoke_test
     started_by_others
     sh_inside 'systemctl unmask --quiet corosync-qnetd; systemctl start corosync-qnetd'
     check "the node gets a certificate" enrol
@@ -24,6 +26,8 @@ as_installed() { # ROOT
     doctors_know_settings
     down
 }
+
+smoke_test() { inside runuser -u nobody -- sh -c "$(cat "$here/../../dist/smoke-test")"; }
 
 # A server that a cluster manager or an init script starts.
 started_by_others() {

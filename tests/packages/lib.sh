@@ -109,6 +109,13 @@ installed() {
 }
 listed() { sed -n "s/^$1 //p" "$here/../../dist/contents" | sort; }
 
+# Whether the installed guides have links to files, and all of these exist.
+links_work() {
+    sh_inside 'cd /usr/share/doc; find corosync-qnetd corosync-qdevice -name "*.md*" | while read -r guide; do
+            zgrep -o "]([^):#][^):#]*[)#]" "$guide" | sed "s|^](\(.*\).|${guide%/*}/\1|"
+        done | sort -u >/run/links; grep -q hooks.md /run/links && xargs ls -d </run/links >/dev/null'
+}
+
 # Node 1 of a cluster of two whose other node is down: with the arbiter's vote it is quorate.
 corosync_conf() {
     cat <<'CONF'

@@ -27,7 +27,7 @@ done
 mv programs/usr/*bin/* target/release/
 
 echo "== rpm"
-rpmbuild --quiet -bb --nodeps --define '_topdir /build/rpm' --define 'programs /build/target' --define '_buildhost localhost' \
+rpmbuild --quiet -bb --nodeps --nocheck --define '_topdir /build/rpm' --define 'programs /build/target' --define '_buildhost localhost' \
     --define '__os_install_post %{nil}' --define 'use_source_date_epoch_as_buildtime 1' --define 'clamp_mtime_to_source_date_epoch 1' source/rpm/corosync-qdevice.spec
 mkdir files/rpm
 mv rpm/RPMS/*/*.rpm files/rpm/

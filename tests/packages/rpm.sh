@@ -15,7 +15,8 @@ build() {
     cp "$tarball" "$top/SOURCES/"
     tar -xJf "$tarball" -C "$top/SPECS" --strip-components=2 --wildcards '*/rpm/corosync-qdevice.spec' '*/rpm/rpmlint.toml'
     # --with rustup, and no dependencies: the host's rpm knows none of the host's Debian packages.
-    unshare -n nice rpmbuild --define "_topdir $top" --with rustup --nodeps -bb "$top/SPECS/corosync-qdevice.spec" \
+    unshare -n sh -c 'ip link set lo up && exec nice "$@"' sh rpmbuild --define "_topdir $top" --with rustup --nodeps \
+        -bb "$top/SPECS/corosync-qdevice.spec" \
         >"$top/build.log" 2>&1 || { tail -n 20 "$top/build.log"; return 1; }
 }
 
@@ -34,7 +35,7 @@ HELPER
 rpm_in() { sh_inside "cd /root/give && rpm $*"; }
 # rpm's places differ.
 listed_for_rpm() {
-    listed "$1" | sed -e 's# /lib/systemd# /usr/lib/systemd#' -e 's#vendor-completions/#site-functions/#' \
+    { listed "$1"; [ "$1" != qnetd ] || echo 644 /lib/systemd/system/corosync-qnetd.service.d/selinux.conf; } | sed -e 's# /lib/systemd# /usr/lib/systemd#' -e 's#vendor-completions/#site-functions/#' \
         -e 's#/usr/share/corosync-qdevice/default#/etc/sysconfig#' | sort
 }
 has_what_is_listed() { diff <(listed_for_rpm "$1") <(installed rpm -ql "corosync-$1"); }
@@ -56,6 +57,11 @@ trial() {
     check "verifies" rpm_in --nodeps -V corosync-qnetd corosync-qdevice
     check "certificates are made by hand" inside corosync-qnetd-certutil -i
     check "the server starts" inside systemctl start corosync-qnetd
+    check "without NoNewPrivileges, with which SELinux would refuse it" sh_inside \
+        'grep "NoNewPrivs:.*0" /proc/$(systemctl show -P MainPID corosync-qnetd)/status'
+    check "both name their crates" sh_inside \
+        'test "$(rpm -q --provides corosync-qnetd corosync-qdevice | grep -c "^bundled(crate(tokio)) = 1")" = 2'
+    check "all links in the guides lead to a file" links_work
     check "the node gets a certificate" enrol
     check "corosync and the device start" inside systemctl restart corosync corosync-qdevice
     soon "the node has the vote" is_connected
@@ -77,6 +83,32 @@ trial() {
     down
 }
 
+# A stand-in for the C packages of openSUSE: they do not own the options, but their last script deletes them.
+update_from_suse() {
+    say "Update from a package of openSUSE"
+    cat >"$top/SPECS/suse.spec" <<'SPEC'
+Name: corosync-qnetd
+Version: 3.0.3
+Release: 0
+Summary: Stand-in
+License: BSD-3-Clause
+%description
+%files
+%postun
+rm -f /etc/sysconfig/corosync-qnetd
+systemctl try-restart corosync-qnetd
+SPEC
+    check "the stand-in is built" rpmbuild --define "_topdir $top/suse" -bb "$top/SPECS/suse.spec"
+    up suse "$work/root" || return
+    give "$top"/RPMS/*/corosync-qnetd-4*.rpm "$top"/suse/RPMS/*/*.rpm
+    check "installs" rpm_in --nodeps -i corosync-qnetd-3*.rpm
+    sh_inside 'mkdir -p /etc/sysconfig; echo "COROSYNC_QNETD_OPTIONS=\"-s req\"" >/etc/sysconfig/corosync-qnetd'
+    check "updates" rpm_in --nodeps -U corosync-qnetd-4*.rpm
+    check "TLS is still required" sh_inside \
+        'corosync-qnetd-certutil -i && systemctl start corosync-qnetd && corosync-qnetd-tool -s | grep "TLS:.*Required"'
+    down
+}
+
 if [ "${SKIP_BUILD:-}" != 1 ]; then
     say "Build without a network"
     time build || exit 1
@@ -88,4 +120,5 @@ rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/R
 check "rpmlint has no error" rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm
 trial_root
 trial
+update_from_suse
 summary
