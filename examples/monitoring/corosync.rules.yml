@@ -67,7 +67,9 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node of cluster {{ $labels.cluster }} has the vote; corosync-qnetd-tool --explain -c {{ $labels.cluster }} says why"
+          summary: >-
+            No node of cluster {{ $labels.cluster }} has the vote;
+            corosync-qnetd-tool --explain -c '{{ reReplaceAll "'" `'\''` $labels.cluster }}' says why
       - alert: CorosyncQnetdClusterSplit
         expr: corosync_qnetd_client_vote{vote="nack"} == 1
         for: 1m
@@ -75,7 +77,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.node_id }} of cluster {{ $labels.cluster }} does not have the vote: the cluster is split"
       - alert: CorosyncQnetdNodeMissing
-        expr: count by (instance, cluster) (corosync_qnetd_client_info) < on (instance, cluster) corosync_qnetd_cluster_configured_nodes
+        expr: count by (instance, cluster, cluster_hex) (corosync_qnetd_client_info) < on (instance, cluster, cluster_hex) corosync_qnetd_cluster_configured_nodes
         for: 5m
         labels: {severity: warning}
         annotations:

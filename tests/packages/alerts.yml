@@ -10,6 +10,8 @@ tests:
         values: 0x5
       - series: corosync_qdevice_server_connected{instance="node1",server="qnetd3"}
         values: 1x5
+      - series: corosync_qnetd_cluster_vote_holders{instance="qnetd",cluster="Anna's lab"}
+        values: 0x5
       # The clock of the test starts at 0: one week and one year from there.
       - series: corosync_qnetd_certificate_not_after_seconds{instance="qnetd",subject="CN=old"}
         values: 604800x5
@@ -34,3 +36,9 @@ tests:
           - exp_labels: {severity: warning, instance: qnetd, subject: CN=old}
             exp_annotations:
               summary: The certificate CN=old of the arbiter on qnetd ends within two weeks
+      - eval_time: 5m
+        alertname: CorosyncQnetdClusterWithoutVote
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: qnetd, cluster: Anna's lab}
+            exp_annotations:
+              summary: No node of cluster Anna's lab has the vote; corosync-qnetd-tool --explain -c 'Anna'\''s lab' says why
