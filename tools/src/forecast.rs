@@ -167,7 +167,8 @@ fn subject(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> O
 
 /// Describes the effect of a failure, such as `node 1 goes on after about 2 s, node 2 stops`.
 fn effect(names: &NodeNames, prediction: &Prediction) -> String {
-    let after = |millis: Option<u64>| match millis.map(|millis| (millis + 500) / 1000) {
+    let seconds = |millis: u64| (millis + 500) / 1000;
+    let after = |millis: Option<u64>| match millis.map(seconds) {
         None | Some(0) => String::new(),
         Some(seconds) => format!(" after about {seconds} s"),
     };
@@ -190,7 +191,16 @@ fn effect(names: &NodeNames, prediction: &Prediction) -> String {
             format!("{} {}{next}", together(names, all), go_on(all))
         }
         (some, others) => {
-            let time = after(prediction.resume_ms);
+            let time = match prediction.resume_range_ms.map(|range| range.map(seconds)) {
+                Some([first, last]) if first < last => format!(" after {first} to {last} s"),
+                Some(_) | None => after(prediction.resume_ms),
+            };
+            if prediction.depends_on_heuristics {
+                let nodes = words::nodes(names, some);
+                return format!(
+                    "depends on the heuristics: the better half goes on{time}; with equal results, {nodes}"
+                );
+            }
             let some = format!("{} {}{time}", words::nodes(names, some), go_on(some));
             if others.is_empty() {
                 some
@@ -252,6 +262,19 @@ mod tests {
              If the nodes lose sight  db1 goes on after about 2 s, node 2 stops\n\
              Assumes that the other nodes have the settings and connections of this one.\n"
         );
+    }
+
+    #[test]
+    fn says_what_this_node_cannot_know() {
+        let mut node = prediction(&json!({"kind": "node", "node": 2}), &[1], 14_400, &[], 0);
+        node["resume_range_ms"] = json!([10_400, 18_400]);
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let mut split = prediction(&split, &[1], 6600, &[2], 6600);
+        split["depends_on_heuristics"] = json!(true);
+        let text = shown(&json!([]), &json!([node, split]));
+        assert!(text.contains("  db1 goes on after 10 to 18 s\n"), "{text}");
+        let depends = "  depends on the heuristics: the better half goes on after about 7 s; with equal results, db1\n";
+        assert!(text.contains(depends), "{text}");
     }
 
     #[test]

@@ -3,18 +3,18 @@
 //! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow from the timeouts of
 //! corosync and from [`vote_times`](crate::base::vote_times).
 //!
-//! A node knows only its own side. The forecast assumes that the other members have the same settings, the same program and
-//! the same connections to the servers.
+//! A node knows only its own side. The forecast assumes that the other members have the same settings and the same
+//! connections to the servers. It does not assume that they have the same heuristics results.
 
 mod state;
 #[cfg(test)]
 mod tests;
 mod times;
 
-use crate::base::{NodeId, Vote};
+use crate::base::{Heuristics, NodeId, Vote};
 use crate::report::{
-    ConnectionState, DeviceReport, Forecast, Heading, HeuristicsRun, Prediction, QuorumView,
-    SingleFailure,
+    ConnectionState, DeviceReport, Forecast, Heading, HeuristicsMode, HeuristicsRun, Prediction,
+    QuorumView, SingleFailure,
 };
 use state::{Cluster, State};
 use std::collections::BTreeSet;
@@ -34,7 +34,26 @@ pub fn forecast(
     let times = Times::new(status, quorum, heuristics);
     let reachable = servers.iter().filter(|(_, is_connected)| *is_connected);
     let reachable: Vec<&String> = reachable.map(|(host, _)| host).collect();
-    let now = State::now(status, quorum, reachable.len());
+    let reached = reachable.len();
+    let now = State::now(status, quorum, reached, |_| status.heuristics.latest);
+    // The other nodes do not report their results to this one, and every split runs the heuristics again.
+    let depends_on_heuristics = |failure: &SingleFailure| {
+        let SingleFailure::Split { parts } = failure else {
+            return false;
+        };
+        let winners = |healthy: &Vec<NodeId>| {
+            let result = |node| {
+                if healthy.contains(&node) {
+                    Heuristics::Pass
+                } else {
+                    Heuristics::Fail
+                }
+            };
+            cluster.quorate(&cluster.after(&State::now(status, quorum, reached, result), failure))
+        };
+        let winners: BTreeSet<_> = parts.iter().map(winners).collect();
+        status.heuristics.mode != HeuristicsMode::Off && winners.len() > 1
+    };
     let members: Vec<NodeId> = now.nodes().collect();
     let mut failures: Vec<SingleFailure> = members
         .iter()
@@ -65,7 +84,10 @@ pub fn forecast(
         unreachable: unreachable.map(|(host, _)| host.clone()).collect(),
         predictions: failures
             .into_iter()
-            .map(|failure| predict(&cluster, &times, &now, failure))
+            .map(|failure| Prediction {
+                depends_on_heuristics: depends_on_heuristics(&failure),
+                ..predict(&cluster, &times, &now, failure)
+            })
             .collect(),
         sentences: Vec::new(),
         findings: Vec::new(),
@@ -96,25 +118,33 @@ fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure
     let (resume, end) = match &failure {
         SingleFailure::Node { node } => {
             let is_heard = has_arbiter && now.has_device(*node);
-            let silent = if is_heard { times.silent(*node) } else { 0 };
-            // Several nodes do not report the new membership at the same moment.
-            let is_alone = next.nodes().count() < 2;
-            let agreed = if is_alone {
-                silent
+            let silent = if is_heard {
+                times.silent(*node)
             } else {
-                silent.max(reported)
+                [0; 3]
             };
-            (times.decision(reported, agreed), times.ring)
+            // Several nodes do not report the new membership at the same moment.
+            let earliest = if next.nodes().count() < 2 {
+                0
+            } else {
+                reported
+            };
+            let resume = silent.map(|silent| times.decision(reported, silent.max(earliest)));
+            (resume, times.ring)
         }
-        SingleFailure::Server { .. } => (0, times.lease),
+        SingleFailure::Server { .. } => ([0; 3], times.lease),
         SingleFailure::Split { .. } if has_arbiter => {
-            (times.decision(reported, reported), times.ring)
+            ([times.decision(reported, reported); 3], times.ring)
         }
-        SingleFailure::Split { .. } => (reported, times.ring),
+        SingleFailure::Split { .. } => ([reported; 3], times.ring),
     };
+    let [shortest, resume, longest] = resume;
+    let varies = shortest < longest && !quorate.is_empty();
     Prediction {
         failure,
         resume_ms: (!quorate.is_empty()).then_some(resume),
+        resume_range_ms: varies.then_some([shortest, longest]),
+        depends_on_heuristics: false,
         stop_ms: (!stop.is_empty()).then_some(end),
         next_stops_all: cluster.is_fragile(&next),
         go_on: quorate.into_iter().collect(),

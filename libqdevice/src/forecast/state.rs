@@ -1,4 +1,4 @@
-use crate::base::{Algorithm, KeepActivePartition, NodeId, NodeList, RingId, Vote};
+use crate::base::{Algorithm, Heuristics, KeepActivePartition, NodeId, NodeList, RingId, Vote};
 use crate::report::{DeviceReport, QuorumView, SingleFailure};
 use crate::vote::{Arbiter, Finding, Member, Members, Simulation, VoteState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,12 @@ pub(super) struct State {
 
 impl State {
     /// Returns the current state of the partition of this node.
-    pub(super) fn now(status: &DeviceReport, quorum: &QuorumView, servers: usize) -> Self {
+    pub(super) fn now(
+        status: &DeviceReport,
+        quorum: &QuorumView,
+        servers: usize,
+        heuristics: impl Fn(NodeId) -> Heuristics,
+    ) -> Self {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
         let has_vote = |node: &NodeId| {
             let mut nodes = quorum.nodes.iter();
@@ -54,13 +59,14 @@ impl State {
             config_version: status.about.configuration_version,
             ring: RingId::default(),
             membership: members.iter().copied().collect::<NodeList>().into(),
-            heuristics: status.heuristics.latest,
             ..Member::default()
         };
-        let connected: Members = devices
-            .iter()
-            .map(|node| (*node, Box::new(member.clone())))
-            .collect();
+        let of_node = |&node: &NodeId| {
+            let mut member = Box::new(member.clone());
+            member.heuristics = heuristics(node);
+            (node, member)
+        };
+        let connected: Members = devices.iter().map(of_node).collect();
         let mut simulation = Simulation::new(arbiter, connected, Finding::NotJudged);
         let parts = vec![members];
         simulation.split(&parts, &devices);

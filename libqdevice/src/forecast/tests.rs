@@ -68,6 +68,11 @@ impl Sample {
         )
     }
 
+    /// Returns the ranges of the time after the failure of node 1 and of node 2.
+    fn ranges(&self) -> [Option<[u64; 2]>; 2] {
+        [0, 1].map(|at| self.forecast().predictions[at].resume_range_ms)
+    }
+
     /// Returns a line for each prediction: `FAILURE: go on NODES MS, stop NODES MS`, and `!` if the next failure stops all.
     fn lines(&self) -> Vec<String> {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
@@ -173,6 +178,33 @@ fn servers_notice_silent_c_nodes_later() {
     sample.status["other_programs"] = json!([2]);
     assert_eq!(sample.lines()[0], "node 1: go on [2] 2500, stop [] - !");
     assert_eq!(sample.lines()[1], "node 2: go on [1] 14400, stop [] - !");
+    assert_eq!(sample.ranges(), [None, Some([10_400, 18_400])]);
+}
+
+#[test]
+fn c_server_leaves_program_of_peer_open() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    assert_eq!(sample.ranges(), [None, None]);
+    sample.status["link"]["has_lease"] = json!(false);
+    assert_eq!(sample.ranges(), [None, Some([2_500, 12_000])]);
+}
+
+#[test]
+fn heuristics_decide_where_size_does_not() {
+    let depends = |nodes, algorithm, mode| {
+        let mut sample = Sample::new(nodes, algorithm, &["a"]);
+        sample.status["heuristics"]["mode"] = json!(mode);
+        let predictions = sample.forecast().predictions;
+        predictions
+            .iter()
+            .filter(|one| one.depends_on_heuristics)
+            .count()
+    };
+    assert_eq!(depends(2, "ffsplit", "off"), 0);
+    assert_eq!(depends(2, "ffsplit", "sync"), 1);
+    assert_eq!(depends(4, "ffsplit", "on"), 1);
+    assert_eq!(depends(3, "ffsplit", "on"), 0);
+    assert_eq!(depends(3, "lms", "on"), 1);
 }
 
 #[test]

@@ -13,9 +13,12 @@ pub(super) struct Times {
     heuristics: u64,
     /// Until the servers give up a silent node that runs this program.
     silent: u64,
-    /// Until they give up a silent node that runs the C program.
-    silent_c: u64,
+    /// Earliest and latest time at which they give up a silent node that runs the C program.
+    silent_c: [u64; 2],
+    /// Nodes that run the C program.
     other_programs: BTreeSet<NodeId>,
+    /// Nodes whose program is unknown, because the C server does not report it.
+    unknown_programs: BTreeSet<NodeId>,
     /// Interval at which the C server judges again with lms, while the nodes disagree on the membership. 0 for other servers.
     /// [C: qnetd-client-algo-timer.c]
     retry: u64,
@@ -34,6 +37,17 @@ impl Times {
         let early = |length: Millis, interval: Millis| u64::from(length.0 - interval.0 / 2);
         let echo = vote_times::echo(heartbeat);
         let token = quorum.token_ms.unwrap_or(DEFAULT_TOKEN);
+        let is_c_server = status.link.has_lease == Some(false);
+        // The C server does not wait until the vote of a C node has expired.
+        let silent_c = if is_c_server {
+            vote_times::silent(usual)
+        } else {
+            vote_times::running_c(usual)
+        };
+        let others = status
+            .membership
+            .iter()
+            .filter(|node| **node != status.node);
         Self {
             ring: token + quorum.consensus_ms.unwrap_or(token * 6 / 5),
             lease: early(vote_times::lease(heartbeat), echo),
@@ -42,7 +56,8 @@ impl Times {
                 HeuristicsMode::Sync | HeuristicsMode::On => run_time(status, heuristics),
             },
             silent: early(vote_times::silent(heartbeat), echo),
-            silent_c: early(vote_times::running_c(usual), usual),
+            silent_c: [silent_c.0.saturating_sub(usual.0), silent_c.0].map(u64::from),
+            unknown_programs: others.copied().filter(|_| is_c_server).collect(),
             other_programs: status.other_programs.iter().copied().collect(),
             retry: match (status.link.has_lease, status.server.algorithm) {
                 (Some(false), Algorithm::Lms) => u64::from(usual.0) / 4,
@@ -66,12 +81,17 @@ impl Times {
         reported + (agreed - reported).div_ceil(self.retry).max(1) * self.retry
     }
 
-    /// Returns the time until the servers give up a silent node.
-    pub(super) fn silent(&self, node: NodeId) -> u64 {
+    /// Returns the shortest, the expected and the longest time until the servers give up a silent node.
+    ///
+    /// A C node sends only one message per heartbeat, so the time depends on when it fails.
+    pub(super) fn silent(&self, node: NodeId) -> [u64; 3] {
+        let [first, last] = self.silent_c;
         if self.other_programs.contains(&node) {
-            self.silent_c
+            [first, first.midpoint(last), last]
+        } else if self.unknown_programs.contains(&node) {
+            [first.min(self.silent), self.silent, last.max(self.silent)]
         } else {
-            self.silent
+            [self.silent; 3]
         }
     }
 }

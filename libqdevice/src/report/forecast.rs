@@ -34,6 +34,12 @@ pub struct Prediction {
     pub go_on: Vec<NodeId>,
     /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them, `null` if there are none.
     pub resume_ms: Option<u64>,
+    /// Shortest and longest value of `resume_ms`, if a C program makes it vary by seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume_range_ms: Option<[u64; 2]>,
+    /// Whether the heuristics decide which nodes go on. `go_on` and `stop` then assume equal results on all nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub depends_on_heuristics: bool,
     /// Other nodes that still run. They lose their quorum.
     pub stop: Vec<NodeId>,
     /// Expected time until the nodes in `stop` lose their quorum. `null` if there are none.

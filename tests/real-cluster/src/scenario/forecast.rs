@@ -83,9 +83,10 @@ fn every_failure(
 
 /// Waits until all nodes have all votes and the same forecast. Returns it.
 ///
-/// The short heartbeat begins some seconds after the last membership change.
+/// A short heartbeat begins some seconds after the last membership change.
 fn agreed_forecast(cluster: &Cluster, expected: Option<&Forecast>) -> Result<Forecast> {
     cluster.wait_for_all_votes()?;
+    let last_change = Moment::now() + Duration::from_secs(4);
     interrupt::until("same forecast on all nodes", EVENT_TIMEOUT, || {
         let ids = cluster.ids();
         let forecasts: Result<Vec<Forecast>> = ids.iter().map(|id| read(cluster, *id)).collect();
@@ -93,7 +94,8 @@ fn agreed_forecast(cluster: &Cluster, expected: Option<&Forecast>) -> Result<For
         let first = expected.unwrap_or(&forecasts[0]);
         let is_same = |one: &Forecast| one.predictions == first.predictions;
         let is_short = |one: &Prediction| one.resume_ms.is_some_and(|millis| millis < 10_000);
-        let is_settled = forecasts.iter().all(is_same) && first.predictions.iter().all(is_short);
+        let is_final = first.predictions.iter().all(is_short) || last_change.left().is_zero();
+        let is_settled = forecasts.iter().all(is_same) && is_final;
         Ok(is_settled.then(|| first.clone()))
     })
 }
@@ -101,7 +103,12 @@ fn agreed_forecast(cluster: &Cluster, expected: Option<&Forecast>) -> Result<For
 fn read(cluster: &Cluster, node: u32) -> Result<Forecast> {
     let shown = cluster.qdevice_tool(node, Side::Ours, &["--forecast", "--json"])?;
     let report = reports::validated(&shown.success("--forecast")?)?;
-    Ok(serde_json::from_value(report)?)
+    let mut forecast: Forecast = serde_json::from_value(report)?;
+    // With the C server, each node allows for a C program on the others. All nodes run ours here.
+    for prediction in &mut forecast.predictions {
+        prediction.resume_range_ms = None;
+    }
+    Ok(forecast)
 }
 
 /// Makes a failure happen. Fails if other nodes go on than predicted, or much sooner or later.
