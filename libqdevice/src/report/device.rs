@@ -322,6 +322,14 @@ pub struct CommandResult {
 }
 
 impl CommandResult {
+    /// Whether the command reports a healthy node that does not run the service.
+    ///
+    /// It does so with exit status 1 and a fixed last line on stderr. The C program counts this as a failure.
+    pub fn is_passive(&self) -> bool {
+        let last_line = self.stderr.last().map(String::as_str);
+        self.status == Some(1) && last_line == Some("corosync-qdevice: passive node")
+    }
+
     /// Describes how the command ended.
     pub fn outcome(&self) -> String {
         match self.end {

@@ -32,15 +32,21 @@ impl Run {
 
     /// Adds the result of a command. Returns the result of the run as soon as it is certain.
     ///
-    /// The run fails as soon as one command fails.
+    /// The run fails as soon as one command fails. If a command only finds the node passive, the result is undefined. The
+    /// server ranks that between pass and fail.
     pub(super) fn add(&mut self, command: CommandResult) -> Option<Heuristics> {
-        let passed = command.pass;
+        let has_failed = !command.pass && !command.is_passive();
         self.commands.insert(command.name.clone(), Some(command));
-        if !passed {
+        if has_failed {
             return Some(Heuristics::Fail);
         }
-        let is_complete = self.commands.values().all(Option::is_some);
-        is_complete.then_some(Heuristics::Pass)
+        let mut result = Heuristics::Pass;
+        for command in self.commands.values() {
+            if !command.as_ref()?.pass {
+                result = Heuristics::Undefined;
+            }
+        }
+        Some(result)
     }
 
     pub(super) fn finish(self, at: Time, result: Heuristics) -> RunReport {

@@ -3,7 +3,7 @@
 //! They run one at a time, because each test reaps all child processes of this program.
 
 use super::*;
-use libqdevice::base::Heuristics::{Fail, Pass};
+use libqdevice::base::Heuristics::{Fail, Pass, Undefined};
 use libqdevice::io::clock;
 use libqdevice::report::CommandEnd::{NotStarted, Unfinished};
 use std::future::Future;
@@ -297,5 +297,78 @@ fn shutdown_terminates_commands() {
         heuristics.shutdown().await;
         let pid = dir.process("pid").unwrap();
         wait_until("it is gone", || !is_alive(pid)).await;
+    });
+}
+
+#[test]
+fn passive_node_ranks_between_pass_and_fail() {
+    run_test(async |mut heuristics| {
+        let passive = |status| {
+            shell(&format!(
+                "echo 'corosync-qdevice: passive node' >&2; exit {status}"
+            ))
+        };
+        let late_failure = shell("sleep 0.2; exit 1");
+        for (first, second, expected) in [
+            (passive(1), "/bin/true", Undefined),
+            (passive(1), &late_failure, Fail),
+            (passive(2), "/bin/true", Fail),
+        ] {
+            let request = request(1, 60_000, &[("a", &first), ("b", second)]);
+            assert_eq!(
+                outcome(&mut heuristics, request).await.result,
+                expected,
+                "{first} {second}"
+            );
+        }
+    });
+}
+
+#[test]
+fn prefer_active_counts_promoted_resources_first() {
+    let resource = |agent: &str, role: &str, node: u32| {
+        format!(
+            "<resource id=\"r\" resource_agent=\"{agent}\" role=\"{role}\" failed=\"false\">\n\
+             <node name=\"n\" id=\"{node}\" cached=\"true\"/>\n</resource>\n"
+        )
+    };
+    let service = |node| resource("ocf:a:b", "Started", node);
+    let clone = |role, node| {
+        format!(
+            "<clone id=\"c\">\n{}</clone>\n",
+            resource("ocf:a:b", role, node)
+        )
+    };
+    let cases = [
+        (service(1), Pass),
+        (service(11), Undefined),
+        (
+            service(1).replace("failed=\"false", "failed=\"true"),
+            Undefined,
+        ),
+        (resource("stonith:a", "Started", 1), Undefined),
+        (clone("Started", 1), Undefined),
+        (clone("Unpromoted", 2) + &service(1), Pass),
+        (clone("Promoted", 1) + &service(2), Pass),
+        (clone("Promoted", 2) + &service(1), Undefined),
+        (String::new(), Undefined),
+    ];
+    let dir = TempDir::new();
+    let fake = |name, text: &str| {
+        let script = format!("#!/bin/sh\necho '{text}'\n");
+        test_support::script::install(Path::new(&dir.path(name)), 0o755, &script);
+    };
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-active");
+    let command = format!("/usr/bin/env \"PATH={}\" \"{program}\"", dir.path(""));
+    run_test(async |mut heuristics| {
+        fake(
+            "corosync-cmapctl",
+            "runtime.votequorum.this_node_id (u32) = 1",
+        );
+        for (resources, expected) in cases {
+            fake("crm_resource", &resources);
+            let report = outcome(&mut heuristics, request(1, 60_000, &[("a", &command)])).await;
+            assert_eq!(report.result, expected, "{resources}");
+        }
     });
 }

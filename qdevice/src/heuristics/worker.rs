@@ -205,6 +205,10 @@ fn log(pid: Option<Pid>, result: &CommandResult) {
         tracing::debug!("worker: process{process} successfully finished (exec_{name})");
         return;
     }
+    if result.is_passive() {
+        tracing::debug!("worker: process{process} finds this node passive (exec_{name})");
+        return;
+    }
     let (outcome, last_line) = (result.outcome(), result.stderr.last());
     let last_line = last_line.map_or_else(String::new, |line| format!(": {line}"));
     tell_of(
