@@ -202,6 +202,12 @@ impl Cluster {
         &self.qnetd_host
     }
 
+    /// Returns the directory with the files of all hosts.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     /// Returns the paths of the programs.
     #[must_use]
     pub fn programs(&self) -> &Programs {
@@ -265,6 +271,26 @@ impl Cluster {
             quorum_status: None,
         });
         Ok(killed)
+    }
+
+    /// Kills every process of a node's host, for good.
+    pub fn destroy_node(&mut self, id: u32) -> Result<()> {
+        self.node_mut(id)?.destroy();
+        let gone = Moment::now();
+        self.votes.record(Entry {
+            at: gone,
+            confirmed: gone,
+            node: NodeId(id),
+            quorum_status: None,
+        });
+        Ok(())
+    }
+
+    /// Saves processor time: the watchers report notifications at once, but other changes up to a second late.
+    pub fn watch_rarely(&mut self) -> Result<()> {
+        let (helper, votes) = (&self.programs.helper, &self.votes);
+        let mut nodes = self.nodes.values_mut();
+        nodes.try_for_each(|node| node.watch(helper, votes, Duration::from_secs(1)))
     }
 
     /// Stops all programs of a node in order.
@@ -332,6 +358,12 @@ impl Cluster {
     pub fn isolate(&self, place: Place) -> Result<Moment> {
         self.network.set_link(self.host(place)?, Link::Down)?;
         Ok(Moment::now())
+    }
+
+    /// Connects or disconnects hosts at the same moment.
+    pub fn set_links(&self, places: &[Place], link: Link) -> Result<()> {
+        let hosts: Result<Vec<_>> = places.iter().map(|&place| self.host(place)).collect();
+        self.network.set_links(&hosts?, link)
     }
 
     /// Drops all traffic between each host of `left` and each host of `right`.

@@ -1,4 +1,4 @@
-//! A simulated machine: a network and a mount namespace, entered with `nsenter`.
+//! A simulated machine: its own network, mounts and host name, entered with `nsenter`.
 
 use crate::cleanup::{self, MARK};
 use crate::namespaces::{KEPT, READY};
@@ -21,6 +21,9 @@ const TOOL: Duration = Duration::from_secs(60);
 /// Directories that `PATH` has in a host, after those of the caller.
 const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// Options of `unshare` and `nsenter` for the namespaces of a host.
+const NAMESPACES: [&str; 4] = ["--mount", "--net", "--uts", "--"];
+
 /// Environment variables that programs in a host inherit.
 const INHERITED: [&str; 3] = ["TZ", "RUST_BACKTRACE", "LD_LIBRARY_PATH"];
 
@@ -41,7 +44,7 @@ impl Host {
         let name = name.to_string_lossy().into_owned();
         fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--net", "--"]).arg(helper);
+        command.args(NAMESPACES).arg(helper);
         command.arg("hold").arg(&folder);
         set_environment(&mut command, &folder);
         let holder = command
@@ -78,13 +81,18 @@ impl Host {
         self.holder.id()
     }
 
+    /// Kills all processes of the host. No program can be started in it afterwards.
+    pub fn destroy(&self) {
+        let _ = cleanup::kill_all(&self.folder);
+    }
+
     /// Returns a command that runs a program in the host.
     #[must_use]
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command
             .args(["--target", &self.pid().to_string()])
-            .args(["--mount", "--net", "--"])
+            .args(NAMESPACES)
             .arg(program);
         set_environment(&mut command, &self.folder);
         command

@@ -8,6 +8,7 @@
 //! scenario    the tests
 //! runner      runs the tests in parallel
 //! report      prints the results of the tests
+//! pacemaker   Pacemaker, fencing and a service on a cluster
 //! cluster     a cluster and its arbiter; causes and ends network failures
 //! node        a cluster node and its programs
 //! network     the network of a cluster
@@ -51,6 +52,7 @@ pub mod network;
 pub mod node;
 pub mod normalize;
 pub mod overlap;
+pub mod pacemaker;
 pub mod process;
 pub mod program;
 pub mod quorum_status;

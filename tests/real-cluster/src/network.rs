@@ -56,12 +56,20 @@ impl Network {
 
     /// Connects or disconnects a host.
     pub fn set_link(&self, host: &Host, link: Link) -> Result<()> {
+        self.set_links(&[host], link)
+    }
+
+    /// Connects or disconnects hosts at the same moment.
+    pub fn set_links(&self, hosts: &[&Host], link: Link) -> Result<()> {
         let state = match link {
             Link::Up => "up",
             Link::Down => "down",
         };
+        let command = |host: &&Host| format!("link set {} {state}", host.name());
+        let lines: Vec<String> = hosts.iter().map(command).collect();
+        let script = r#"echo "$0" | ip -batch -"#;
         self.host
-            .succeed("ip", &["link", "set", host.name(), state])?;
+            .succeed("sh", &["-c", script, &lines.join("\n")])?;
         Ok(())
     }
 }

@@ -15,6 +15,10 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// Usual polling interval of the watcher.
+const WATCH_PERIOD: Duration = Duration::from_millis(20);
 
 /// A node. Dropping it stops its programs.
 #[derive(Debug)]
@@ -22,7 +26,7 @@ pub struct Node {
     id: NodeId,
     side: Side,
     // Dropped in this order: the programs before their host.
-    watcher: Watcher,
+    watcher: Option<Watcher>,
     qdevice: Option<Daemon>,
     corosync: Option<Daemon>,
     host: Host,
@@ -40,15 +44,29 @@ impl Node {
     ) -> Result<Self> {
         let host = Host::new(&programs.helper, folder.join(format!("n{id}")))?;
         network.connect(&host, address_of(id))?;
-        let watcher = Watcher::start(&programs.helper, &host, id, Arc::clone(votes))?;
-        Ok(Self {
+        let mut node = Self {
             id,
             side,
-            watcher,
+            watcher: None,
             qdevice: None,
             corosync: None,
             host,
-        })
+        };
+        node.watch(&programs.helper, votes, WATCH_PERIOD)?;
+        Ok(node)
+    }
+
+    /// Replaces the watcher with one that polls votequorum at this interval.
+    pub fn watch(&mut self, helper: &Path, votes: &Arc<Votes>, period: Duration) -> Result<()> {
+        let watcher = Watcher::start(helper, &self.host, self.id, Arc::clone(votes), period)?;
+        self.watcher = Some(watcher);
+        Ok(())
+    }
+
+    /// Kills every process of the node's host, for good.
+    pub fn destroy(&mut self) {
+        (self.watcher, self.corosync, self.qdevice) = (None, None, None);
+        self.host.destroy();
     }
 
     /// Returns the node id.
@@ -126,7 +144,11 @@ impl Node {
 
     /// Fails if a daemon or the watcher has exited unexpectedly.
     pub fn check(&mut self) -> Result<()> {
-        if let Some(status) = self.watcher.child.try_wait()? {
+        let watcher = self
+            .watcher
+            .as_mut()
+            .map(|watcher| watcher.child.try_wait());
+        if let Some(status) = watcher.transpose()?.flatten() {
             bail!(
                 "the watcher of node {} exited unexpectedly: {status}",
                 self.id
@@ -152,10 +174,16 @@ struct Watcher {
 }
 
 impl Watcher {
-    fn start(helper: &Path, host: &Host, node: NodeId, votes: Arc<Votes>) -> Result<Self> {
+    fn start(
+        helper: &Path,
+        host: &Host,
+        node: NodeId,
+        votes: Arc<Votes>,
+        period: Duration,
+    ) -> Result<Self> {
         let mut child = host
             .command(helper)
-            .arg("watch")
+            .args(["watch", &period.as_millis().to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()

@@ -2,6 +2,7 @@
 
 use crate::clock::Moment;
 use crate::interrupt::{self, Interrupted};
+use crate::pacemaker;
 use crate::program::{Pairing, Programs, Side, missing_system};
 use crate::report::{Report, Tally};
 use crate::run_folder::RunFolder;
@@ -101,16 +102,20 @@ fn job_queue<'a>(plan: &'a Plan, programs: &Programs, report: &Report) -> VecDeq
         missing.is_empty()
     });
     let control = programs.missing(Pairing::CONTROL);
-    let playable = plan.scenarios.iter().filter(|scenario| {
-        let skipped = scenario.against_c && !control.is_empty();
-        if skipped {
-            report.skipped(possible.len() * plan.repeat, &scenario.name, &control);
+    let pacemaker = pacemaker::missing();
+    let mut once: Vec<Job<'_>> = Vec::new();
+    for scenario in &plan.scenarios {
+        let (count, missing) = match (scenario.with_pacemaker, scenario.against_c) {
+            (true, _) => (possible.len().min(1), &pacemaker[..]),
+            (false, true) => (possible.len(), &control[..]),
+            (false, false) => (possible.len(), &[][..]),
+        };
+        if missing.is_empty() {
+            once.extend(possible[..count].iter().map(|&pairing| (scenario, pairing)));
+        } else {
+            report.skipped(count * plan.repeat, &scenario.name, missing);
         }
-        !skipped
-    });
-    let once =
-        playable.flat_map(|scenario| possible.iter().map(move |&pairing| (scenario, pairing)));
-    let once: Vec<Job<'_>> = once.collect();
+    }
     let others = plan.others.unwrap_or(plan.repeat);
     let is_due = |round: usize, pairing: Pairing| {
         let ours = pairing.qdevice == Side::Ours && pairing.qnetd == Side::Ours;

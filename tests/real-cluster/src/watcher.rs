@@ -14,28 +14,27 @@ use std::io::Write as _;
 use std::time::Duration;
 
 /// Prints changes until standard output is closed.
-pub fn watch() -> Result<()> {
+///
+/// Polls at the interval `period`, because votequorum sends no notification when its flags change.
+pub fn watch(period: Duration) -> Result<()> {
     let mut last = LastStatus::default();
     loop {
         last.update(Moment::now(), None)?;
         match Votequorum::connect() {
-            Ok(votequorum) => follow(votequorum, &mut last)?,
+            Ok(votequorum) => follow(votequorum, period, &mut last)?,
             Err(ConnectFault::Refused(_)) => {}
             Err(fault @ ConnectFault::Load(_)) => return Err(fault.into()),
         }
-        interrupt::pause(PERIOD)?;
+        interrupt::pause(period)?;
     }
 }
 
-/// Polling interval. Polling is necessary because votequorum sends no notification when its flags change.
-const PERIOD: Duration = Duration::from_millis(20);
-
 /// Prints status changes until corosync exits. The exit is not an error, because corosync may restart.
-fn follow(mut votequorum: Votequorum, last: &mut LastStatus) -> Result<()> {
+fn follow(mut votequorum: Votequorum, period: Duration, last: &mut LastStatus) -> Result<()> {
     let mut quorum_status = QuorumStatus::default();
     let mut result = votequorum.track();
     while result.is_ok() {
-        wait(&votequorum);
+        wait(&votequorum, period);
         let began = Moment::now();
         result = read_status(&mut votequorum, &mut quorum_status);
         if result.is_ok() {
@@ -68,11 +67,11 @@ fn read_status(
     Ok(())
 }
 
-/// Waits for a notification for at most [`PERIOD`].
-fn wait(votequorum: &Votequorum) {
+/// Waits for a notification for at most `period`.
+fn wait(votequorum: &Votequorum, period: Duration) {
     let timeout = Timespec {
-        tv_sec: 0,
-        tv_nsec: PERIOD.subsec_nanos().into(),
+        tv_sec: period.as_secs().try_into().unwrap_or(i64::MAX),
+        tv_nsec: period.subsec_nanos().into(),
     };
     // No descriptor means that the connection is closed. The next call then fails.
     if let Ok(fd) = votequorum.fd() {

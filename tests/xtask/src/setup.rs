@@ -82,6 +82,8 @@ pub(crate) const NEEDS: &[Need] = &[
     module("prometheus_client", "python3-prometheus-client"),
     program("dh", "debhelper"),
     program("mmdebstrap", "mmdebstrap"),
+    program("pacemakerd", "pacemaker"),
+    program("cibadmin", "pacemaker-cli-utils"),
     program("crm", "crmsh"),
     program("promtool", "prometheus"),
 ];

@@ -19,6 +19,7 @@ mod random_changes;
 mod random_faults;
 mod reload;
 mod restart;
+mod service;
 mod several_arbiters;
 mod signals;
 mod split;
@@ -49,6 +50,8 @@ pub struct Scenario {
     pub against_c: bool,
     /// Whether the scenario runs only if it is selected by name, because it takes a long time.
     pub by_name_only: bool,
+    /// Whether the scenario needs Pacemaker. It then runs with the first pairing only.
+    pub with_pacemaker: bool,
     play: Play,
 }
 
@@ -91,6 +94,7 @@ pub fn all() -> Vec<Scenario> {
         qnetd_loss::scenarios(),
         several_arbiters::scenarios(),
         texts::scenarios(),
+        service::scenarios(),
         lease::scenarios(),
         one_fault::scenarios(),
         frozen::scenarios(),
@@ -136,6 +140,7 @@ impl Scenario {
             about,
             against_c: false,
             by_name_only: false,
+            with_pacemaker: false,
             play: Box::new(play),
         }
     }
@@ -143,6 +148,13 @@ impl Scenario {
     fn by_name_only(self) -> Self {
         Self {
             by_name_only: true,
+            ..self
+        }
+    }
+
+    fn with_pacemaker(self) -> Self {
+        Self {
+            with_pacemaker: true,
             ..self
         }
     }
