@@ -210,6 +210,8 @@ pub(super) fn examine(
     }
     if let Ok(status) = &status {
         findings.extend(apart::check(names, status, votequorum));
+        let ring = votequorum.and_then(|view| Some(view.token_ms? + view.consensus_ms?));
+        findings.extend(ring.and_then(|ring| timing::check_c_nodes(status, ring, edit)));
     }
     findings
 }

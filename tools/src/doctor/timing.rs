@@ -1,6 +1,8 @@
 use super::conf::Edit;
-use libqdevice::base::Millis;
+use crate::words;
+use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::{ClientConfig, HeuristicsMode};
+use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
 use std::path::Path;
 
@@ -21,7 +23,7 @@ pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
             sync_timeout,
             "shorter than quorum.device.timeout",
             timeout,
-            "corosync stops waiting for the device while a membership forms, and the vote is lost",
+            "when a node dies, corosync may stop waiting for the vote too early, and the other nodes lose quorum",
         ),
         (
             connect_timeout > timeout,
@@ -70,6 +72,32 @@ pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
     findings
 }
 
+/// Checks that corosync waits for the vote until our server has given up a dead node that runs the C program.
+///
+/// `ring_ms` is the time until corosync has formed a membership without it.
+pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> Option<Finding> {
+    let heartbeat = Millis(u32::try_from(status.server.heartbeat_ms).ok()?);
+    let server = u64::from(vote_times::running_c(heartbeat).0);
+    let corosync = ring_ms + status.sync_timeout_ms;
+    if status.other_programs.is_empty() || corosync > server {
+        return None;
+    }
+    let nodes = words::nodes(&status.names(), &status.other_programs);
+    Some(Finding::warning(
+        format!(
+            "Another version of corosync-qdevice runs on {nodes}. If that is the C program and its node dies, the server waits \
+             up to {server} ms, but corosync only {corosync} ms: the other nodes may lose quorum"
+        ),
+        format!(
+            "install this version there. Or {}",
+            edit.remedy(&format!(
+                "set quorum.device.sync_timeout to {}",
+                status.timeout_ms * 2
+            ))
+        ),
+    ))
+}
+
 /// Checks that the watchdog does not reset the node while corosync waits for the device.
 ///
 /// Diskless SBD lets the watchdog expire if corosync does not respond. [sbd(8), ClusterLabs/sbd#76]
@@ -108,8 +136,8 @@ pub(crate) fn check_watchdog(text: &str, file: &Path, sync_timeout: Millis) -> F
              a node may be reset while it waits for the quorum device"
         ),
         format!(
-            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node, or \
-             reduce sync_timeout in corosync.conf",
+            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node. Or \
+             reduce sync_timeout in corosync.conf, and timeout to half of it; shorter network stalls then cost the vote",
             sync.div_ceil(1000) + MARGIN,
             file.display()
         ),
@@ -135,6 +163,7 @@ const MARGIN: u64 = 5;
 mod tests {
     use super::*;
     use crate::doctor::conf::cmap_of;
+    use libqdevice::base::NodeId;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
     use libqdevice::report::checks::{Severity, text, worst};
@@ -166,6 +195,20 @@ mod tests {
             findings("net {\nconnect_timeout: 11000\n}")
                 .contains("connect_timeout (11000 ms) is longer")
         );
+    }
+
+    #[test]
+    fn short_sync_timeout_needs_our_nodes() {
+        let warns = |sync_timeout, other_programs: &[u32]| {
+            let mut status = crate::fixture::device();
+            (status.server.heartbeat_ms, status.sync_timeout_ms) = (8_000, sync_timeout);
+            status.other_programs = other_programs.iter().copied().map(NodeId).collect();
+            check_c_nodes(&status, 6_600, Edit::EachNode).is_some()
+        };
+        assert!(warns(5_000, &[2]));
+        assert!(warns(10_000, &[2]));
+        assert!(!warns(20_000, &[2]));
+        assert!(!warns(5_000, &[]));
     }
 
     #[test]
