@@ -10,7 +10,7 @@ use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::Requests;
 use libqdevice::server::{Action, Event, Notice};
 use std::io;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::yield_now;
 
 /// Inputs of the hub, except the messages of clients.
@@ -41,12 +41,20 @@ impl MainLoop {
         let hub = self.hub;
         let earlier = hub.lock().earlier();
         hub.lock().reject_revoked();
+        let shutdown = Notify::new();
+        let stop = async {
+            tokio::select! {
+                () = stop => {}
+                () = shutdown.notified() => {}
+            }
+            self.state_file?.when_writable().await
+        };
         tokio::pin!(stop);
-        loop {
+        let state_file = loop {
             let deadline = hub.lock().set_alarm();
             tokio::select! {
                 biased;
-                () = &mut stop => break,
+                state_file = &mut stop => break state_file,
                 reached = self.alarm.reached(deadline) => {
                     reached?;
                     hub.lock().handle_timeout();
@@ -59,7 +67,7 @@ impl MainLoop {
                         // Clients must not wait for many tools, and any user may send requests.
                         yield_now().await;
                     }
-                    IpcEvent::ShutdownAnswered => break,
+                    IpcEvent::ShutdownAnswered => shutdown.notify_one(),
                 },
                 Some(keys) = next(&mut self.renewed_keys) => hub.lock().replace_keys(keys),
                 Some(notice) = self.join_notices.recv() => {
@@ -75,11 +83,11 @@ impl MainLoop {
                     accepted.drain(..).for_each(|(stream, address)| accept(&hub, stream, address));
                 }
             }
-        }
+        };
         drop(ipc);
         let mut hub = hub.lock();
         // Save before the server disconnects the clients: until then they still hold their votes.
-        if let Some(file) = &self.state_file {
+        if let Some(file) = state_file {
             file.save(&hub.server().memory(clock::now(), state::boot_id()));
         }
         hub.handle(Event::Shutdown);

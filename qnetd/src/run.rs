@@ -171,8 +171,9 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
             joins = Some(Joins::new(dir, handshakes.clone(), join_results));
             tls = Some(Tls { keys, handshakes });
         }
-        let mut server = Server::new(server_config(cli, identity));
-        server.restore(clock::now(), state_file.as_ref().and_then(StateFile::take));
+        let (id, memory) = state::load(settings, identity, state_file.clone());
+        let mut server = Server::new(server_config(cli, id, identity));
+        server.restore(clock::now(), memory);
         let hub = Hub::new(server, settings, tls, joins, event_publisher, descriptors);
         let main_loop = MainLoop {
             hub: hub.shared(),
@@ -276,9 +277,9 @@ fn owner_fix(dir: &Path) -> String {
     )
 }
 
-fn server_config(cli: &Cli, identity: Option<u64>) -> ServerConfig {
+fn server_config(cli: &Cli, id: Option<u64>, identity: Option<u64>) -> ServerConfig {
     ServerConfig {
-        id: state::server_id(&cli.settings, identity),
+        id,
         identity,
         run: Some(RandomState::new().build_hasher().finish()),
         address: cli.address(),

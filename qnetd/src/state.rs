@@ -7,14 +7,20 @@ use libqdevice::io::os_error::Numbered;
 use libqdevice::io::stored_file::{self, PRIVATE};
 use libqdevice::server::{Memory, QnetdSettings};
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, SystemTime};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 /// The state file.
+#[derive(Clone)]
 pub(crate) struct StateFile {
     path: PathBuf,
-    /// When the last server stopped. `None` if unknown.
-    last_stop: Option<Time>,
+    /// When the last server started and stopped. `None` if unknown.
+    last_run: Option<(SystemTime, Time)>,
 }
 
 impl StateFile {
@@ -24,7 +30,7 @@ impl StateFile {
     pub(crate) fn new(settings: &QnetdSettings) -> Option<Self> {
         (!settings.state_file.is_empty()).then(|| Self {
             path: PathBuf::from(&settings.state_file),
-            last_stop: last_stop(settings),
+            last_run: last_run(settings),
         })
     }
 
@@ -32,7 +38,7 @@ impl StateFile {
     ///
     /// Returns `None` if the file is missing, damaged, of an unknown version or from before a reboot. The
     /// server then does not know which nodes still have a vote.
-    pub(crate) fn take(&self) -> Option<Memory> {
+    fn take(&self) -> Option<Memory> {
         match self.read_and_delete() {
             Ok(memory) => memory,
             Err(reason) => {
@@ -47,6 +53,9 @@ impl StateFile {
 
     fn read_and_delete(&self) -> Result<Option<Memory>, String> {
         let path = &self.path;
+        // The C server stops in the same way, but does not write the file.
+        let is_writer = |(start, _): &_| changed(path).is_some_and(|written| written >= *start);
+        let last_run = self.last_run.filter(is_writer);
         let Some(memory) = stored_file::read(path, Memory::from_text)? else {
             return Ok(None);
         };
@@ -55,11 +64,37 @@ impl StateFile {
             format!("Can't delete {path}: {error}")
         })?;
         let boot_id = boot_id();
-        let memory = match self.last_stop {
-            Some(at) => memory.or_saved(&boot_id, at),
+        let memory = match last_run {
+            Some((_, at)) => memory.or_saved(&boot_id, at),
             None => memory,
         };
         Ok(Some(memory).filter(|memory| !boot_id.is_empty() && memory.boot_id() == boot_id))
+    }
+
+    /// Waits until the disk responds, so that [`save`](Self::save) will not block. `None` if it does not.
+    ///
+    /// The server must serve meanwhile. It cannot just exit: a process does not end while one of its threads waits for a
+    /// disk, and systemd would not start the next one.
+    pub(crate) async fn when_writable(self) -> Option<Self> {
+        let (sender, mut done) = oneshot::channel();
+        let probe = self.path.with_extension("probe");
+        in_thread(move || {
+            // Saving reports errors.
+            let _ = stored_file::replace(&probe, PRIVATE, |file| file.write_all(b"\n"));
+            let _ = fs::remove_file(&probe);
+            let _ = sender.send(());
+        });
+        if timeout(DISK_TIMEOUT, &mut done).await.is_ok() {
+            return Some(self);
+        }
+        tell!(
+            Warning,
+            "The disk of {} does not respond. The server stops when it does, at the latest in {} s. Until then it \
+             gives votes as usual",
+            self.path.display(),
+            STOP_TIMEOUT.as_secs()
+        );
+        timeout(STOP_TIMEOUT, done).await.is_ok().then_some(self)
     }
 
     /// Writes the file at a clean stop. Errors are only logged, because the next start can do without
@@ -94,23 +129,59 @@ fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// Returns when the last server stopped. `None` if it did not stop cleanly since the machine was booted, or did not
-/// write the state file.
+/// Returns when the last server started and stopped. `None` if it did not stop cleanly since the machine was booted.
 ///
 /// A start writes the lock file, and a boot removes it. Only a clean stop removes the local socket, which changes its
-/// directory. The C server does the same, but does not write the state file.
-fn last_stop(settings: &QnetdSettings) -> Option<Time> {
-    let changed = |path: &Path| fs::metadata(path).and_then(|found| found.modified()).ok();
+/// directory.
+fn last_run(settings: &QnetdSettings) -> Option<(SystemTime, Time)> {
     let started = changed(Path::new(&settings.lock_file))?;
-    if changed(Path::new(&settings.state_file))? < started {
-        return None;
-    }
     let socket = Path::new(&settings.local_socket_file);
     if fs::symlink_metadata(socket).err()?.kind() != io::ErrorKind::NotFound {
         return None;
     }
-    clock::since_boot(changed(socket.parent()?)?)
+    Some((started, clock::since_boot(changed(socket.parent()?)?)?))
 }
+
+fn changed(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path).and_then(|found| found.modified()).ok()
+}
+
+/// Returns the [id of the server](server_id) and the [saved votes](StateFile::take). Does without them if the disk hangs.
+pub(crate) fn load(
+    settings: &QnetdSettings,
+    identity: Option<u64>,
+    file: Option<StateFile>,
+) -> (Option<u64>, Option<Memory>) {
+    // Two results, because a disk that accepts no writes may still have the id.
+    let ((id_sender, id), (memory_sender, memory)) = (mpsc::channel(), mpsc::channel());
+    let own = settings.clone();
+    in_thread(move || {
+        // Sending fails after the timeout.
+        let _ = id_sender.send(server_id(&own, identity));
+        let _ = memory_sender.send(file.as_ref().and_then(StateFile::take));
+    });
+    let memory = memory.recv_timeout(DISK_TIMEOUT).unwrap_or_else(|_| {
+        tell!(
+            Warning,
+            "The disk of {} does not respond. Votes granted before the restart are unknown",
+            settings.state_file
+        );
+        None
+    });
+    (id.try_recv().ok().flatten(), memory)
+}
+
+/// Runs work on a thread that nobody waits for, not even the runtime at its end.
+fn in_thread(work: impl FnOnce() + Send + 'static) {
+    // A failure drops the work, and the caller sees its channel closed.
+    let _ = thread::Builder::new().name("state".to_owned()).spawn(work);
+}
+
+/// Time after which a disk counts as hanging. Nodes keep their vote if the server is back within 5 s.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Longest delay of a stop by a hanging disk. systemd kills a service after 90 s.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the id by which nodes of release 018da59 recognise this server.
 ///
@@ -118,7 +189,7 @@ fn last_stop(settings: &QnetdSettings) -> Option<Time> {
 /// certificates, it is the same server.
 ///
 /// Returns `None` if the file cannot be used: another id would stop clusters.
-pub(crate) fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
+fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
     let path = Path::new(&settings.state_file).with_extension("id");
     let stored = read_id(&path).inspect_err(|reason| {
         tell!(

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod clients;
+mod hanging_disk;
 mod keys;
 mod memory;
 mod same_as_c;
