@@ -35,6 +35,7 @@ mod failures;
 mod grace;
 mod handshakes;
 mod hub;
+mod identity;
 mod ipc;
 mod joins;
 mod keys;

@@ -1,6 +1,7 @@
 use crate::connection::accept;
 use crate::event_publisher::HubRequest;
 use crate::hub::SharedHub;
+use crate::identity::IdentityChange;
 use crate::keys::Keys;
 use crate::listener::Listener;
 use crate::state::{self, StateFile};
@@ -10,8 +11,10 @@ use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::Requests;
 use libqdevice::server::{Action, Event, Notice};
 use std::io;
+use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::yield_now;
+use tokio::time::{MissedTickBehavior, interval};
 
 /// Inputs of the hub, except the messages of clients.
 pub(crate) struct MainLoop {
@@ -41,6 +44,9 @@ impl MainLoop {
         let hub = self.hub;
         let earlier = hub.lock().earlier();
         hub.lock().reject_revoked();
+        let mut identity = IdentityChange::default();
+        let mut identity_timer = interval(Duration::from_secs(1));
+        identity_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let shutdown = Notify::new();
         let stop = async {
             tokio::select! {
@@ -69,7 +75,13 @@ impl MainLoop {
                     }
                     IpcEvent::ShutdownAnswered => shutdown.notify_one(),
                 },
-                Some(keys) = next(&mut self.renewed_keys) => hub.lock().replace_keys(keys),
+                Some(keys) = next(&mut self.renewed_keys) => {
+                    identity.reloaded(keys.identity);
+                    hub.lock().replace_keys(keys);
+                }
+                _ = identity_timer.tick(), if identity.is_pending() => {
+                    hub.lock().perform(|server, _, actions| identity.advance(server, actions));
+                }
                 Some(notice) = self.join_notices.recv() => {
                     hub.lock().perform(|_, _, actions| actions.push(Action::Tell(notice)));
                 }

@@ -1,12 +1,13 @@
-//! Vote state that must survive a restart of the server.
+//! Vote state and identity, which must survive a restart of the server.
 
-use super::Server;
 use super::clusters::{Cluster, Known};
 use super::peer::Stage;
+use super::{Action, Server};
 use crate::base::{
     ClusterName, Handover, Millis, NodeId, RingId, StoredFault, Time, parse_stored, vote_times,
 };
 use crate::vote::{Grant, Known as KnownVotes, OutstandingGrant, Until, VoteState};
+use crate::wire::{Message, Relay};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -154,6 +155,33 @@ impl Server {
             let name = cluster.cluster_name();
             let vote_state = cluster.vote_state(now, longest);
             self.clusters.keep(now, name, vote_state);
+        }
+    }
+
+    /// Returns the identity that new connections get.
+    pub const fn identity(&self) -> Option<u64> {
+        self.config.identity
+    }
+
+    /// Gives new connections the identity that a restart would give them. An id that was the old identity follows.
+    pub fn set_identity(&mut self, identity: Option<u64>) {
+        if self.config.id == self.config.identity {
+            self.config.id = identity;
+        }
+        self.config.identity = identity;
+    }
+
+    /// Sends the identity to the connected nodes of a cluster.
+    pub fn send_identity(&self, cluster: &ClusterName, out: &mut Vec<Action>) {
+        let cluster = self.clusters.named(cluster).into_iter();
+        for &peer in cluster.flat_map(|cluster| cluster.peers.values()) {
+            if self.supports_relay(peer) {
+                let message = Message::Relay(Relay {
+                    server: Some(self.config.identity.unwrap_or_default()),
+                    ..Relay::default()
+                });
+                out.push(Action::Send { peer, message });
+            }
         }
     }
 
