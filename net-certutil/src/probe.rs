@@ -83,21 +83,22 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
         .peer_addr()
         .map_err(|error| Error::Unreachable(error.to_string()))?;
     let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
-    let reply = with_timeout(send_preinit(&mut framed, target)).await?;
+    let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
     if reply.tls == Some(TlsSupport::Unsupported) {
         return Ok(Outcome::NoTls { address });
     }
     let start = Message::StartTls(Plain { seq: Some(2) });
     queue(&mut framed, &start);
-    with_timeout(async { framed.send_all().await.map_err(not_qnetd) }).await?;
+    let sent = async { framed.send_all().await.map_err(not_qnetd) };
+    with_timeout(sent, stalled).await?;
     let (transport, read) = framed.into_parts();
     let handshake = async {
         let done = connector.connect(transport, read).await;
         done.map_err(Error::Handshake)
     };
-    let (transport, misdated) = with_timeout(handshake).await?;
+    let (transport, misdated) = with_timeout(handshake, stalled).await?;
     let mut framed = Framed::new(transport, MAX_MESSAGE_SIZE);
-    with_timeout(check_accepted(&mut framed)).await?;
+    with_timeout(check_accepted(&mut framed), stalled).await?;
     Ok(Outcome::Accepted {
         address,
         needs_certificate: reply.client_cert_required.is_some_and(|flag| flag != 0),
@@ -171,13 +172,29 @@ fn queue(framed: &mut Framed<Transport>, message: &Message) {
     }
 }
 
-async fn with_timeout<T>(step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    timeout(STEP_TIMEOUT, step).await.unwrap_or_else(|_| {
-        let seconds = STEP_TIMEOUT.as_secs();
-        Err(Error::NotQnetd(format!(
-            "no reply within {seconds} seconds"
-        )))
-    })
+async fn with_timeout<T>(
+    step: impl Future<Output = Result<T, Error>>,
+    late: fn() -> Error,
+) -> Result<T, Error> {
+    let done = timeout(STEP_TIMEOUT, step).await;
+    done.unwrap_or_else(|_| Err(late()))
+}
+
+/// Returns the error for a peer that has not replied at all.
+fn silent() -> Error {
+    Error::NotQnetd(format!(
+        "no reply within {} seconds. If it is corosync-qnetd, it hangs, or packets are lost",
+        STEP_TIMEOUT.as_secs()
+    ))
+}
+
+/// Returns the error for a server that has replied to the first, short message only. Certificates need large packets.
+fn stalled() -> Error {
+    Error::Handshake(TlsFault::internal(format!(
+        "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
+         are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
+        STEP_TIMEOUT.as_secs()
+    )))
 }
 
 fn not_qnetd(error: LinkError) -> Error {

@@ -37,6 +37,11 @@ pub(crate) fn network(
             certificates
                 .retain(|finding| !finding.text.starts_with("Cannot connect to the server"));
         }
+        for finding in &mut certificates {
+            if finding.text.contains("TLS stalls") {
+                finding.remedy = Some(STALL_REMEDY.to_owned());
+            }
+        }
         findings.extend(hosts(config, cmap, &addresses));
         findings.extend(certificates);
         findings
@@ -232,6 +237,10 @@ pub(crate) fn check_certificates(program: &Path, database: &str) -> Vec<Finding>
 struct Report {
     findings: Vec<Finding>,
 }
+
+/// Fix for a TLS handshake that times out. The certificate program proposes only to check certificates.
+const STALL_REMEDY: &str = "lower the MTU on this node and on the server to that of the path, or let the routers \
+     between them clamp the MSS of TCP";
 
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
