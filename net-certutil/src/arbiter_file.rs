@@ -3,15 +3,16 @@
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
 //! the certificates of all clusters and nodes. It does not contain the tokens.
 
+use crate::archive::{self, Files};
 use crate::command_line::ServerCall;
 use crate::env::Env;
 use crate::failure::Failure;
 use crate::files::{Owner, lock, open_unlinked};
 use crate::inventory::from_files;
 use crate::joined::{JoinedDir, make_for};
+use crate::revocation::warn_of_invalid_list;
 use crate::server::AUTHORITY_FILE;
 use chrono::Utc;
-use libqdevice::base::{check_version, text_version};
 use libqdevice::certs::{
     CertError, Database, DenyList, FileOwner, Identity, LockedDir, SERVER_NICKNAME, Side,
     certificate_der, random,
@@ -33,6 +34,7 @@ pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     let dir = env.existing_database(Side::Server)?;
     let archive = pack(&lock(&dir)?)?;
     write_new(env, &call.file, &archive)?;
+    warn_of_invalid_list(env, &dir);
     env.print_error(format_args!(
         "{} has the keys of this server: who reads it can act as the arbiter and admit nodes. Keep it secret.",
         shown(&call.file)
@@ -43,8 +45,7 @@ pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
 /// Restores the identity of a server from a backup. The server must be stopped.
 pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
-    let archive = read(&call.file)?;
-    check_archive_version(&call.file, &archive)?;
+    let files = archive::read(&call.file, &read(&call.file)?)?;
     let stopped = Stopped::check(&env.server_dir())?;
     let locked = Database::files(&dir)
         .is_some()
@@ -54,7 +55,7 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     let new = beside(&dir, "new");
     remove(&new)?;
     let owner = Owner::of(&parent);
-    let unpacked = unpack(&archive, &new, &dir, owner).and_then(|()| {
+    let unpacked = unpack(&files, &new, &dir, owner).and_then(|()| {
         let is_restored = locked.is_some() && same_authority(&new, &dir);
         if locked.is_some() && !is_restored {
             must_be_unused(&dir)?;
@@ -82,6 +83,7 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     }
     fs::rename(&new, &dir).map_err(failed)?;
     drop((locked, stopped));
+    warn_of_invalid_list(env, &dir);
     env.print(
         "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
          Start it: systemctl start corosync-qnetd\nIf its address has changed, run on each node: \
@@ -106,6 +108,8 @@ pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failu
                 disabled.display()
             )));
         }
+        // With a damaged database, the server would not start again, neither here nor there.
+        pack(&lock(&dir)?)?;
         stop_server(&env.server_dir())?;
         let _stopped = Stopped::check(&env.server_dir())?;
         let locked = lock(&dir)?;
@@ -137,31 +141,42 @@ pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failu
     Ok(())
 }
 
-/// Packs the files of a locked database directory into a tar archive.
+/// Packs the files of a locked database directory into an archive. Fails if `--restore` would refuse it.
 fn pack(locked: &LockedDir) -> Result<Vec<u8>, Failure> {
     locked.roll_back()?;
     let dir = locked.dir();
-    let failed = |error: io::Error| CertError::file(dir, error);
-    let mut archive = tar::Builder::new(Vec::new());
-    for name in names(dir).map_err(failed)? {
-        let path = dir.join(&name);
-        let bytes = fs::read(&path).map_err(failed)?;
-        let mut header = tar::Header::new_gnu();
-        header.set_size(bytes.len() as u64);
-        header.set_mode(0o600);
-        header.set_mtime(Utc::now().timestamp().unsigned_abs());
-        archive
-            .append_data(&mut header, &name, &*bytes)
-            .map_err(failed)?;
-        // Other programs do not know our lock.
-        if fs::read(&path).map_err(failed)? != bytes {
-            return Err(CertError::ChangedMeanwhile {
-                dir: dir.to_owned(),
-            }
-            .into());
-        }
+    let files = read_files(dir)?;
+    check_usable(dir)?;
+    // Other programs do not know our lock.
+    if read_files(dir)? != files {
+        let dir = dir.to_owned();
+        return Err(CertError::ChangedMeanwhile { dir }.into());
     }
-    Ok(archive.into_inner().map_err(failed)?)
+    Ok(archive::write(&files).map_err(|error| CertError::file(dir, error))?)
+}
+
+/// Reads the files to back up.
+fn read_files(dir: &Path) -> Result<Files, CertError> {
+    let mut files = Files::new();
+    for name in names(dir).map_err(|error| CertError::file(dir, error))? {
+        let path = dir.join(&name);
+        let bytes = fs::read(&path).map_err(|error| CertError::file(path, error))?;
+        files.insert(name.into(), bytes);
+    }
+    let is_left_out = |name: &&str| !files.contains_key(Path::new(name)) && dir.join(name).exists();
+    match FILES.into_iter().find(is_left_out) {
+        Some(name) => Err(CertError::File {
+            path: dir.join(name),
+            reason: "a backup follows no links; replace it with a regular file".to_owned(),
+        }),
+        None => Ok(files),
+    }
+}
+
+/// Fails if a file that a server needs is missing or damaged.
+fn check_usable(dir: &Path) -> Result<(), CertError> {
+    Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
+    crate::server::existing_authority(dir).map(drop)
 }
 
 /// Returns the names of the files to back up.
@@ -193,63 +208,42 @@ fn is_ours(name: &str, prefix: &str) -> bool {
     name.starts_with(prefix) && (is_certificate || FILES.contains(&name))
 }
 
-/// Fails if another version has written the backup. The version is in a file of its own, `version`.
-fn check_archive_version(file: &Path, archive: &[u8]) -> Result<(), Failure> {
-    let mut text = Vec::new();
-    for entry in tar::Archive::new(archive).entries().into_iter().flatten() {
-        // Unpacking reports damaged entries.
-        let Ok(mut entry) = entry else { break };
-        if entry.path().is_ok_and(|path| path == Path::new("version")) {
-            let read = entry.read_to_end(&mut text);
-            read.map_err(|error| CertError::file(file, error))?;
-        }
-    }
-    let checked = check_version(text_version(&text), &[1]);
-    Ok(checked.map_err(|fault| CertError::stored(file.to_owned(), &fault))?)
-}
-
 /// Unpacks the archive into the new directory `new`, and checks that a server can use it. The
 /// caller renames it to `dir`.
-fn unpack(archive: &[u8], new: &Path, dir: &Path, owner: Owner) -> Result<(), Failure> {
+fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Failure> {
     let failed = |error: io::Error| CertError::file(new, error);
     fs::create_dir_all(new).map_err(failed)?;
     give(new, owner.with_mode(0o750)).map_err(failed)?;
     let joined = new.join(JoinedDir::NAME);
     make_for(dir, &joined, owner).map_err(failed)?;
-    let broken = |_| Failure::failed("This file is not a complete backup of a server");
-    let mut archive = tar::Archive::new(archive);
-    for entry in archive.entries().map_err(broken)? {
-        let mut entry = entry.map_err(broken)?;
-        let name = entry.path().map_err(broken)?.into_owned();
+    for (name, bytes) in files {
         let parts: Vec<_> = name.components().collect();
         let (below, prefix) = match parts[..] {
             [Component::Normal(_)] => (new, ""),
             [Component::Normal(below), Component::Normal(_)] if below == JoinedDir::NAME => {
                 (joined.as_path(), JoinedDir::PREFIX)
             }
-            _ => return Err(broken(io::ErrorKind::InvalidData.into())),
+            _ => return Err(archive::incomplete()),
         };
         let name = name
             .file_name()
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned();
-        if !entry.header().entry_type().is_file() || !is_ours(&name, prefix) {
+        if !is_ours(&name, prefix) {
             continue;
         }
-        let mut bytes = Vec::new();
-        entry.read_to_end(&mut bytes).map_err(broken)?;
         let path = below.join(&name);
         let mode = if name == AUTHORITY_FILE { 0o644 } else { 0o640 };
-        create(&path, &bytes).map_err(failed)?;
+        create(&path, bytes).map_err(failed)?;
         give(&path, owner.with_mode(mode)).map_err(failed)?;
     }
     create(&new.join("pkcs11.txt"), &Database::module_list(dir)).map_err(failed)?;
     give(&new.join("pkcs11.txt"), owner.with_mode(0o640)).map_err(failed)?;
-    // Fails if a file is missing or damaged.
-    Identity::load(new, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
-    crate::server::existing_authority(new)?;
-    Ok(())
+    check_usable(new).map_err(|error| {
+        // Its remedy would be one for the directory `new`, which is removed.
+        Failure::failed(format!("A server cannot use this backup: {error}"))
+    })
 }
 
 /// Writes a new file. Fails if the path exists, because the user of the daemon could have created a

@@ -10,6 +10,7 @@
 
 mod answer_join;
 mod arbiter_file;
+mod archive;
 mod bundle;
 mod check;
 mod command_line;

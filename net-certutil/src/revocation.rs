@@ -94,7 +94,18 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
          The corosync-qnetd of the C package ignores the list.",
         file.display()
     ));
+    warn_of_invalid_list(env, &dir);
     Ok(())
+}
+
+/// Prints a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.
+pub(crate) fn warn_of_invalid_list(env: &mut Env<'_>, dir: &Path) {
+    let fault = read_deny_list(dir).map(|list| list.fault(&dir.join(DenyList::FILE)));
+    if let Some(fault) = fault.unwrap_or_else(Some) {
+        env.print_error(format_args!(
+            "Some revoked certificates may be accepted: {fault}"
+        ));
+    }
 }
 
 /// Certificate to revoke.

@@ -15,6 +15,8 @@ pub struct DenyList {
     denied: BTreeSet<Fingerprint>,
     /// Numbers of the invalid lines.
     invalid: Vec<usize>,
+    /// Number of the first line with bytes that no editor writes. They may have replaced other lines.
+    damaged: Option<usize>,
     text: Vec<u8>,
 }
 
@@ -26,13 +28,18 @@ impl DenyList {
     #[must_use]
     pub fn parse(text: Vec<u8>) -> Self {
         let text = from_utf16(&text).unwrap_or(text);
-        let (mut denied, mut invalid) = (BTreeSet::new(), Vec::new());
+        let (mut denied, mut invalid, mut damaged) = (BTreeSet::new(), Vec::new(), None);
         // Comments may have any encoding.
         let lines = String::from_utf8_lossy(&text).replace("\r\n", "\n");
         for (index, line) in lines.split(['\n', '\r']).enumerate() {
             let line = line.trim_start_matches(|c: char| c.is_whitespace() || c == BYTE_ORDER_MARK);
             let is_note = line.starts_with('#') || line.starts_with("version ");
-            if is_note || Fingerprint::skip_label(line).is_empty() {
+            let is_blank = !is_note && Fingerprint::skip_label(line).is_empty();
+            // A crash leaves zeros. Erased flash memory reads as 0xff, which is not UTF-8.
+            if line.contains('\0') || (is_blank && line.contains("\u{fffd}\u{fffd}")) {
+                damaged = damaged.or(Some(index + 1));
+            }
+            if is_note || is_blank {
                 continue;
             }
             match Fingerprint::parse_start(line) {
@@ -45,6 +52,7 @@ impl DenyList {
         Self {
             denied,
             invalid,
+            damaged,
             text,
         }
     }
@@ -53,6 +61,14 @@ impl DenyList {
     /// rejected.
     #[must_use]
     pub fn fault(&self, path: &Path) -> Option<CertError> {
+        if let Some(line) = self.damaged {
+            let reason = format!(
+                "the file is damaged: line {line} has binary data. Take the file from a backup, or delete that \
+                 data and revoke the missing certificates again"
+            );
+            let path = path.to_owned();
+            return Some(CertError::File { path, reason });
+        }
         let lines = self.invalid.clone();
         (!lines.is_empty()).then(|| CertError::DenyList {
             path: path.to_owned(),
@@ -186,6 +202,19 @@ mod tests {
         let expected = "/revoked.txt: lines 2, 4 do not start with the SHA-256 fingerprint";
         assert!(error.starts_with(expected), "{error}");
         assert_eq!(DenyList::parse(vec![0x80, b'z']).invalid, [1]);
+    }
+
+    #[test]
+    fn reports_overwritten_parts() {
+        let line = format!("{} note", fingerprint(1));
+        for (start, filler, count) in [("", 0, 0), ("", 0xff, 0), ("# a", 0, 0), (&line, 0, 1)] {
+            let list = DenyList::parse([start.as_bytes(), &[filler; 200]].concat());
+            let fault = list.fault(Path::new("/revoked.txt")).unwrap().to_string();
+            assert!(fault.contains("is damaged: line 1 "), "{fault}");
+            assert_eq!(list.fingerprints().len(), count);
+        }
+        let decorated = DenyList::parse(b"-----\n# \xe0\xe1\xe2\n\xa0\n\x1a".to_vec());
+        assert_eq!(decorated.fault(Path::new("/revoked.txt")), None);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 use super::names::{NameFault, Side};
 use super::renewal::{enrol_command, new_authority_command};
-use crate::base::StoredFault;
+use crate::base::{StoredFault, shell_word};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
@@ -25,6 +25,9 @@ pub enum CertError {
     /// The user has no permission to open a file of the database.
     #[error("{}: {reason}; run as root or as the owner of {}", path.display(), parent(path).display())]
     Closed { path: PathBuf, reason: String },
+    /// A file of the database is cut off or overwritten.
+    #[error("{} is damaged: {reason}", path.display())]
+    Damaged { path: PathBuf, reason: String },
     #[error("a change of the database in {} was interrupted; no data is lost, but root must open it for writing once to undo the change", dir.display())]
     Interrupted { dir: PathBuf },
     #[error("{} is locked by another process; try again later", dir.display())]
@@ -103,7 +106,12 @@ impl CertError {
                 "corosync-qdevice-net-certutil -i -c qnetd-cacert.crt (the file from the server)"
                     .to_owned(),
             ),
-            (Self::OtherServer { .. }, _) => Some(
+            (Self::Damaged { path, .. }, Side::Server) => Some(format!(
+                "mv {0} {0}.damaged && corosync-qnetd-certutil --restore qnetd.tar (your backup; first stop \
+                 corosync-qnetd. Without a backup, use -i instead of --restore and enrol every cluster again)",
+                shell_word(&parent(path).to_string_lossy())
+            )),
+            (Self::OtherServer { .. }, _) | (Self::Damaged { .. }, Side::Node) => Some(
                 "corosync-qdevice-net-certutil -i --replace -c qnetd-cacert.crt (the file from the server; \
                  then enrol this node again)"
                     .to_owned(),

@@ -9,6 +9,7 @@ mod callers;
 mod checking;
 mod configuring;
 mod daemons;
+mod damaged;
 mod found_databases;
 mod host;
 mod hostile_joins;

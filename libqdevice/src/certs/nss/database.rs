@@ -1,4 +1,5 @@
 use super::module::{Access, Softoken, StartError, nss_error, quoted};
+use super::sqlite::{MAGIC, find_damage, is_interrupted, is_locked};
 use crate::certs::CertError;
 use cryptoki::error::{Error, RvError};
 use cryptoki::session::{Session, UserType};
@@ -41,14 +42,26 @@ impl Database {
         dir: &Path,
         access: Access,
     ) -> Result<Self, CertError> {
+        Self::try_open(at, dir, access).map_err(|error| find_damage(dir).unwrap_or(error))
+    }
+
+    fn try_open(at: &Path, dir: &Path, access: Access) -> Result<Self, CertError> {
         let mut attempts = 1..=MAX_ATTEMPTS;
+        let mut was_locked = false;
         loop {
-            match Self::start(at, dir, access) {
+            let started = Self::start(at, dir, access);
+            was_locked |= started.is_err() && is_locked(at);
+            match started {
                 Err(StartError::CannotOpen) if attempts.next().is_some() => {}
                 Err(StartError::CannotOpen) if !is_interrupted(at) => {
-                    return Err(CertError::Busy {
-                        dir: dir.to_owned(),
-                    });
+                    let dir = dir.to_owned();
+                    if was_locked {
+                        return Err(CertError::Busy { dir });
+                    }
+                    let reason = "NSS cannot open the database, and no other process has locked it. It is \
+                                  probably damaged";
+                    let (path, reason) = (dir, reason.to_owned());
+                    return Err(CertError::File { path, reason });
                 }
                 Err(StartError::CannotOpen) => break,
                 Err(StartError::Failed(error)) => return Err(error),
@@ -127,6 +140,11 @@ impl Database {
         &self.session
     }
 
+    /// Returns a function for `map_err` that converts an error of reading or writing, and names a damaged file.
+    pub(super) fn failed(&self, operation: &'static str) -> impl Fn(Error) -> CertError {
+        move |error| find_damage(&self.dir).unwrap_or_else(|| nss_error(operation)(error))
+    }
+
     fn start(at: &Path, dir: &Path, access: Access) -> Result<Self, StartError> {
         let library = Softoken::start(at, access)?;
         Self::log_in(library, dir, access).map_err(StartError::Failed)
@@ -173,16 +191,6 @@ const MODULE_LIST_REST: &str = concat!(
     "SEED,SHA256,SHA512] askpw=any timeout=30})\n\n",
 );
 
-/// Returns whether a write to the database is unfinished.
-///
-/// The directory then contains a rollback journal of `SQLite`. The writer is still active or was
-/// killed.
-pub(in crate::certs) fn is_interrupted(dir: &Path) -> bool {
-    let sizes = ["cert9.db-journal", "key4.db-journal"]
-        .map(|journal| fs::metadata(dir.join(journal)).map_or(0, |journal| journal.len()));
-    sizes.iter().any(|size| *size > 0)
-}
-
 /// Maximum number of retries if a database is locked. NSS waits about a second each time.
 const MAX_ATTEMPTS: u32 = 3;
 
@@ -190,29 +198,25 @@ const MAX_ATTEMPTS: u32 = 3;
 fn check_file(path: &Path) -> Result<(), CertError> {
     let read = || {
         let mut start = Vec::new();
-        let length = SQLITE.len() as u64;
+        let length = MAGIC.len() as u64;
         File::open(path)?.take(length).read_to_end(&mut start)?;
         Ok::<_, io::Error>(start)
     };
     let is_old = path.ends_with("cert8.db") || path.ends_with("key3.db");
-    let (reason, is_closed) = match read() {
-        Ok(start) if is_old || start == SQLITE => return Ok(()),
-        Ok(_) => ("this is not a database".to_owned(), false),
-        Err(error) => {
-            let is_closed = error.kind() == io::ErrorKind::PermissionDenied;
-            (error.to_string(), is_closed)
+    let (read, path) = (read(), path.to_owned());
+    match read {
+        Ok(start) if is_old || start == MAGIC => Ok(()),
+        Ok(_) => {
+            let reason = "this is not a database".to_owned();
+            Err(CertError::Damaged { path, reason })
         }
-    };
-    let path = path.to_owned();
-    Err(if is_closed {
-        CertError::Closed { path, reason }
-    } else {
-        CertError::File { path, reason }
-    })
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            let reason = error.to_string();
+            Err(CertError::Closed { path, reason })
+        }
+        Err(error) => Err(CertError::file(path, error)),
+    }
 }
-
-/// First bytes of a database file in the current format.
-const SQLITE: &[u8] = b"SQLite format 3\0";
 
 /// Reads the password from the first line of `pwdfile.txt`.
 fn password(dir: &Path) -> Result<AuthPin, CertError> {
@@ -294,7 +298,7 @@ mod tests {
         fs::write(dir.join("key4.db"), "no database").unwrap();
         let error = Database::open(&dir, Access::Read).unwrap_err().to_string();
         assert!(
-            error.ends_with("/key4.db: this is not a database"),
+            error.ends_with("/key4.db is damaged: this is not a database"),
             "{error}"
         );
     }

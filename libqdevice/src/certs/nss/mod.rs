@@ -6,11 +6,12 @@
 mod database;
 mod module;
 mod objects;
+mod sqlite;
 mod transport;
 mod trust;
 
 pub use database::Database;
-pub(super) use database::is_interrupted;
 pub use module::Access;
 pub use objects::Stored;
+pub(super) use sqlite::is_interrupted;
 pub use trust::Trust;

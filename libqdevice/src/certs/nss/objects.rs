@@ -1,5 +1,4 @@
 use super::database::Database;
-use super::module::nss_error;
 use crate::certs::CertError;
 use cryptoki::object::{
     Attribute, AttributeType, CertificateType, KeyType, ObjectClass, ObjectHandle,
@@ -139,7 +138,7 @@ impl Database {
 
     pub(super) fn find(&self, template: &[Attribute]) -> Result<Vec<ObjectHandle>, CertError> {
         let found = self.session().find_objects(template);
-        found.map_err(nss_error("searching the database"))
+        found.map_err(self.failed("searching the database"))
     }
 
     pub(super) fn read(
@@ -148,7 +147,7 @@ impl Database {
         attributes: &[AttributeType],
     ) -> Result<Vec<Attribute>, CertError> {
         let values = self.session().get_attributes(object, attributes);
-        values.map_err(nss_error("reading the database"))
+        values.map_err(self.failed("reading the database"))
     }
 
     pub(super) fn create_object(
@@ -157,7 +156,7 @@ impl Database {
         operation: &'static str,
     ) -> Result<(), CertError> {
         let created = self.session().create_object(template);
-        created.map(drop).map_err(nss_error(operation))
+        created.map(drop).map_err(self.failed(operation))
     }
 }
 

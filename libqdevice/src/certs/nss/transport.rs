@@ -43,7 +43,7 @@ impl Database {
         let wrapped = self
             .session()
             .wrap_key(&Mechanism::AesCbcPad(vector), transport.handle, object)
-            .map_err(nss_error("reading a private key"))?;
+            .map_err(self.failed("reading a private key"))?;
         map_openssl(transport.decrypt(&wrapped, &vector))
     }
 
@@ -90,7 +90,7 @@ impl Database {
                 &wrapped,
                 &template,
             )
-            .map_err(nss_error("storing a private key"))?;
+            .map_err(self.failed("storing a private key"))?;
         self.create_public_key(key)
     }
 

@@ -1,0 +1,127 @@
+//! Format of a backup: a tar archive whose first file has the checksums of the others.
+//!
+//! Backups of releases 018da59 and d4d93e5 have no checksums.
+
+use crate::failure::Failure;
+use chrono::Utc;
+use libqdevice::base::{Fingerprint, check_version, text_version};
+use libqdevice::certs::CertError;
+use openssl::sha::sha256;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+/// Contents of files by their path in the archive.
+pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
+
+/// Returns the archive with these files.
+pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
+    let mut archive = tar::Builder::new(Vec::new());
+    let (path, sums) = (PathBuf::from(CHECKSUMS), checksums(files).into_bytes());
+    for (path, bytes) in [(&path, &sums)].into_iter().chain(files) {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes.len() as u64);
+        header.set_mode(0o600);
+        header.set_mtime(Utc::now().timestamp().unsigned_abs());
+        archive.append_data(&mut header, path, bytes.as_slice())?;
+    }
+    archive.into_inner()
+}
+
+/// Returns the files of an archive that was read from `source`. Fails if it is incomplete, damaged or of another version.
+pub(crate) fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
+    let files = regular_files(archive).ok_or_else(incomplete)?;
+    let content = |name: &str| files.get(Path::new(name)).map_or(&[][..], Vec::as_slice);
+    check_version(text_version(content("version")), &[1])
+        .map_err(|fault| CertError::stored(source.to_owned(), &fault))?;
+    let found = checksums(&files);
+    let found: BTreeSet<&str> = found.lines().collect();
+    let listed = String::from_utf8_lossy(content(CHECKSUMS));
+    let Some(line) = listed.lines().find(|line| !found.contains(line)) else {
+        return Ok(files);
+    };
+    let name = line.split_once("  ").map_or(CHECKSUMS, |(_, name)| name);
+    Err(Failure::failed(format!(
+        "This backup is damaged: {} is missing or has changed. Use another backup. If you have edited this one, \
+         remove {CHECKSUMS} from it",
+        name.escape_debug()
+    )))
+}
+
+/// Returns the error for a file that is cut off, or is something else.
+pub(crate) fn incomplete() -> Failure {
+    Failure::failed("This file is not a complete backup of a server")
+}
+
+/// Returns the regular files. `None` if the archive is invalid or cut off.
+fn regular_files(archive: &[u8]) -> Option<Files> {
+    let (mut files, mut end) = (Files::new(), 0);
+    for entry in tar::Archive::new(archive).entries().ok()? {
+        let mut entry = entry.ok()?;
+        end = entry.raw_file_position().checked_add(entry.size())?;
+        if entry.header().entry_type().is_file() {
+            let mut bytes = Vec::new();
+            entry.read_to_end(&mut bytes).ok()?;
+            files.insert(entry.path().ok()?.into_owned(), bytes);
+        }
+    }
+    // Two blocks of zeros end an archive. The library does not require them.
+    let end = usize::try_from(end).ok()?.checked_next_multiple_of(BLOCK)?;
+    let rest = archive.get(end..)?;
+    let is_ended = !rest.is_empty() && rest.iter().take(2 * BLOCK).all(|byte| *byte == 0);
+    is_ended.then_some(files)
+}
+
+/// Returns a line for each file, in the format of `sha256sum`.
+fn checksums(files: &Files) -> String {
+    let line = |(path, bytes): (&PathBuf, &Vec<u8>)| {
+        format!("{}  {}\n", Fingerprint(sha256(bytes)), path.display())
+    };
+    files.iter().map(line).collect()
+}
+
+const CHECKSUMS: &str = "SHA256SUMS";
+
+/// Size of a block of tar in bytes.
+const BLOCK: usize = 512;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOURCE: &str = "backup.tar";
+
+    #[test]
+    fn finds_every_cut_and_changed_byte() {
+        let files = ["key4.db", "revoked.txt"].map(|name| (name.into(), name.repeat(3).into()));
+        let files = Files::from(files);
+        let archive = write(&files).unwrap();
+        // Damage may hit padding, which is harmless.
+        let is_refused_or_whole = |archive: &[u8]| match read(SOURCE.as_ref(), archive) {
+            Ok(read) => read.is_empty() || files.iter().all(|(path, bytes)| read[path] == *bytes),
+            Err(_) => true,
+        };
+        assert_eq!(read(SOURCE.as_ref(), &archive).unwrap().len(), 3);
+        for at in 0..archive.len() {
+            assert!(is_refused_or_whole(&archive[..at]), "cut at {at}");
+            let mut changed = archive.clone();
+            changed[at] ^= 1;
+            assert!(is_refused_or_whole(&changed), "changed at {at}");
+            changed[at..].fill(0);
+            assert!(is_refused_or_whole(&changed), "zeros from {at}");
+        }
+    }
+
+    #[test]
+    fn finds_cut_in_backup_without_checksums() {
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/files");
+        for release in ["018da59", "d4d93e5"] {
+            let archive = std::fs::read(released.join(release).join(SOURCE)).unwrap();
+            assert!(read(SOURCE.as_ref(), &archive).is_ok());
+            for at in (0..=archive.len() - 2 * BLOCK).step_by(BLOCK / 2) {
+                let cut = read(SOURCE.as_ref(), &archive[..at]);
+                assert_eq!(cut.err(), Some(incomplete()), "{release} at {at}");
+            }
+        }
+    }
+}
