@@ -172,14 +172,18 @@ pub(super) fn examine(
         config.host.escape_debug(),
         config.port
     );
-    let is_valid = Finding::ok(format!("{shown} is valid: {device}"));
-    findings.push(syntax.unwrap_or(is_valid));
+    let conflicts = conf::check_conflicts(&conf, edit);
+    let values = combinations::check(&config, edit).into_iter();
+    let values: Vec<Finding> = values.chain(timing::check(&config, edit)).collect();
+    let has_error = worst(&conflicts).max(worst(&values)) == Severity::Error;
+    let is_valid = (!has_error).then(|| Finding::ok(format!("{shown} is valid: {device}")));
+    findings.extend(syntax.or(is_valid));
     let notices = config
         .notices
         .iter()
         .map(|remark| Finding::warning(remark.to_string(), edit.remedy("correct this")));
     findings.extend(notices);
-    findings.extend(conf::check_conflicts(&conf, edit));
+    findings.extend(conflicts);
     findings.extend(quorum);
     if device_votes == Ok(0) && config.nodes.len() > 1 {
         findings.push(Finding::error(
@@ -187,8 +191,7 @@ pub(super) fn examine(
             "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync there",
         ));
     }
-    findings.extend(combinations::check(&config, edit));
-    findings.extend(timing::check(&config, edit));
+    findings.extend(values);
     findings.extend(watchdog(places, &config));
     let last_run = daemon.read(&QdeviceJson::Heuristics.line()).ok();
     let use_path = settings.heuristics_use_execvp;
@@ -368,6 +371,28 @@ mod tests {
             "{text}"
         );
         assert_eq!(worst, Severity::Error);
+    }
+
+    #[test]
+    fn file_with_an_error_is_not_called_valid() {
+        for key in ["last_man_standing", "two_node", "auto_tie_breaker"] {
+            let conf = conf().replace("quorum {", &format!("quorum {{\n {key}: 1"));
+            let (text, _) = Node::new(&conf).examined();
+            assert!(text.contains("ERROR    corosync.conf, line 6"), "{text}");
+            assert!(!text.contains("is valid"), "{text}");
+        }
+    }
+
+    #[test]
+    fn stalled_tls_names_the_mtu() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let conf = conf_with_port(listener.local_addr().unwrap().port());
+        let node = Node::new(&conf.replace("tls: off", "tls: on"));
+        let script = fs::read_to_string(node.0.path().join("certutil")).unwrap();
+        let script = script.replace("It has ended", "TLS stalls");
+        test_support::script::install(&node.0.path().join("certutil"), 0o755, &script);
+        let (text, _) = node.examined();
+        assert!(text.contains("Fix: lower the MTU"), "{text}");
     }
 
     #[test]

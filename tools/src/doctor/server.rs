@@ -82,7 +82,10 @@ pub(crate) fn examine_server(places: &ServerPlaces, daemon: Source<'_>) -> Vec<F
         .as_ref()
         .and_then(|status| split_address(&status.listen));
     let port = listen.map_or(places.port, |(_, port)| port);
-    findings.extend(firewall::check(port, || has_nodes(daemon)));
+    // A forwarder may have any port.
+    if !status.as_ref().is_some_and(listens_on_loopback) {
+        findings.extend(firewall::check(port, || has_nodes(daemon)));
+    }
     // After the problems that keep it from starting.
     findings.push(running);
     if let Some(status) = status {
@@ -112,10 +115,12 @@ fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> Finding {
     match status {
         Ok(status) => {
             let listen = &status.listen;
-            let host = split_address(listen).and_then(|(host, _)| host.parse().ok());
-            if host.is_some_and(|host: IpAddr| host.is_loopback()) {
+            // Connected nodes show that a forwarder or a tunnel leads there.
+            if listens_on_loopback(status) && status.clusters == 0 {
                 return Finding::error(
-                    format!("corosync-qnetd listens on {listen}, which other hosts cannot reach"),
+                    format!(
+                        "corosync-qnetd listens on {listen}, which other hosts cannot reach without a forwarder, and no node is connected"
+                    ),
                     "remove -l from COROSYNC_QNETD_OPTIONS, then run systemctl restart corosync-qnetd",
                 );
             }
@@ -143,6 +148,11 @@ fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> Finding {
             "run corosync-qnetd-tool -s",
         ),
     }
+}
+
+fn listens_on_loopback(status: &ServerReport) -> bool {
+    let host = split_address(&status.listen).and_then(|(host, _)| host.parse().ok());
+    host.is_some_and(|host: IpAddr| host.to_canonical().is_loopback())
 }
 
 /// Splits `host:port`. IPv6 addresses have no brackets.
@@ -389,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_address_is_an_error() {
+    fn loopback_address_is_an_error_without_nodes() {
         let mut status = crate::fixture::server();
         for (listen, severity) in [
             ("*:5403", Severity::Ok),
@@ -398,11 +408,11 @@ mod tests {
             ("::1:5403", Severity::Error),
         ] {
             listen.clone_into(&mut status.listen);
-            assert_eq!(
-                check_daemon(&Ok(status.clone()), 0).severity,
-                severity,
-                "{listen}"
-            );
+            for (clusters, severity) in [(0, severity), (1, Severity::Ok)] {
+                status.clusters = clusters;
+                let finding = check_daemon(&Ok(status.clone()), 0);
+                assert_eq!(finding.severity, severity, "{listen} {clusters}");
+            }
         }
     }
 

@@ -134,18 +134,22 @@ fn what_if_predicts_vote_after_partition() {
 fn doctor_examines_running_server() {
     let mut testbed = our_testbed();
     testbed.start_arbiter().unwrap();
-    testbed.start_two().unwrap();
-    let examine = |args: &[&str]| tool("qnetd-tool", &testbed.arbiter_socket(), args);
+    let socket = testbed.arbiter_socket();
+    let examine = |args: &[&str]| tool("qnetd-tool", &socket, args);
     let (text, err, code) = examine(&["--doctor"]);
     // The testbed uses a loopback address.
     assert_eq!((err.as_str(), code), ("", Some(2)), "{text}");
     assert!(text.contains("which other hosts cannot reach"), "{text}");
-    assert!(text.contains("Connected clusters: 1, nodes: 2"), "{text}");
     let report = json(&examine(&["--doctor", "--json"]).0);
     assert_eq!(
         (&report["report"], &report["result"]),
         (&"qnetd-doctor".into(), &"error".into())
     );
+    // To the server, these nodes look like those behind a forwarder.
+    testbed.start_two().unwrap();
+    let (text, _, code) = examine(&["--doctor"]);
+    assert!(matches!(code, Some(0 | 1)), "{text}");
+    assert!(text.contains("Connected clusters: 1, nodes: 2"), "{text}");
 }
 
 #[test]
