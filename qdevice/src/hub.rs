@@ -1,4 +1,4 @@
-//! Main loop: passes events to the client and performs its actions.
+//! Main loop: passes events to the node and performs its actions.
 //!
 //! It makes no decisions, and never waits for anything that could delay a vote.
 
@@ -16,7 +16,7 @@ use crate::signals::Signals;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
     Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event,
-    HeuristicsMode, LeftVote, Link as FromLink, QdeviceSettings, RunReport, ServerSet, summary,
+    HeuristicsMode, LeftVote, Link as FromLink, Node, QdeviceSettings, RunReport, summary,
     unresolved_names, vote_text,
 };
 use libqdevice::events::Source;
@@ -33,10 +33,10 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
-/// The client and everything it depends on.
+/// The node and everything it depends on.
 pub(crate) struct Hub<'a, C> {
     pub(crate) corosync: &'a mut C,
-    pub(crate) servers: ServerSet,
+    pub(crate) node: Node,
     pub(crate) last_vote: LastVote,
     pub(crate) last_servers: LastServers,
     pub(crate) links: Links,
@@ -46,7 +46,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) requests: Requests<HubRequest>,
     pub(crate) ipc: Ipc,
     pub(crate) signals: Signals,
-    /// Time of the client's last decision.
+    /// Time of the node's last decision.
     pub(crate) decided_at: Time,
     pub(crate) alarm: Alarm,
     pub(crate) watchdog: Watchdog,
@@ -137,11 +137,11 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Link(server, event) => self.handle_for(server, Event::Link(event)).await,
                 Wakeup::Request(Incoming::Request(HubRequest::Report(answer))) => {
                     // The receiver may have been dropped.
-                    let _ = answer.send(ipc::report(&self.servers));
+                    let _ = answer.send(ipc::report(&self.node));
                     None
                 }
                 Wakeup::Request(Incoming::Request(HubRequest::RunHeuristics(answer))) => {
-                    let is_on = self.servers.heuristics().mode != HeuristicsMode::Off;
+                    let is_on = self.node.config().heuristics.mode != HeuristicsMode::Off;
                     // The receiver may have been dropped.
                     let _ = answer.send(is_on);
                     self.handle(Event::HeuristicsRequested).await
@@ -159,8 +159,8 @@ impl<C: Corosync> Hub<'_, C> {
             if let Some(ended) = ended {
                 return ended;
             }
-            self.corosync.set_text(vote_text(&self.servers));
-            (self.watchdog).beat_if_due_soon(clock::now(), || summary(&self.servers));
+            self.corosync.set_text(vote_text(&self.node));
+            (self.watchdog).beat_if_due_soon(clock::now(), || summary(&self.node));
         }
     }
 
@@ -174,7 +174,7 @@ impl<C: Corosync> Hub<'_, C> {
             }
         };
         // Not a timer of the runtime: it would wake the process more often than needed.
-        let deadlines = [self.servers.next_deadline(), self.watchdog.next()];
+        let deadlines = [self.node.next_deadline(), self.watchdog.next()];
         let deadline = deadlines.into_iter().flatten().min();
         tokio::select! {
             biased;
@@ -194,7 +194,7 @@ impl<C: Corosync> Hub<'_, C> {
     async fn on_timer(&mut self) -> Option<Ended> {
         let mut actions = self.settle().await;
         self.decided_at = clock::now();
-        self.servers.handle_timeout(self.decided_at, &mut actions);
+        self.node.handle_timeout(self.decided_at, &mut actions);
         self.perform(actions).await
     }
 
@@ -210,19 +210,19 @@ impl<C: Corosync> Hub<'_, C> {
         self.perform(actions).await
     }
 
-    /// Passes an event to the clients. Appends the resulting actions to `out`.
+    /// Passes an event to the node. Appends the resulting actions to `out`.
     fn decide(&mut self, server: usize, event: Event, out: &mut Vec<(usize, Action)>) {
         let now = clock::now();
         self.decided_at = now;
         if let Event::Link(link) = event {
-            self.servers.handle_link(now, server, link, out);
+            self.node.handle_link(now, server, link, out);
         } else {
-            self.servers.handle(now, event, out);
+            self.node.handle(now, event, out);
         }
     }
 
     /// Reads the result of the last repeated vote. If casting the vote has failed, returns the
-    /// actions with which the client responds.
+    /// actions with which the node responds.
     async fn settle(&mut self) -> Vec<(usize, Action)> {
         let mut actions = Vec::new();
         let settled = wait_for(&mut self.signals, self.corosync.settle()).await;
@@ -232,15 +232,15 @@ impl<C: Corosync> Hub<'_, C> {
         actions
     }
 
-    /// Performs the actions. If an action fails, also performs the actions with which the client
+    /// Performs the actions. If an action fails, also performs the actions with which the node
     /// responds.
     ///
     /// Messages to the server stay queued until all actions are done. If corosync rejects a vote,
-    /// the client disconnects, and the server never gets the queued confirmation of this vote.
+    /// the node disconnects, and the server never gets the queued confirmation of this vote.
     async fn perform(&mut self, actions: Vec<(usize, Action)>) -> Option<Ended> {
         let mut failures = VecDeque::new();
         let mut actions = actions;
-        self.links.add_missing(self.servers.clients());
+        self.links.add_missing(&self.node);
         if let Some(poll) = self.last_vote.take_repeated(&mut actions) {
             if self.is_outdated(poll) {
                 let failure = self.last_vote.record(poll, Err(CsError::TRY_AGAIN));
@@ -257,14 +257,14 @@ impl<C: Corosync> Hub<'_, C> {
             }
             let (server, failure) = failures.pop_front()?;
             self.decide(server, failure, &mut actions);
-            self.links.add_missing(self.servers.clients());
+            self.links.add_missing(&self.node);
         }
     }
 
     /// Whether the decision to cast this vote is too old.
     ///
     /// If the process was suspended after the decision, the server may have given the vote to other
-    /// nodes. The client then has to decide again.
+    /// nodes. The node then has to decide again.
     fn is_outdated(&self, poll: Poll) -> bool {
         poll.vote && clock::now().since(self.decided_at) > MAX_CAST_DELAY
     }
@@ -310,12 +310,8 @@ impl<C: Corosync> Hub<'_, C> {
             Action::RunHeuristics { run, timeout } => self.run_heuristics(run, timeout, failures),
             Action::Ready => report_ready(self.readiness),
             Action::RememberServer(id) => {
-                let configured = self.servers.clients().iter();
-                let configured: Vec<&str> = configured
-                    .map(|client| client.config().host.as_str())
-                    .collect();
-                let host = configured[server];
-                self.last_servers.store(host, id, &configured);
+                let hosts: Vec<&str> = self.node.hosts().collect();
+                self.last_servers.store(hosts[server], id, &hosts);
             }
             Action::StoreAgreement(state) => self.last_servers.store_agreement(state),
             Action::Tell(notice) => {
@@ -340,7 +336,7 @@ impl<C: Corosync> Hub<'_, C> {
         let request = RunRequest {
             run,
             timeout,
-            commands: self.servers.heuristics().commands.clone(),
+            commands: self.node.config().heuristics.commands.clone(),
         };
         if let Err(error) = self.heuristics.run(request) {
             tell!(Error, "Can't run heuristics {}", Numbered(&error));
@@ -361,7 +357,7 @@ impl<C: Corosync> Hub<'_, C> {
                 FromCorosync::Quorum { quorate, nodes }
             }
             CorosyncEvent::ExpectedVotes(votes) => {
-                let nodes = self.servers.config().nodes.ids().collect();
+                let nodes = self.node.config().nodes.ids().collect();
                 let facts = self.vote_facts(nodes).await;
                 FromCorosync::ExpectedVotes { votes, facts }
             }
@@ -386,7 +382,7 @@ impl<C: Corosync> Hub<'_, C> {
         let config = ClusterConfig::from_cmap(snapshot, self.settings);
         let nodes = config
             .as_ref()
-            .map_or(&self.servers.config().nodes, |config| &config.nodes);
+            .map_or(&self.node.config().nodes, |config| &config.nodes);
         let nodes = nodes.ids().collect();
         let facts = self.vote_facts(nodes).await;
         self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
@@ -406,7 +402,7 @@ impl<C: Corosync> Hub<'_, C> {
 
     fn answer(&self, question: Question) {
         let state = State {
-            servers: &self.servers,
+            node: &self.node,
             last_run: self.heuristics.last(),
             certificates: &self.keys.certificates,
         };

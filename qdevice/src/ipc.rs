@@ -1,6 +1,6 @@
 //! Replies to `corosync-qdevice-tool`.
 
-use libqdevice::client::{self, RunReport, ServerSet};
+use libqdevice::client::{self, Node, RunReport};
 use libqdevice::io::clock::{self, heading, wall_moment};
 use libqdevice::io::ipc_server::Then;
 use libqdevice::ipc::{QdeviceJson, QdeviceRequest, Reply};
@@ -9,7 +9,7 @@ use libqdevice::report::{Certificate, DeviceReport};
 /// State that `corosync-qdevice-tool` can show.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct State<'a> {
-    pub(crate) servers: &'a ServerSet,
+    pub(crate) node: &'a Node,
     pub(crate) last_run: Option<&'a RunReport>,
     /// Certificates in use.
     pub(crate) certificates: &'a [Certificate],
@@ -28,7 +28,7 @@ pub(crate) enum Answer {
 pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
     let reply = match QdeviceRequest::parse(line) {
         Ok(QdeviceRequest::Status(verbosity)) => {
-            let text = client::servers_text(state.servers, verbosity, &clock::wall_text);
+            let text = client::servers_text(state.node, verbosity, &clock::wall_text);
             Reply::ok(text, "Can't get QDevice status")
         }
         Ok(QdeviceRequest::Heuristics) => {
@@ -39,7 +39,7 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             Reply::ok(text, "Can't get heuristics")
         }
         Ok(QdeviceRequest::Json(QdeviceJson::Status)) => {
-            let mut report = report(state.servers);
+            let mut report = report(state.node);
             report.certificates = state.certificates.to_vec();
             Reply::json(&report)
         }
@@ -55,6 +55,6 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
 }
 
 /// Returns the state of the node, its servers and its vote.
-pub(crate) fn report(servers: &ServerSet) -> DeviceReport {
-    client::device_report(servers, heading("qdevice-status"), &wall_moment)
+pub(crate) fn report(node: &Node) -> DeviceReport {
+    client::device_report(node, heading("qdevice-status"), &wall_moment)
 }

@@ -1,7 +1,7 @@
 //! Connections to all servers of the cluster.
 
 use crate::link::Link;
-use libqdevice::client::{Client, Link as Event};
+use libqdevice::client::{Link as Event, Node};
 use libqdevice::tls::Connector;
 use std::future::{Future, poll_fn};
 use std::task::Poll;
@@ -10,8 +10,8 @@ use std::task::Poll;
 pub(crate) struct Links(Vec<Link>);
 
 impl Links {
-    pub(crate) const fn new(links: Vec<Link>) -> Self {
-        Self(links)
+    pub(crate) fn new(first: Link) -> Self {
+        Self(vec![first])
     }
 
     /// Returns the connection to a server.
@@ -19,10 +19,10 @@ impl Links {
         &mut self.0[server]
     }
 
-    /// Adds a connection for each new client. The servers of a node have the same port and settings.
-    pub(crate) fn add_missing(&mut self, clients: &[Client]) {
-        while let Some(client) = clients.get(self.0.len()) {
-            let link = self.0[0].to_other(&client.config().host);
+    /// Adds a connection for each new server. The servers of a node have the same port and settings.
+    pub(crate) fn add_missing(&mut self, node: &Node) {
+        for host in node.hosts().skip(self.0.len()) {
+            let link = self.0[0].to_other(host);
             self.0.push(link);
         }
     }

@@ -1,4 +1,4 @@
-//! Log lines and events for notices of the clients.
+//! Log lines and events for notices of the node.
 
 use crate::corosync::Corosync;
 use crate::hub::Hub;
@@ -9,14 +9,13 @@ impl<C: Corosync> Hub<'_, C> {
     /// Logs a notice and publishes its events. With several servers, the log line names the server.
     pub(crate) fn tell_notice(&mut self, server: usize, notice: &Notice) {
         let (level, facts) = notice.facts();
-        let clients = self.servers.clients();
-        if !self.servers.is_combined() || !notice.is_of_server() {
-            tell_of(level, &facts, notice);
-        } else {
-            let host = &clients[server].config().host;
-            tell_of(level, &facts, &format_args!("{host}: {notice}"));
+        let view = self.node.view();
+        let host = self.node.hosts().nth(server);
+        match host.filter(|_| view.names_servers() && notice.is_of_server()) {
+            Some(host) => tell_of(level, &facts, &format_args!("{host}: {notice}")),
+            None => tell_of(level, &facts, notice),
         }
-        if !self.servers.is_combined() || self.changes_state(notice) {
+        if !view.names_servers() || self.changes_state(notice) {
             (self.event_publisher).publish(|builder, events| builder.note(notice, events));
         }
     }
@@ -26,7 +25,7 @@ impl<C: Corosync> Hub<'_, C> {
     /// The node counts as connected while it reaches more than half of its servers.
     fn changes_state(&self, notice: &Notice) -> bool {
         let was_connected = self.event_publisher.builder().is_connected();
-        let is_connected = self.servers.reaches_majority();
+        let is_connected = self.node.view().reaches_majority();
         let lost = matches!(
             notice,
             Notice::ConnectFailed(_) | Notice::Ended(_) | Notice::EndedAgain(_)

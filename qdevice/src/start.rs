@@ -18,9 +18,7 @@ use crate::resolve::resolve_nodes;
 use crate::signals::Signals;
 use libqdevice::base::{Level, NodeName};
 use libqdevice::certs::Side;
-use libqdevice::client::{
-    Client, ClientConfig, CmapSnapshot, QdeviceSettings, ServerSet, StartFacts,
-};
+use libqdevice::client::{ClientConfig, CmapSnapshot, Node, QdeviceSettings, StartFacts};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::events::{DeviceEventBuilder, Event, Source};
 use libqdevice::io::clock::{self, Alarm};
@@ -129,36 +127,29 @@ impl Start<'_> {
         let server = format!("{}:{}", config.host, config.port);
         let left_vote = left_vote::take(&settings.lock_file);
         let last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
-        let clients = config.each_server().into_iter().map(|config| {
-            let start = StartFacts {
-                expected_votes: registration.expected_votes,
-                has_old_vote: registration.has_vote,
-                facts: facts.clone(),
-                last_server: last_servers.id(&config.host),
-                left_vote: left_vote.clone(),
-            };
-            Client::new(config, start, seed())
-        });
-        let clients: Result<Vec<Client>, _> = clients.collect();
-        let mut servers = ServerSet::new(clients.map_err(crit)?);
+        let start = StartFacts {
+            expected_votes: registration.expected_votes,
+            has_old_vote: registration.has_vote,
+            facts,
+            last_server: None,
+            left_vote,
+        };
+        let mut node =
+            Node::new(config, start, |host| last_servers.id(host), seed()).map_err(crit)?;
         if let Some(agreement) = last_servers.agreement() {
-            servers = servers.agreeing(agreement, clock::wall_moment(clock::now()).0);
+            node = node.agreeing(agreement, clock::wall_moment(clock::now()).0);
         }
-        let links = servers
-            .clients()
-            .iter()
-            .map(|client| link(client.config(), settings, connector.clone()));
-        let links = Links::new(links.collect());
+        let links = Links::new(link(node.config(), settings, connector));
         corosync.follow_config().await.map_err(error)?;
         // From here on every log line names cluster, node and server. Earlier errors keep the exact texts of
         // the C program.
-        let config = servers.config();
+        let config = node.config();
         (self.log).set_identity(&config.cluster_name, config.node, &server);
 
         let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
         let mut hub = Hub {
             corosync,
-            servers,
+            node,
             last_vote: LastVote::default(),
             last_servers,
             links,

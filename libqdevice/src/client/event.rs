@@ -1,9 +1,9 @@
 use super::{ClusterConfig, ConfigFault, LeftVote, LinkFault, Notice, StoredAgreement};
-use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId, Time};
+use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId};
 use crate::vote::VoteFacts;
 use crate::wire::{Malformed, Message, SendFault};
 
-/// Input of the client.
+/// Input of the node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     Link(Link),
@@ -96,10 +96,10 @@ pub enum Action {
     StartTls,
     /// Queue a message for the server. Reply with [`Link::SendFailed`] if that fails.
     Send(Message),
-    /// Send this message, which confirms to the server that the vote is withdrawn.
+    /// Send this message, which relies on a withdrawn vote: a confirmation of NACK, or an announcement.
     ///
-    /// Skip it if a [`Cast`](Self::Cast) from the same call of the client failed, because
-    /// votequorum could still count the vote. The client repeats the confirmation after a later
+    /// Skip it if a [`Cast`](Self::Cast) from the same call of the node failed, because
+    /// votequorum could still count the vote. The node repeats the message after a later
     /// poll.
     Confirm(Message),
     /// Send this last message before a [`Disconnect`](Self::Disconnect). It tells the server that
@@ -108,7 +108,7 @@ pub enum Action {
     /// Send queued messages first. Do not wait: discard all data that the connection does not
     /// accept at once.
     ///
-    /// Skip the message if a [`Cast`](Self::Cast) from the same call of the client failed.
+    /// Skip the message if a [`Cast`](Self::Cast) from the same call of the node failed.
     /// votequorum could then still count the vote.
     SendGoodbye(Message),
     /// Limit the size of messages on this connection, in bytes including the header.
@@ -154,22 +154,18 @@ pub enum Action {
     },
 }
 
-/// Context of one call of the client: the current time and the resulting actions.
-pub(super) struct Turn<'a> {
-    pub(super) now: Time,
-    pub(super) out: &'a mut Vec<Action>,
-}
-
-impl Turn<'_> {
-    pub(super) fn act(&mut self, action: Action) {
-        self.out.push(action);
+impl Action {
+    /// Whether this action tells a server that the node has given up its grant.
+    pub(super) const fn tells_withdrawal(&self) -> bool {
+        matches!(
+            self,
+            Self::Confirm(Message::VoteInfoReply(_)) | Self::SendGoodbye(_)
+        )
     }
 
-    pub(super) fn send(&mut self, message: Message) {
-        self.act(Action::Send(message));
-    }
-
-    pub(super) fn tell(&mut self, notice: Notice) {
-        self.act(Action::Tell(notice));
+    /// Whether this action makes an unsent message to the same server obsolete.
+    pub(super) fn replaces(&self, unsent: &Message) -> bool {
+        *self == Self::Disconnect
+            || matches!(self, Self::Send(new) | Self::Confirm(new) if new.msg_type() == unsent.msg_type())
     }
 }

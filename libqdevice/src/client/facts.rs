@@ -31,8 +31,8 @@ impl Notice {
             }
             Self::HeuristicsChanged { to, .. } => {
                 let level = match to {
-                    Heuristics::Pass => Level::Notice,
-                    Heuristics::Fail | Heuristics::Undefined => Level::Error,
+                    Heuristics::Pass | Heuristics::Undefined => Level::Notice,
+                    Heuristics::Fail => Level::Error,
                 };
                 let heuristics = Some(to.word());
                 (level, Facts { heuristics, ..none })

@@ -1,89 +1,16 @@
-use super::{
-    CmapSnapshot, CmapValue, ConfigFault, HeuristicsMode, Notice, QdeviceSettings, split_command,
-};
+//! Runs of the heuristics. All links share their results.
+//!
+//! [C: qdevice-heuristics.c, qdevice-net-heuristics.c]
+
+use super::config::HeuristicsPlan;
+use super::event::Action;
+use super::notice::Notice;
+use super::turn::Turn;
 use crate::base::{Heuristics, Millis, Time};
-use crate::settings::{bool_word, number};
+use crate::report::{HeuristicsMode, HeuristicsReport};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Heuristics settings: `quorum.device.heuristics.*`.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HeuristicsPlan {
-    /// When heuristics run.
-    pub mode: HeuristicsMode,
-    pub timeout: Millis,
-    /// Time limit for a run while corosync forms a membership.
-    pub sync_timeout: Millis,
-    /// Time between the end of a run and the next regular one.
-    pub interval: Millis,
-    /// Commands by name; empty if the mode is off.
-    pub commands: BTreeMap<String, Vec<u8>>,
-}
-
-impl HeuristicsPlan {
-    /// Reads the heuristics settings from cmap. Adds a notice for each key that is ignored. [C:
-    /// qdevice-instance.c, `qdevice_instance_configure_from_cmap_heuristics`]
-    pub(super) fn from_cmap(
-        cmap: &CmapSnapshot,
-        settings: &QdeviceSettings,
-        poll_timeouts: PollTimeouts,
-        notices: &mut Vec<Notice>,
-    ) -> Result<Self, ConfigFault> {
-        let PollTimeouts { normal, sync } = poll_timeouts;
-        let short = (
-            settings.heuristics_min_timeout,
-            settings.heuristics_max_timeout,
-        );
-        let long = (
-            settings.heuristics_min_interval,
-            settings.heuristics_max_interval,
-        );
-        let mut plan = Self {
-            timeout: millis(cmap, "heuristics.timeout", short, Millis(normal.0 / 2))?,
-            sync_timeout: millis(cmap, "heuristics.sync_timeout", short, Millis(sync.0 / 2))?,
-            interval: millis(
-                cmap,
-                "heuristics.interval",
-                long,
-                Millis(normal.0.saturating_mul(3)),
-            )?,
-            mode: mode(cmap)?,
-            commands: BTreeMap::new(),
-        };
-        if plan.mode != HeuristicsMode::Off {
-            plan.commands = commands(cmap, notices);
-            plan.disable_if_invalid(settings.heuristics_max_execs, notices);
-        }
-        Ok(plan)
-    }
-
-    /// Disables heuristics that have no commands or too many.
-    fn disable_if_invalid(&mut self, most: u64, notices: &mut Vec<Notice>) {
-        let found = self.commands.len();
-        if found == 0 {
-            notices.push(Notice::NoHeuristicsExecs);
-        } else if found as u64 > most {
-            notices.push(Notice::TooManyHeuristicsExecs { found, most });
-        } else {
-            return;
-        }
-        self.mode = HeuristicsMode::Off;
-        self.commands.clear();
-    }
-
-    /// Returns the time limit for a run, which is longer while corosync forms a membership.
-    pub(super) const fn timeout_of_run(&self, forming: bool) -> Millis {
-        if forming {
-            self.sync_timeout
-        } else {
-            self.timeout
-        }
-    }
-}
-
-/// Reason for a heuristics run.
-///
-/// A run can have several reasons. The client then handles the result once for each reason, in the
-/// order of the variants.
+/// Reason for a run. A run can have several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Purpose {
     /// corosync is forming a new membership.
@@ -94,257 +21,174 @@ pub(super) enum Purpose {
     Connect,
 }
 
-/// Heuristics settings, the current run and the last results.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+/// Result of a run. It also serves all links that wait for their first one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Outcome {
+    pub(super) result: Heuristics,
+    pub(super) of_membership: bool,
+    pub(super) is_regular: bool,
+}
+
+/// The current run and the last results.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Runs {
-    pub(super) plan: HeuristicsPlan,
     /// Number of the last run. Results of older runs are ignored.
-    pub(super) run: u32,
+    run: u32,
     /// Purposes of the current run; empty if none is running.
-    pub(super) awaited: BTreeSet<Purpose>,
+    awaited: BTreeSet<Purpose>,
     /// Start of the current or last run.
-    pub(super) started_at: Time,
-    /// Whether the last run failed only after [`HeuristicsPlan::timeout`], usually because a command did not end.
-    pub(super) is_slow: bool,
-    pub(super) latest: Heuristics,
-    pub(super) regular: Heuristics,
-    pub(super) membership: Heuristics,
-    pub(super) connect: Heuristics,
+    started_at: Time,
+    /// Whether the last run failed only after its timeout, usually because a command did not end.
+    is_slow: bool,
+    /// Time of the next regular run.
+    next_at: Option<Time>,
+    /// Time limit for the first result.
+    first_until: Option<Time>,
+    latest: Heuristics,
+    results: BTreeMap<Purpose, Heuristics>,
 }
 
 impl Runs {
-    pub(super) const fn new(plan: HeuristicsPlan) -> Self {
-        Self {
-            plan,
-            run: 0,
-            awaited: BTreeSet::new(),
-            started_at: Time::from_millis(0),
-            is_slow: false,
-            latest: Heuristics::Undefined,
-            regular: Heuristics::Undefined,
-            membership: Heuristics::Undefined,
-            connect: Heuristics::Undefined,
+    pub(super) fn next_deadline(&self) -> Option<Time> {
+        self.next_at.into_iter().chain(self.first_until).min()
+    }
+
+    /// Whether the first result is overdue.
+    pub(super) fn has_timed_out(&self, now: Time) -> bool {
+        self.first_until.is_some_and(|until| until <= now)
+    }
+
+    /// Requests a result. A new membership cancels an active run, which then serves its purposes too.
+    ///
+    /// Other requests wait for an active run. Otherwise a server that keeps disconnecting could prevent any result.
+    ///
+    /// Returns the result if it is known at once: heuristics are off, or the last regular run was slow. Waiting again would
+    /// only delay the vote, so the run counts as failed. If the commands have recovered, that is the result of a regular run.
+    pub(super) fn request(&mut self, purpose: Purpose, turn: &mut Turn<'_>) -> Option<Outcome> {
+        let (plan, is_idle) = (&turn.local.config.heuristics, self.awaited.is_empty());
+        if self.run == 0 {
+            let limit = Millis(plan.sync_timeout.0.saturating_mul(2));
+            self.first_until = Some(turn.now.after(limit));
+        }
+        self.awaited.insert(purpose);
+        if purpose == Purpose::Membership {
+            self.next_at = None;
+        }
+        if is_idle || purpose == Purpose::Membership {
+            self.start(turn);
+        }
+        if plan.mode == HeuristicsMode::Off {
+            return self.on_result(self.run, Heuristics::Undefined, turn);
+        }
+        if !self.is_slow || plan.mode != HeuristicsMode::On || purpose == Purpose::Regular {
+            return None;
+        }
+        let mut purposes = std::mem::replace(&mut self.awaited, [Purpose::Regular].into());
+        purposes.remove(&Purpose::Regular);
+        Some(self.finish(&purposes, Heuristics::Fail, turn))
+    }
+
+    fn start(&mut self, turn: &mut Turn<'_>) {
+        let plan = &turn.local.config.heuristics;
+        (self.run, self.started_at) = (self.run.wrapping_add(1), turn.now);
+        if plan.mode != HeuristicsMode::Off {
+            let (run, timeout) = (self.run, plan.timeout_of_run(turn.local.membership.forming));
+            turn.act(Action::RunHeuristics { run, timeout });
         }
     }
 
-    pub(super) const fn mode(&self) -> HeuristicsMode {
-        self.plan.mode
+    /// Handles the end of a run. `None` if nobody waits for it.
+    pub(super) fn on_result(
+        &mut self,
+        run: u32,
+        result: Heuristics,
+        turn: &mut Turn<'_>,
+    ) -> Option<Outcome> {
+        if run != self.run || self.awaited.is_empty() {
+            return None;
+        }
+        let limit = u64::from(turn.local.config.heuristics.timeout.0);
+        self.is_slow = result == Heuristics::Fail && turn.now.since(self.started_at) >= limit;
+        let mut purposes = std::mem::take(&mut self.awaited);
+        if turn.local.config.heuristics.mode == HeuristicsMode::Off {
+            // Heuristics were disabled meanwhile.
+            purposes.remove(&Purpose::Regular);
+        }
+        Some(self.finish(&purposes, result, turn))
     }
 
-    pub(super) fn cancel_connect(&mut self) {
-        self.awaited.remove(&Purpose::Connect);
-    }
-}
-
-/// How long votequorum keeps a vote without a poll.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct PollTimeouts {
-    /// Timeout in normal operation: `quorum.device.timeout`.
-    pub normal: Millis,
-    /// Timeout while corosync forms a membership: `quorum.device.sync_timeout`.
-    pub sync: Millis,
-}
-
-impl PollTimeouts {
-    /// Returns the interval between polls.
-    pub(super) const fn cast_interval(self) -> Millis {
-        Millis(self.normal.0 / 2)
-    }
-}
-
-/// Reads a time in milliseconds from a string key under `quorum.device.`. The limits do not apply
-/// to `default`.
-fn millis(
-    cmap: &CmapSnapshot,
-    name: &'static str,
-    (min, max): (Millis, Millis),
-    default: Millis,
-) -> Result<Millis, ConfigFault> {
-    match cmap.text(&format!("quorum.device.{name}")) {
-        None => Ok(default),
-        Some(text) => in_range(&text, min, max).ok_or(ConfigFault::OutOfRange {
-            key: name,
-            min,
-            max,
-        }),
-    }
-}
-
-/// Parses a number. `None` if it is not between `min` and `max`.
-pub(super) fn in_range(text: &str, min: Millis, max: Millis) -> Option<Millis> {
-    let value = Millis(u32::try_from(number(text, 10)?).ok()?);
-    (min..=max).contains(&value).then_some(value)
-}
-
-fn mode(cmap: &CmapSnapshot) -> Result<HeuristicsMode, ConfigFault> {
-    const KEY: &str = "quorum.device.heuristics.mode";
-    let Some(text) = cmap.text(KEY) else {
-        return Ok(HeuristicsMode::Off);
-    };
-    match bool_word(&text) {
-        Some(true) => Ok(HeuristicsMode::On),
-        Some(false) => Ok(HeuristicsMode::Off),
-        None if text.eq_ignore_ascii_case("sync") => Ok(HeuristicsMode::Sync),
-        None => Err(ConfigFault::NotValid(KEY)),
-    }
-}
-
-/// Reads the `exec_NAME` keys. Adds a notice for each invalid one.
-fn commands(cmap: &CmapSnapshot, notices: &mut Vec<Notice>) -> BTreeMap<String, Vec<u8>> {
-    const PREFIX: &str = "quorum.device.heuristics.exec_";
-    let mut commands = BTreeMap::new();
-    for (key, value) in cmap.starting_with(PREFIX) {
-        let name = &key[PREFIX.len()..];
-        if let CmapValue::Str(command) = value {
-            if name.is_empty() || name.contains('.') {
-                notices.push(Notice::BadExecName {
-                    key: key.to_owned(),
-                });
-            } else {
-                if split_command(command).is_empty() {
-                    notices.push(Notice::EmptyExec {
-                        key: key.to_owned(),
-                    });
-                }
-                commands.insert(name.to_owned(), command.clone());
+    fn finish(
+        &mut self,
+        purposes: &BTreeSet<Purpose>,
+        result: Heuristics,
+        turn: &mut Turn<'_>,
+    ) -> Outcome {
+        for &purpose in purposes {
+            let from = std::mem::replace(&mut self.latest, result);
+            if purpose == Purpose::Regular && from != result {
+                turn.tell(Notice::HeuristicsChanged { from, to: result });
             }
-        } else {
-            notices.push(Notice::ExecNotText {
-                key: key.to_owned(),
-            });
+            self.results.insert(purpose, result);
+        }
+        if self.first_until.take().is_some() {
+            turn.act(Action::Ready);
+        }
+        self.schedule(turn);
+        Outcome {
+            result,
+            of_membership: purposes.contains(&Purpose::Membership),
+            is_regular: purposes.contains(&Purpose::Regular),
         }
     }
-    commands
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const TIMEOUTS: PollTimeouts = PollTimeouts {
-        normal: Millis(10_000),
-        sync: Millis(30_000),
-    };
-
-    fn plan(keys: &[(&str, CmapValue)]) -> (Result<HeuristicsPlan, ConfigFault>, Vec<String>) {
-        let cmap = keys
-            .iter()
-            .map(|(key, value)| (format!("quorum.device.heuristics.{key}"), value.clone()))
-            .collect();
-        let mut notices = Vec::new();
-        let settings = QdeviceSettings::default();
-        let plan = HeuristicsPlan::from_cmap(&cmap, &settings, TIMEOUTS, &mut notices);
-        (plan, notices.iter().map(ToString::to_string).collect())
+    /// Starts the regular run if it is due. If another run is active, schedules the next one instead.
+    pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
+        if self.next_at.take_if(|at| *at <= turn.now).is_some() && !self.start_regular(turn) {
+            self.schedule(turn);
+        }
     }
 
-    #[test]
-    fn heuristics_defaults_follow_poll_timeouts() {
-        let (plan, notices) = plan(&[]);
-        let plan = plan.unwrap();
-        assert_eq!(plan.mode, HeuristicsMode::Off);
-        assert_eq!(plan.timeout, Millis(5_000));
-        assert_eq!(plan.sync_timeout, Millis(15_000));
-        assert_eq!(plan.interval, Millis(30_000));
-        assert!(notices.is_empty());
+    /// Starts a regular run. Returns false if heuristics are off, if a run is active, or before the first membership.
+    pub(super) fn start_regular(&mut self, turn: &mut Turn<'_>) -> bool {
+        let is_on = turn.local.config.heuristics.mode != HeuristicsMode::Off;
+        let may_start = is_on && self.run > 0 && self.awaited.is_empty();
+        if may_start {
+            self.request(Purpose::Regular, turn);
+        }
+        may_start
     }
 
-    #[test]
-    fn mode_accepts_bool_or_sync() {
-        let mode = |text: &str| {
-            plan(&[("mode", text.into()), ("exec_a", "/bin/true".into())])
-                .0
-                .map(|plan| plan.mode)
-        };
-        assert_eq!(mode("ON"), Ok(HeuristicsMode::On));
-        assert_eq!(mode("Sync"), Ok(HeuristicsMode::Sync));
-        assert_eq!(mode("no"), Ok(HeuristicsMode::Off));
-        assert_eq!(
-            mode("maybe").unwrap_err().to_string(),
-            "quorum.device.heuristics.mode value is not valid."
-        );
+    /// Applies reloaded settings. Repeats the current run if the commands have changed.
+    pub(super) fn on_reload(
+        &mut self,
+        has_new_commands: bool,
+        turn: &mut Turn<'_>,
+    ) -> Option<Outcome> {
+        self.schedule(turn);
+        self.is_slow &= !has_new_commands;
+        let purpose = *self.awaited.first().filter(|_| has_new_commands)?;
+        self.start(turn);
+        let is_off = turn.local.config.heuristics.mode == HeuristicsMode::Off;
+        is_off.then(|| self.request(purpose, turn))?
     }
 
-    #[test]
-    fn missing_commands_disable_heuristics() {
-        let (plan, notices) = plan(&[("mode", "on".into())]);
-        assert_eq!(plan.unwrap().mode, HeuristicsMode::Off);
-        assert_eq!(
-            notices,
-            ["No valid heuristics execs defined. Disabling heuristics."]
-        );
+    /// Schedules the next regular run, unless one is scheduled. Only the mode `on` has them.
+    fn schedule(&mut self, turn: &Turn<'_>) {
+        let plan = &turn.local.config.heuristics;
+        let next = self.next_at.unwrap_or(turn.now.after(plan.interval));
+        self.next_at = (plan.mode == HeuristicsMode::On).then_some(next);
     }
 
-    #[test]
-    fn too_many_commands_disable_heuristics() {
-        let mut keys: Vec<(String, CmapValue)> = (0..33)
-            .map(|n| (format!("exec_{n}"), "/bin/true".into()))
-            .collect();
-        keys.push(("mode".into(), "sync".into()));
-        let keys: Vec<(&str, CmapValue)> = keys
-            .iter()
-            .map(|(key, value)| (key.as_str(), value.clone()))
-            .collect();
-        let (plan, notices) = plan(&keys);
-        assert_eq!(plan.unwrap().mode, HeuristicsMode::Off);
-        let text = "Too much (33) heuristics execs defined (max is 32). Disabling heuristics.";
-        assert_eq!(notices, [text]);
-    }
-
-    #[test]
-    fn invalid_command_keys_are_ignored() {
-        let (plan, notices) = plan(&[
-            ("mode", "on".into()),
-            ("exec_", "/bin/a".into()),
-            ("exec_a.b", "/bin/b".into()),
-            ("exec_n", CmapValue::U32(1)),
-            ("exec_ok", "/bin/ok".into()),
-        ]);
-        assert_eq!(
-            plan.unwrap().commands.into_keys().collect::<Vec<_>>(),
-            ["ok"]
-        );
-        let key = |name| format!("quorum.device.heuristics.{name} key is not");
-        assert_eq!(
-            notices,
-            [
-                format!("{} correct heuristics exec name. Ignoring", key("exec_")),
-                format!("{} correct heuristics exec name. Ignoring", key("exec_a.b")),
-                format!("{} of string type. Ignoring", key("exec_n")),
-            ]
-        );
-    }
-
-    #[test]
-    fn blank_command_is_kept_and_logged() {
-        let (plan, notices) = plan(&[("mode", "on".into()), ("exec_a", " \t".into())]);
-        assert_eq!(plan.unwrap().mode, HeuristicsMode::On);
-        let text = "quorum.device.heuristics.exec_a is empty, so heuristics always fail. \
-                    Set a command or remove the key.";
-        assert_eq!(notices, [text]);
-    }
-
-    #[test]
-    fn rejects_heuristics_times_out_of_range() {
-        let text = |key, value: &str| {
-            plan(&[(key, value.into())])
-                .0
-                .map(|_| ())
-                .map_err(|fault| fault.to_string())
-        };
-        assert_eq!(text("timeout", "1000"), Ok(()));
-        assert_eq!(text("sync_timeout", " 120000"), Ok(()));
-        assert_eq!(text("interval", "3600000"), Ok(()));
-        let short = |key| {
-            Err(format!(
-                "heuristics.{key} must be valid number in range <1000,120000>"
-            ))
-        };
-        assert_eq!(text("timeout", "999"), short("timeout"));
-        assert_eq!(text("sync_timeout", "120001"), short("sync_timeout"));
-        assert_eq!(text("sync_timeout", "5s"), short("sync_timeout"));
-        assert_eq!(
-            text("interval", ""),
-            Err("heuristics.interval must be valid number in range <1000,3600000>".to_owned())
-        );
+    /// Returns the last results.
+    pub(super) fn report(&self, plan: &HeuristicsPlan) -> HeuristicsReport {
+        let of = |purpose| self.results.get(&purpose).copied().unwrap_or_default();
+        HeuristicsReport {
+            mode: plan.mode,
+            latest: self.latest,
+            regular: of(Purpose::Regular),
+            membership: of(Purpose::Membership),
+            connect: of(Purpose::Connect),
+            sync_timeout_ms: plan.sync_timeout.0.into(),
+        }
     }
 }

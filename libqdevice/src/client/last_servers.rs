@@ -1,7 +1,10 @@
-use super::{OTHER_SERVER, StoredAgreement};
+use super::arbiters::StoredAgreement;
 use crate::base::{ClusterName, StoredFault, parse_stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// Id that no server has. Stands for a server that is no longer configured.
+pub const OTHER_SERVER: u64 = 0;
 
 /// Servers that gave this node the vote, and the agreement of the nodes. The daemon stores them in a file.
 ///

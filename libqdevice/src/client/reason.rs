@@ -1,4 +1,4 @@
-use crate::base::{Level, ServerLoss, TlsSupport};
+use crate::base::{Level, ServerLoss, TlsSupport, VoteReason};
 use crate::vote::StrategyFault;
 use crate::wire::{DecodeFault, Malformed, MsgType, ReplyErrorCode, SendFault, tls_number};
 
@@ -190,6 +190,21 @@ impl Reason {
             Self::FirstHeuristicsTimeout => (FAIL, Level::Error, ServerLoss::Heuristics),
             Self::DeviceRemoved => (END, Level::Notice, ServerLoss::Shutdown),
             Self::ShutdownRequested => (END, Level::Debug, ServerLoss::Shutdown),
+        }
+    }
+
+    /// Returns the reason to log for the vote after a disconnect with this `next` step.
+    ///
+    /// `None` keeps the old reason, if the connection ended before the server could send a vote.
+    pub(super) const fn vote_reason(&self, next: Next, was_running: bool) -> Option<VoteReason> {
+        match (next, self) {
+            (Next::Exit { ok: true }, _) => Some(VoteReason::Shutdown),
+            (Next::Exit { ok: false }, _) => Some(VoteReason::Failure),
+            _ if !was_running => None,
+            (_, Self::EchoTimeout) => Some(VoteReason::ServerSilent),
+            (_, Self::Overslept(_)) => Some(VoteReason::Overslept),
+            (_, Self::TooFewServers) => Some(VoteReason::TooFewServers),
+            _ => Some(VoteReason::ServerLost),
         }
     }
 

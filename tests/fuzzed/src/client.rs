@@ -6,9 +6,8 @@ use libqdevice::base::{
     Vote,
 };
 use libqdevice::client::{
-    Action, CastFault, Client, ClientConfig, CmapSnapshot, CmapValue, Corosync, Event, Link,
-    LinkFault, QdeviceSettings, ServerSet, StartFacts, StoredAgreement, device_report,
-    servers_text,
+    Action, CastFault, ClientConfig, CmapSnapshot, CmapValue, Corosync, Event, Link, LinkFault,
+    Node, QdeviceSettings, StartFacts, StoredAgreement, device_report, servers_text,
 };
 use libqdevice::report::{Heading, Moment};
 use libqdevice::wire::{
@@ -33,7 +32,7 @@ pub fn client_events(data: &[u8]) {
 
 /// The state machine as the daemon runs it, with the agreement.
 struct Session {
-    node: ServerSet,
+    node: Node,
     servers: Vec<Connection>,
     now: u64,
     ring: u64,
@@ -125,10 +124,9 @@ impl Session {
             expected_votes: 3,
             ..StartFacts::default()
         };
-        let client = |config| Client::new(config, facts.clone(), 7).expect("the votes are valid");
-        let clients = config.each_server().into_iter().map(client).collect();
+        let node = Node::new(config, facts, |_| None, 7).expect("the votes are valid");
         let mut session = Self {
-            node: ServerSet::new(clients).agreeing(StoredAgreement::default(), 1),
+            node: node.agreeing(StoredAgreement::default(), 1),
             servers: Vec::new(),
             now: 1_000_000,
             ring: 1,
@@ -342,7 +340,7 @@ impl Session {
             stream: Deframer::new(32_768),
             requests: VecDeque::new(),
         };
-        self.servers.resize_with(self.node.clients().len(), new);
+        self.servers.resize_with(self.node.hosts().count(), new);
         let mut cast = None;
         for (server, action) in out {
             assert!(!self.ended, "action after exit: {action:?}");
@@ -357,7 +355,10 @@ impl Session {
         self.has_cast = cast.is_some();
         if let Some((ring, true)) = cast {
             let has_ack = |server: usize| self.servers[server].watch.has_ack(ring);
-            assert!(self.node.suffice(has_ack), "vote for {ring} without ACKs");
+            assert!(
+                self.node.view().suffice(has_ack),
+                "vote for {ring} without ACKs"
+            );
         }
     }
 }

@@ -3,8 +3,7 @@
 use crate::world::{Item, Node, Path, START, Size, State, Step};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, Time};
 use libqdevice::client::{
-    Action, CastFault, Client, ClientConfig, Corosync, Event as ClientEvent, LastServers, Link,
-    ServerSet, StartFacts,
+    self, Action, CastFault, ClientConfig, Corosync, Event as ClientEvent, LastServers, Link,
 };
 use libqdevice::wire::Message;
 use sim::invariants::{Checked, ClientWatch, Violation, majority_decided, no_deadline_expired};
@@ -74,28 +73,23 @@ impl State {
     }
 
     pub(crate) fn start(&mut self, size: &Size, node: usize) -> Checked {
-        let config = client_config(&size.plan(), node);
-        let node_state = &mut self.nodes[node];
-        let client = |server: usize| {
-            let host = format!("192.0.2.{}", 100 + server);
-            let start = StartFacts {
-                last_server: node_state.stored.id(&host),
-                ..node_state.votequorum.facts()
-            };
-            let config = ClientConfig {
-                host,
-                has_several_servers: size.servers > 1,
-                ..config.clone()
-            };
-            Client::new(config, start, 7)
+        let hosts: Vec<String> = (0..size.servers)
+            .map(|one| format!("192.0.2.{}", 100 + one))
+            .collect();
+        let config = ClientConfig {
+            host: hosts.join(","),
+            has_several_servers: size.servers > 1,
+            ..client_config(&size.plan(), node)
         };
-        let clients: Result<_, _> = (0..size.servers).map(client).collect();
-        let clients = clients.map_err(|_| Violation {
+        let node_state = &mut self.nodes[node];
+        let (start, stored) = (node_state.votequorum.facts(), &node_state.stored);
+        let client = client::Node::new(config, start, |host| stored.id(host), 7);
+        let client = client.map_err(|_| Violation {
             rule: sim::invariants::Rule::NoPanic,
             how: "the client does not start".into(),
         })?;
         let agreement = node_state.stored.agreement.clone().unwrap_or_default();
-        node_state.client = Some(ServerSet::new(clients).agreeing(agreement, self.now));
+        node_state.client = Some(client.agreeing(agreement, self.now));
         for path in &mut node_state.paths {
             path.watch = ClientWatch::default();
         }
@@ -251,8 +245,7 @@ impl State {
                 }
                 Action::RememberServer(id) => {
                     let Node { client, stored, .. } = &mut self.nodes[node];
-                    let clients = client.iter().flat_map(ServerSet::clients);
-                    let hosts: Vec<&str> = clients.map(|one| one.config().host.as_str()).collect();
+                    let hosts: Vec<&str> = client.iter().flat_map(client::Node::hosts).collect();
                     stored.store(hosts[server], id, &hosts);
                 }
                 Action::StoreAgreement(state) => {

@@ -3,7 +3,7 @@
 //! Time stands still until all messages are delivered. Then it jumps to the next deadline.
 
 use libqdevice::base::{Algorithm, Handover, RingId, Time};
-use libqdevice::client::{LastServers, ServerSet};
+use libqdevice::client::{self, LastServers};
 use libqdevice::server::{PeerId, Server, ServerConfig};
 use libqdevice::wire::Message;
 use sim::admission::IDENTITY;
@@ -92,7 +92,7 @@ pub(crate) struct Arbiter {
 /// A node and its connections.
 #[derive(Debug, Clone, Hash)]
 pub(crate) struct Node {
-    pub(crate) client: Option<ServerSet>,
+    pub(crate) client: Option<client::Node>,
     pub(crate) stored: LastServers,
     pub(crate) votequorum: Votequorum,
     /// Index of the node's current membership.

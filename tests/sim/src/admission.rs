@@ -6,7 +6,7 @@ use crate::invariants::{Checked, Rule, broken};
 use libqdevice::base::{
     Algorithm, ClusterName, Heuristics, Millis, NodeId, NodeList, RingId, Time, TlsSupport, Vote,
 };
-use libqdevice::client::{self, Link, ServerSet};
+use libqdevice::client::{self, Link, Node};
 use libqdevice::server::{self, PeerId, Server};
 use libqdevice::wire::{
     Agreement, Announcement, Arbiter, Echo, HeuristicsReply, HeuristicsReport, Init, InitReply,
@@ -228,7 +228,7 @@ pub const TLS_MODES: [TlsSupport; 3] = [
 ];
 
 /// Checks that a node only ends the connection: state and actions must be those after an unknown message.
-pub fn node_rejects(node: &ServerSet, now: Time, server: usize, message: &Message) -> Checked {
+pub fn node_rejects(node: &Node, now: Time, server: usize, message: &Message) -> Checked {
     let after = |frame| {
         let (mut node, mut out) = (node.clone(), Vec::new());
         node.handle_link(now, server, Link::Received(frame), &mut out);

@@ -5,7 +5,7 @@ use crate::config::{cmap_of, config_from, host, name_of, set_heuristics, setting
 use crate::node::Connection;
 use crate::world::{Event, World};
 use libqdevice::client::{
-    Client, ClusterConfig, CmapSnapshot, CmapValue, Corosync, ServerSet, StartFacts, VoteFacts,
+    ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node, StartFacts, VoteFacts,
 };
 
 impl World {
@@ -30,22 +30,18 @@ impl World {
         let facts = self.nodes[node].votequorum.facts();
         let seed = self.rng.below(u64::from(u32::MAX));
         let device = &self.nodes[node].device;
-        let clients = config.each_server().into_iter().zip(seed..);
-        let clients = clients.map(|(config, seed)| {
-            let start = StartFacts {
-                last_server: device.last_servers.id(&config.host),
-                left_vote: device.left_vote.clone(),
-                ..facts.clone()
-            };
-            Client::new(config, start, seed).expect("all votes are 1")
-        });
-        let mut clients = ServerSet::new(clients.collect());
+        let start = StartFacts {
+            left_vote: device.left_vote.clone(),
+            ..facts
+        };
+        let client = Node::new(config, start, |host| device.last_servers.id(host), seed);
+        let mut client = client.expect("all votes are 1");
         if node >= self.plan.c_nodes {
             let agreement = device.last_servers.agreement.clone();
-            clients = clients.agreeing(agreement.unwrap_or_default(), self.now);
+            client = client.agreeing(agreement.unwrap_or_default(), self.now);
         }
         let node_state = &mut self.nodes[node];
-        node_state.device.client = Some(clients);
+        node_state.device.client = Some(client);
         self.add_connections(node);
         let node_state = &mut self.nodes[node];
         node_state.restart_correction(self.now);
@@ -91,9 +87,8 @@ impl World {
     /// Adds a connection for each server on which the nodes have agreed, if corosync.conf does not contain it.
     pub(crate) fn add_connections(&mut self, node: usize) {
         let node_state = &mut self.nodes[node];
-        let clients = node_state.device.client.iter().flat_map(ServerSet::clients);
-        let hosts = clients.skip(node_state.device.connections.len());
-        let names = hosts.map(|client| name_of(&client.config().host));
+        let hosts = node_state.device.client.iter().flat_map(Node::hosts);
+        let names = hosts.skip(node_state.device.connections.len()).map(name_of);
         let connections = names.map(|name| Connection {
             name,
             arbiter: node_state.arbiter(name),

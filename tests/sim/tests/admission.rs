@@ -5,8 +5,7 @@ use libqdevice::base::{
     Algorithm, Fingerprint, NodeId, NodeList, Protection, RingId, Time, TlsSupport, Vote,
 };
 use libqdevice::client::{
-    Action, Client, ClientConfig, Corosync, Event, Link, LinkFault, ServerSet, StartFacts,
-    StoredAgreement,
+    Action, ClientConfig, Corosync, Event, Link, LinkFault, Node, StartFacts, StoredAgreement,
 };
 use libqdevice::server::{self, Identity, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Message, MsgType, NodeListKind, NodeListReport, Plain, Relay, VoteReply};
@@ -27,7 +26,7 @@ fn expected(node: u32) -> Expected {
 /// Node 1, alone in its ring. It has kept the vote of its last connection, and has just sent PREINIT again.
 #[derive(Clone)]
 struct Reconnecting {
-    node: ServerSet,
+    node: Node,
     now: Time,
     expected: Expected,
     is_encrypting: bool,
@@ -45,11 +44,10 @@ impl Reconnecting {
             expected_votes: 3,
             ..StartFacts::default()
         };
-        let client = |config| Client::new(config, start.clone(), 7).unwrap();
-        let clients: Vec<Client> = config.each_server().into_iter().map(client).collect();
-        let servers = clients.len();
+        let node = Node::new(config, start, |_| None, 7).unwrap();
+        let servers = node.hosts().count();
         let mut this = Self {
-            node: ServerSet::new(clients).agreeing(StoredAgreement::default(), 1),
+            node: node.agreeing(StoredAgreement::default(), 1),
             now: Time::from_millis(1_000),
             expected: expected(2),
             is_encrypting: false,
@@ -65,7 +63,7 @@ impl Reconnecting {
         this.now = Time::from_millis(1_700);
         this.node.handle_timeout(this.now, &mut Vec::new());
         assert_eq!(this.link(0, Link::Up).len(), 1);
-        assert_eq!(this.node.backing(), (servers / 2 + 1, servers));
+        assert_eq!(this.node.view().backing(), (servers / 2 + 1, servers));
         this
     }
 

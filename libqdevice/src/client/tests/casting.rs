@@ -1,8 +1,10 @@
 use crate::base::{Algorithm, Millis, Quorate, Time, Vote};
-use crate::client::casting::confirmation;
-use crate::client::harness::{Bench, OTHER_RING, RING, config, init_reply, list_reply, vote_info};
+use crate::client::tests::harness::confirmation;
+use crate::client::tests::harness::{
+    Bench, OTHER_RING, RING, config, init_reply, list_reply, vote_info,
+};
 use crate::client::{
-    Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason, Timer,
+    Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason,
 };
 use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{Echo, Message, NodeListKind};
@@ -46,7 +48,7 @@ fn periodic_poll_restarts_without_lease() {
     bench.quorum(Quorate::No);
     bench.receive(vote_info(1, Vote::Ack, RING));
     bench.wait_with_server(4_000);
-    while bench.client.deadlines.get(Timer::Cast).is_some() {
+    while bench.node.view().voter.next_deadline().is_some() {
         bench.wait(10);
     }
     bench.quorum(Quorate::Yes);
@@ -117,7 +119,7 @@ fn killed_process_leaves_no_vote_after_lease() {
         bench.wait_with_server(7_000);
         let answered = bench.now;
         bench.wait(stopped);
-        let (at, vote) = bench.client.casting.last_poll().unwrap();
+        let (at, vote) = bench.last_poll().unwrap();
         if vote {
             let server_limit = Time::from_millis(answered + 12_000);
             let expires = at.after(Millis(10_000));
@@ -156,7 +158,7 @@ fn vote_kept_without_server_never_expires() {
     bench.wait_with_server(7_000);
     for _ in 0..400 {
         bench.wait(100);
-        let (last, vote) = bench.client.casting.last_poll().unwrap();
+        let (last, vote) = bench.last_poll().unwrap();
         assert!(vote && bench.time().since(last) <= 5_000, "{last:?}");
     }
     assert_ne!(bench.reason(), None, "the server is lost");
@@ -168,11 +170,11 @@ fn late_timer_shortens_vote_by_at_most_100_ms() {
     bench.wait_with_server(7_000);
     let answered = bench.now;
     bench.actions();
-    let due = |bench: &Bench| bench.client.next_deadline().unwrap().as_millis();
+    let due = |bench: &Bench| bench.node.next_deadline().unwrap().as_millis();
     while due(&bench) < answered + 2_000 {
         bench.suspend(due(&bench) + 30 - bench.now);
     }
-    let (last, vote) = bench.client.casting.last_poll().unwrap();
+    let (last, vote) = bench.last_poll().unwrap();
     assert!(vote && last.as_millis() >= answered + 1_100, "{last:?}");
 }
 
@@ -234,8 +236,8 @@ fn idle(millis: u64, late: u64) -> (usize, u64) {
     bench.wait_with_server(1_000);
     let (mut wakes, mut longest, mut answered) = (0, 0, 1);
     while answered < 100 {
-        let last = bench.client.casting.last_poll().unwrap().0;
-        let due = bench.client.next_deadline().unwrap();
+        let last = bench.last_poll().unwrap().0;
+        let due = bench.node.next_deadline().unwrap();
         bench.actions();
         bench.suspend(due.since(bench.time()) + late);
         wakes += 1;
@@ -294,11 +296,11 @@ fn busy_votequorum_is_polled_again_soon() {
 }
 
 #[test]
-fn busy_votequorum_is_not_polled_without_vote() {
+fn failed_withdrawal_is_repeated_while_server_decides() {
     let mut bench = Bench::running();
     bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
     bench.wait(7_000);
-    assert_eq!(bench.cast(), []);
+    assert_eq!(bench.cast(), [(RING, false)]);
 }
 
 #[test]
@@ -323,7 +325,7 @@ fn nack_is_confirmed_after_successful_poll() {
 
 #[test]
 fn nack_is_confirmed_when_its_ring_ends() {
-    let send = || Action::Send(confirmation(2));
+    let send = || Action::Confirm(confirmation(2));
     let mut bench = Bench::voting();
     bench.receive(vote_info(2, Vote::Nack, RING));
     bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
@@ -342,7 +344,7 @@ fn poll_for_old_ring_keeps_connection() {
     let mut bench = Bench::voting();
     bench.corosync(Corosync::CastFailed(CastFault::OldRing));
     assert_eq!(bench.notices(), [Notice::OldRingPolled]);
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
 }
 
 #[test]
@@ -381,4 +383,14 @@ fn lost_server_casts_nack_periodically() {
     assert_eq!(bench.cast(), [(RING, false)]);
     bench.wait(5_000);
     assert_eq!(bench.cast(), [(RING, false)]);
+}
+
+#[test]
+fn rejected_last_poll_is_not_repeated() {
+    let mut bench = Bench::voting();
+    bench.wait(1_200);
+    assert_eq!(bench.last_poll(), Some((bench.time(), true)));
+    bench.actions();
+    bench.corosync(Corosync::CastFailed(CastFault::OldRing));
+    assert_eq!(bench.cast(), []);
 }

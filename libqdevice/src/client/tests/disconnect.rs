@@ -1,21 +1,21 @@
 use crate::base::{Algorithm, Quorate, Time, Vote};
-use crate::client::event::Turn;
-use crate::client::harness::{Bench, RING, config, config_with_heuristics, init_reply, vote_info};
-use crate::client::heuristics::Runs;
-use crate::client::phase::Phase;
+use crate::client::tests::harness::{
+    Bench, RING, config, config_with_heuristics, init_reply, vote_info,
+};
 use crate::client::{
-    Action, Client, ClientConfig, ConfigFault, Corosync, Event, HeuristicsMode, Link, LinkFault,
-    Notice, Reason, StartFacts, Timer, VoteFacts,
+    Action, ClientConfig, ConfigFault, Corosync, Event, HeuristicsMode, Link, LinkFault, Notice,
+    Reason, StartFacts, VoteFacts,
 };
 use crate::vote::{Strategy, WaitForAll};
-use crate::wire::{InitReply, LeaseUpdate, Message, Options};
+use crate::wire::{InitReply, LeaseUpdate, Message, Options, ServerError};
 
 /// Returns the reconnect delay that follows from this seed, in milliseconds.
 fn delay(seed: u64) -> u64 {
-    let mut bench = Bench::voting();
-    bench.client.rng = crate::base::SplitMix64::new(seed);
+    let mut bench = Bench::started(config(), StartFacts::default(), seed);
+    bench.membership(RING, &[1, 2]);
+    bench.link(Link::Up);
     bench.link(Link::Down(LinkFault::Closed));
-    let at = bench.client.deadlines.get(Timer::Backoff).unwrap();
+    let at = bench.server().next_deadline().unwrap();
     at.since(bench.time())
 }
 
@@ -63,15 +63,10 @@ fn lost_vote_reports_its_reason() {
 fn shutdown_without_connection_only_exits() {
     let mut bench = Bench::backing_off();
     bench.handle(Event::Shutdown);
+    let (ring, vote) = (RING, false);
     assert_eq!(
         bench.actions(),
-        [
-            Action::Cast {
-                ring: RING,
-                vote: false
-            },
-            Action::Exit { ok: true }
-        ]
+        [Action::Cast { ring, vote }, Action::Exit { ok: true }]
     );
 }
 
@@ -104,7 +99,7 @@ fn reconnect_delays_are_random() {
 #[test]
 fn same_seed_gives_same_delays() {
     assert_eq!(delay(3), delay(3));
-    let client = |seed| Client::new(config(), StartFacts::default(), seed).unwrap();
+    let client = |seed| Bench::started(config(), StartFacts::default(), seed).node;
     assert_eq!(client(1), client(1));
     assert_ne!(client(1), client(2));
 }
@@ -127,7 +122,7 @@ fn temporary_refusal_logs_hint() {
         );
         assert_eq!(notices[0], refused);
         assert!(notices[1].contains(hint), "{notices:?}");
-        assert_eq!(bench.client.phase, Phase::Backoff);
+        assert!(bench.is_backing_off());
     }
 }
 
@@ -236,14 +231,14 @@ fn ended_client_ignores_events() {
     bench.link(Link::Up);
     bench.wait(100_000);
     assert_eq!(bench.actions(), []);
-    assert_eq!(bench.client.next_deadline(), None::<Time>);
+    assert_eq!(bench.node.next_deadline(), None::<Time>);
 }
 
 /// A node that has the vote and uses `algorithm`.
 fn voting_with(algorithm: Algorithm, wait_for_all: WaitForAll) -> Bench {
     let mut bench = Bench::voting();
-    bench.client.config.strategy = Strategy::of(algorithm);
-    bench.client.config.wait_for_all = wait_for_all;
+    bench.config_mut().strategy = Strategy::of(algorithm);
+    bench.config_mut().wait_for_all = wait_for_all;
     bench
 }
 
@@ -267,15 +262,11 @@ fn quorate_lms_wait_for_all_keeps_vote() {
     bench.quorum(Quorate::Yes);
     bench.actions();
     bench.link(Link::Down(LinkFault::Closed));
-    let (ring, vote) = (RING, true);
-    assert_eq!(
-        bench.actions(),
-        [Action::Cast { ring, vote }, Action::Disconnect],
-        "no lease guards the vote any more, so it is cast again"
-    );
+    assert_eq!(bench.actions(), [Action::Disconnect]);
     bench.wait(5_000);
     let actions = bench.actions();
     assert!(actions.contains(&Action::Connect));
+    let (ring, vote) = (RING, true);
     assert!(actions.contains(&Action::Cast { ring, vote }));
 }
 
@@ -307,7 +298,7 @@ fn lms_keeps_no_vote_in_undecided_ring() {
         assert_eq!(bench.cast(), [(ring, false)]);
     }
     let mut bench = voting_with(Algorithm::Lms, WaitForAll::Yes);
-    bench.client.heuristics = Runs::new(config_with_heuristics(HeuristicsMode::Sync).heuristics);
+    bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
     bench.membership(ring, &[1]);
     bench.link(Link::Down(LinkFault::Closed));
     bench.wait(5_000);
@@ -318,7 +309,7 @@ fn lms_keeps_no_vote_in_undecided_ring() {
 fn failed_start_ends_daemon() {
     for algorithm in Algorithm::ALL {
         let mut bench = Bench::new(config());
-        bench.client.config.strategy = Strategy::of(algorithm);
+        bench.config_mut().strategy = Strategy::of(algorithm);
         bench.corosync(Corosync::Reloaded {
             config: Err(ConfigFault::NoNodes),
             facts: VoteFacts::default(),
@@ -344,15 +335,15 @@ fn shutdown_withdraws_vote_in_every_algorithm() {
 
 #[test]
 fn only_lms_retries_after_permanent_refusal() {
-    let refusal = || Reason::InitRefused(12);
+    let refusal = ServerError {
+        seq: None,
+        error: Some(12),
+    };
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
         let mut bench = voting_with(algorithm, WaitForAll::No);
-        let (now, mut out) = (bench.time(), Vec::new());
-        bench
-            .client
-            .disconnect(refusal(), &mut Turn { now, out: &mut out });
-        let ends = out.contains(&Action::Exit { ok: false });
+        bench.receive(Message::ServerError(refusal));
+        let ends = bench.actions().contains(&Action::Exit { ok: false });
         assert_eq!(ends, algorithm == Algorithm::FfSplit);
-        assert_eq!(bench.client.deadlines.get(Timer::Backoff).is_some(), !ends);
+        assert_eq!(bench.is_backing_off(), !ends);
     }
 }

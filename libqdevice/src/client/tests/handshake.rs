@@ -2,7 +2,7 @@ use crate::base::{
     AboutNode, KeepActivePartition, Millis, NodeId, NodeInfo, NodeList, NodeState, Quorate,
     TieBreaker, TlsSupport,
 };
-use crate::client::harness::{
+use crate::client::tests::harness::{
     Bench, RING, config, config_with_heuristics, init_reply, init_reply_without, preinit_reply,
 };
 use crate::client::{Action, ClientConfig, HeuristicsMode, Link, LinkFault, Next, Notice, Reason};
@@ -132,7 +132,7 @@ fn init_is_sent_over_tls() {
         "{sent:?}"
     );
     bench.receive(Message::InitReply(init_reply(3)));
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
 }
 
 #[test]
@@ -296,9 +296,7 @@ fn init_reply_is_checked_in_order_of_c() {
     for (reply, reason, next) in rows {
         let mut bench = Bench::init_sent(config());
         // The server must support heuristics only if they are on. Their first run has finished.
-        bench.client.config = config_with_heuristics(HeuristicsMode::Sync);
-        let plan = bench.client.config.heuristics.clone();
-        bench.client.heuristics = crate::client::heuristics::Runs::new(plan);
+        *bench.config_mut() = config_with_heuristics(HeuristicsMode::Sync);
         bench.receive(Message::InitReply(reply.clone()));
         assert_eq!(bench.reason().as_ref(), Some(&reason), "{reply:?}");
         assert_eq!(reason.next(), next, "{reason}");
@@ -312,7 +310,7 @@ fn accepts_server_without_heuristics_when_off() {
         OptType::Heuristics,
         2,
     )));
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
 }
 
 #[test]
@@ -329,17 +327,7 @@ fn failed_connect_waits_for_connect_timeout() {
     bench.wait(7_999);
     assert!(!bench.actions().contains(&Action::Connect));
     bench.wait(1);
-    assert_eq!(
-        bench.actions(),
-        [
-            Action::Cast {
-                ring: RING,
-                vote: false
-            },
-            Action::Disconnect,
-            Action::Connect
-        ]
-    );
+    assert_eq!(bench.actions(), [Action::Disconnect, Action::Connect]);
 }
 
 #[test]
@@ -350,4 +338,38 @@ fn connect_timeout_covers_handshake() {
     let mut bench = Bench::running();
     bench.wait(7_999);
     assert_eq!(bench.reason(), None);
+}
+
+#[test]
+fn tls_choice_matches_c() {
+    let (off, on, required) = (
+        TlsSupport::Unsupported,
+        TlsSupport::Supported,
+        TlsSupport::Required,
+    );
+    let refused = |text: &str| Err(format!("Incompatible tls configuration ({text})"));
+    for (server, tls, starts_tls) in [
+        (off, off, Ok(false)),
+        (off, on, Ok(false)),
+        (off, required, refused("server 0 client 2")),
+        (on, off, Ok(false)),
+        (on, on, Ok(true)),
+        (on, required, Ok(true)),
+        (required, off, refused("server 2 client 0")),
+        (required, on, Ok(true)),
+        (required, required, Ok(true)),
+    ] {
+        let replied = || {
+            let mut bench = Bench::new(ClientConfig { tls, ..config() });
+            bench.membership(RING, &[1, 2]);
+            bench.link(Link::Up);
+            bench.receive(preinit_reply(1, server));
+            bench
+        };
+        let choice = match replied().reason() {
+            Some(reason) => Err(reason.to_string()),
+            None => Ok(replied().actions().contains(&Action::StartTls)),
+        };
+        assert_eq!(choice, starts_tls, "server {server:?}, node {tls:?}");
+    }
 }

@@ -1,5 +1,7 @@
 use crate::base::{Millis, Quorate, Vote};
-use crate::client::harness::{Bench, OTHER_RING, RING, config, init_reply, vote_info};
+use crate::client::HeuristicsMode;
+use crate::client::tests::harness::config_with_heuristics;
+use crate::client::tests::harness::{Bench, OTHER_RING, RING, config, init_reply, vote_info};
 use crate::client::{ClientConfig, Corosync, Notice, VoteFacts};
 use crate::wire::{Message, Options, ReplyErrorCode, ServerError};
 
@@ -128,7 +130,7 @@ fn last_node_to_join_shortens_heartbeat() {
 fn needed_vote_keeps_long_heartbeat() {
     let mut bench = admitted();
     let (votes, facts) = (4, VoteFacts::default());
-    bench.client.config.device_votes = Some(2);
+    bench.config_mut().device_votes = Some(2);
     bench.corosync(Corosync::ExpectedVotes { votes, facts });
     bench.wait_with_server(5_000);
     assert_eq!(announced(&mut bench), []);
@@ -160,5 +162,23 @@ fn rejected_heartbeat_is_not_requested_again() {
     assert_eq!(bench.notices(), [Notice::HeartbeatRefused]);
     bench.wait_with_server(20_000);
     assert_eq!(announced(&mut bench), []);
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
+}
+
+/// The timeout has grown during the handshake, and the first reports still wait for the heuristics.
+#[test]
+fn heartbeat_is_confirmed_before_first_reports() {
+    let mut bench = Bench::init_sent(config());
+    *bench.config_mut() = ClientConfig {
+        heartbeat: Millis(16_000),
+        ..config_with_heuristics(HeuristicsMode::Sync)
+    };
+    bench.membership(RING, &[1]);
+    bench.receive(Message::InitReply(init_reply(2)));
+    let [Message::SetOption(options)] = bench.sent()[..] else {
+        panic!("no new heartbeat");
+    };
+    bench.receive(Message::SetOptionReply(options));
+    let lease = bench.server().session().unwrap().lease();
+    assert_eq!(lease.terms().0, Millis(16_000));
 }

@@ -1,9 +1,8 @@
 use crate::base::{Heuristics, Millis, Quorate, TlsSupport, Vote};
-use crate::client::harness::{
+use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, config_with_heuristics, init_reply,
     init_reply_without, preinit_reply, vote_info,
 };
-use crate::client::phase::Phase;
 use crate::client::{
     Action, ClusterConfig, Corosync, Event, HeuristicsMode, Link, LinkFault, Reason, VoteFacts,
 };
@@ -72,7 +71,15 @@ fn requested_heuristics_run_at_once() {
     bench.handle(Event::HeuristicsRequested);
     assert_eq!(started(&mut bench), None);
     fail(&mut bench, run);
-    assert_eq!(bench.client.heuristics.latest, Heuristics::Fail);
+    assert_eq!(
+        bench
+            .node
+            .view()
+            .heuristics
+            .report(&bench.node.config().heuristics)
+            .latest,
+        Heuristics::Fail
+    );
 
     let mut bench = running(HeuristicsMode::Off);
     bench.handle(Event::HeuristicsRequested);
@@ -106,7 +113,7 @@ fn first_heuristics_timeout_ends_daemon() {
     let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::Sync));
     bench.membership(RING, &[1, 2]);
     bench.wait(29_999);
-    assert_ne!(bench.client.phase, Phase::Ended);
+    assert!(!bench.has_ended());
     bench.wait(1);
     assert_eq!(bench.reason(), Some(Reason::FirstHeuristicsTimeout));
 }
@@ -190,7 +197,7 @@ fn membership_heuristics_also_serve_connect() {
         (list.ring, list.heuristics),
         (Some(OTHER_RING), Heuristics::Fail)
     );
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
 }
 
 #[test]
@@ -306,5 +313,20 @@ fn slow_failure_is_not_waited_for_again() {
         pass(&mut bench, run + 1);
         let is_change = |message: &Message| matches!(message, Message::HeuristicsChange(change) if change.heuristics == Heuristics::Pass);
         assert_eq!(bench.sent().iter().any(is_change), !waits, "{mode:?}");
+    }
+}
+
+/// A passive node is neither better nor worse than one without heuristics.
+#[test]
+fn undefined_result_keeps_regular_runs() {
+    let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::On));
+    bench.membership(RING, &[1, 2]);
+    bench.quorum(Quorate::Yes);
+    for run in 1..=3 {
+        let is_run = |action: &Action| matches!(action, Action::RunHeuristics { run: one, .. } if *one == run);
+        assert!(bench.actions().iter().any(is_run), "{run}");
+        let result = Heuristics::Undefined;
+        bench.handle(Event::Heuristics { run, result });
+        bench.wait(30_000);
     }
 }

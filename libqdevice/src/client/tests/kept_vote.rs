@@ -1,14 +1,13 @@
 //! Tests of a vote that the node keeps after it has lost its connection.
 
 use crate::base::{Heuristics, Millis, Quorate, TlsSupport, Vote};
-use crate::client::casting::confirmation;
-use crate::client::harness::{
+use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, preinit_reply,
     vote_info,
 };
+use crate::client::tests::harness::{confirmation, node};
 use crate::client::{
-    Action, Client, ClientConfig, Event, HeuristicsMode, LeftVote, Link, LinkFault, Notice,
-    StartFacts,
+    Action, ClientConfig, Event, HeuristicsMode, LeftVote, Link, LinkFault, Notice, StartFacts,
 };
 use crate::wire::{InitReply, LeaseUpdate, Message, NodeListKind, OptType, VoteReply};
 
@@ -165,7 +164,7 @@ fn reconnected_node_reports_kept_vote() {
         Vote::AskLater,
         RING,
     ));
-    assert_eq!(bench.client.casting.vote(), Vote::Ack);
+    assert_eq!(bench.server().vote(), Vote::Ack);
     bench.receive(list_reply(NodeListKind::Membership, Vote::Ack, RING));
     bench.wait_with_server(30_000);
     assert!(bench.cast().iter().all(|&(_, vote)| vote));
@@ -224,8 +223,11 @@ fn votes_against_new_ring_only_when_lease_ends() {
 /// The last process was killed, and votequorum still counts its vote.
 #[test]
 fn vote_of_killed_process_stays_for_a_while() {
-    let mut bench = Bench::new(config());
-    bench.client.has_old_vote = true;
+    let start = StartFacts {
+        has_old_vote: true,
+        ..StartFacts::default()
+    };
+    let mut bench = Bench::started(config(), start, 7);
     bench.membership(RING, &[1]);
     bench.wait(9_999);
     assert_eq!(bench.cast(), []);
@@ -302,6 +304,11 @@ fn vote_before_first_report_is_accepted() {
 
 /// Restarts the daemon of a node with the vote. `other_node` is in its ring.
 fn restarted(other_node: Option<u32>) -> Bench {
+    restarted_with(other_node, config())
+}
+
+/// Like [`restarted`], with the configuration of the `next` process.
+fn restarted_with(other_node: Option<u32>, next: ClientConfig) -> Bench {
     let nodes: Vec<u32> = [1].into_iter().chain(other_node).collect();
     let mut bench = Bench::init_sent(ClientConfig {
         short_heartbeat: Some(Millis(2_000)),
@@ -325,7 +332,7 @@ fn restarted(other_node: Option<u32>) -> Bench {
         left_vote,
         ..StartFacts::default()
     };
-    bench.client = Client::new(config(), start, 1).unwrap();
+    bench.node = node(next, start, 1);
     bench
 }
 
@@ -359,17 +366,12 @@ fn restart_does_not_extend_lease() {
 /// With the new heartbeat, the server gives this node up before the old lease ends.
 #[test]
 fn restart_with_other_timeout_withdraws_vote() {
-    let mut bench = restarted(None);
-    let start = StartFacts {
-        left_vote: bench.client.left_vote.clone(),
-        ..StartFacts::default()
-    };
     let short = ClientConfig {
         heartbeat: Millis(4_000),
         timeout: Millis(5_000),
         ..config()
     };
-    bench.client = Client::new(short, start, 1).unwrap();
+    let mut bench = restarted_with(None, short);
     bench.membership(RING, &[1]);
     assert_eq!(bench.cast(), [(RING, false)]);
 }

@@ -1,9 +1,8 @@
 use crate::base::{AboutNode, NodeId, NodeList, Quorate, TlsSupport, Vote};
-use crate::client::harness::{
+use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, list_reply, preinit_reply,
     quorum_nodes, vote_info,
 };
-use crate::client::phase::Phase;
 use crate::client::{
     Action, ClusterConfig, ConfigFault, Corosync, Event, Link, NodeVotes, Reason, VoteFacts,
 };
@@ -53,7 +52,7 @@ fn events_before_first_membership_do_nothing() {
         facts: VoteFacts::default(),
     });
     assert_eq!(bench.actions(), []);
-    assert_eq!(bench.client.next_deadline(), None);
+    assert_eq!(bench.node.next_deadline(), None);
 }
 
 #[test]
@@ -146,7 +145,7 @@ fn reordered_node_list_is_not_reported() {
     let mut bench = Bench::voting();
     bench.corosync(reloaded(&[2, 1], VoteFacts::default()));
     assert_eq!(bench.actions(), []);
-    assert_eq!(bench.client.config().about, AboutNode::of_version(2));
+    assert_eq!(bench.node.config().about, AboutNode::of_version(2));
 }
 
 #[test]
@@ -179,7 +178,7 @@ fn invalid_node_list_ends_daemon() {
             "Can't get configuration node list.",
         ]
     );
-    assert_eq!(bench.client.phase, Phase::Ended);
+    assert!(bench.has_ended());
 }
 
 #[test]
@@ -245,8 +244,8 @@ fn lost_corosync_ends_daemon() {
         bench.notices()[0].to_string(),
         "Can't dispatch votequorum messages"
     );
-    assert_eq!(bench.client.phase, Phase::Ended);
+    assert!(bench.has_ended());
     bench.membership(OTHER_RING, &[1]);
     assert_eq!(bench.actions(), []);
-    assert_eq!(bench.client.next_deadline(), None);
+    assert_eq!(bench.node.next_deadline(), None);
 }

@@ -1,19 +1,22 @@
 //! Tests of the whole client, one file for each subject.
 
+mod agreement;
 mod casting;
 mod disconnect;
 mod handshake;
+pub(super) mod harness;
 mod heartbeat;
 mod heuristics;
 mod kept_vote;
 mod membership;
 mod properties;
 mod reload;
+mod servers;
 mod session;
 
 use crate::base::NodeId;
-use crate::client::harness::config;
-use crate::client::{Client, ClientConfig, NodeVotes, StartFacts, VoteFacts};
+use crate::client::tests::harness::config;
+use crate::client::{ClientConfig, Node, NodeVotes, StartFacts, VoteFacts};
 
 #[test]
 fn rejects_votes_unsuitable_for_algorithm() {
@@ -25,7 +28,9 @@ fn rejects_votes_unsuitable_for_algorithm() {
             has_old_vote: false,
             left_vote: None,
         };
-        Client::new(config, start, 0).unwrap_err().to_string()
+        Node::new(config, start, |_| None, 0)
+            .unwrap_err()
+            .to_string()
     };
     assert_eq!(
         text(

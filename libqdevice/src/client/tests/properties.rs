@@ -1,11 +1,11 @@
 //! Invariants of the client for random events.
 
 use crate::base::{Heuristics, NodeList, Quorate, RingId, Time, TlsSupport, Vote};
-use crate::client::harness::{
+use crate::client::tests::harness::{
     OTHER_RING, RING, config, config_with_heuristics, init_reply, quorum_nodes,
 };
 use crate::client::{
-    Action, CastFault, Client, Corosync, Event, HeuristicsMode, Link, LinkFault, StartFacts,
+    Action, CastFault, Corosync, Event, HeuristicsMode, Link, LinkFault, Node, StartFacts,
 };
 use crate::wire::{
     Echo, InitReply, Malformed, Message, NodeListKind, NodeListReply, PreInitReply, SendFault,
@@ -88,7 +88,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// Client with a driver that follows the rules of [`Action`] and [`Link`].
 struct World {
-    client: Client,
+    node: Node,
     now: u64,
     sent: Vec<Message>,
     has_link: bool,
@@ -106,12 +106,12 @@ impl World {
                 if event == Event::Link(Link::Up) {
                     (self.is_trying, self.has_link) = (false, true);
                 }
-                self.client.handle(self.time(), event, &mut out);
+                self.node.handle(self.time(), event, &mut out);
             }
             Step::Wait(millis) => {
                 self.now += millis;
-                self.client.handle_timeout(self.time(), &mut out);
-                let next = self.client.next_deadline();
+                self.node.handle_timeout(self.time(), &mut out);
+                let next = self.node.next_deadline();
                 assert!(
                     next.is_none_or(|next| next > self.time()),
                     "still due: {next:?}"
@@ -127,15 +127,17 @@ impl World {
         Time::from_millis(self.now)
     }
 
-    fn reply(&mut self, out: &mut Vec<Action>, of: impl Fn(&Message) -> Option<Message>) {
+    fn reply(&mut self, out: &mut Vec<(usize, Action)>, of: impl Fn(&Message) -> Option<Message>) {
         if let Some(reply) = self.sent.pop().as_ref().and_then(of) {
             let event = Event::Link(Link::Received(Ok(reply)));
-            self.client.handle(self.time(), event, out);
+            self.node.handle(self.time(), event, out);
         }
     }
 
-    fn check(&mut self, out: Vec<Action>) {
-        for action in out {
+    fn check(&mut self, out: Vec<(usize, Action)>) {
+        let view = self.node.view();
+        let link = &view.servers[0];
+        for (_, action) in out {
             assert!(!self.has_ended, "after the end: {action:?}");
             match action {
                 Action::Connect => {
@@ -148,7 +150,7 @@ impl World {
                 }
                 Action::SendGoodbye(_) => {
                     assert!(self.has_link, "sends goodbye without a connection");
-                    let last = self.client.casting.last_poll();
+                    let last = view.voter.last_poll();
                     assert!(last.is_some_and(|(_, vote)| !vote), "keeps its vote");
                 }
                 Action::Disconnect => {
@@ -158,16 +160,14 @@ impl World {
                 Action::Cast { ring, vote } => {
                     assert_eq!(
                         Some(ring),
-                        self.client.membership.ring,
+                        view.local.membership.ring,
                         "an old ring is cast"
                     );
                     // The server may send a vote before this node has sent its reports.
-                    let has_session = self.client.phase.session().is_some();
-                    let may = has_session || self.client.kept_lease.is_some();
+                    let may = link.session().is_some() || link.lasting_lease().is_some();
                     assert!(may || !vote, "casts without a lease");
-                    let last = self.client.poll_deadline().filter(|_| vote);
                     assert!(
-                        last.is_none_or(|last| last >= self.time()),
+                        !vote || link.backing(view.local).allows_poll(self.time()),
                         "the vote would outlast its lease"
                     );
                 }
@@ -220,9 +220,9 @@ proptest! {
         } else {
             config()
         };
-        let client = Client::new(config, StartFacts::default(), 1).unwrap();
+        let node = Node::new(config, StartFacts::default(), |_| None, 1).unwrap();
         let mut world = World {
-            client,
+            node,
             now: 0,
             sent: Vec::new(),
             has_link: false,

@@ -1,5 +1,5 @@
 use crate::base::{Algorithm, Millis, NodeId, Vote};
-use crate::client::harness::{
+use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, list_reply, vote_info,
 };
 use crate::client::{
@@ -71,7 +71,7 @@ fn longer_timeout_applies_after_next_poll() {
     assert_eq!(bench.cast(), []);
     bench.wait_with_server(1);
     assert_eq!(bench.cast(), [(RING, false)]);
-    assert_eq!(bench.client.config().sync_timeout, Millis(180_000));
+    assert_eq!(bench.node.config().sync_timeout, Millis(180_000));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn invalid_timeout_keeps_old_one() {
         bench.notices(),
         [Notice::ConfigRefused(fault), Notice::TimeoutsKept]
     );
-    assert_eq!(bench.client.config().cast_interval, Millis(5_000));
+    assert_eq!(bench.node.config().cast_interval, Millis(5_000));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn key_of_other_algorithm_needs_no_restart() {
     ] {
         for one in Algorithm::ALL {
             let mut bench = Bench::voting();
-            bench.client.config.strategy = Strategy::of(one);
+            bench.config_mut().strategy = Strategy::of(one);
             reload(&mut bench, with_keys(&[(key, "x")]));
             let is_logged = !bench.notices().is_empty();
             let for_all = ![VOTES, WAIT_FOR_ALL].contains(&key);

@@ -1,6 +1,5 @@
 use crate::base::{Heuristics, NodeList, Quorate, Vote};
-use crate::client::harness::{Bench, OTHER_RING, RING, config, list_reply, vote_info};
-use crate::client::phase::Phase;
+use crate::client::tests::harness::{Bench, OTHER_RING, RING, config, list_reply, vote_info};
 use crate::client::{Action, CastFault, Corosync, Event, Link, Reason};
 use crate::wire::{
     Echo, HeuristicsReply, Malformed, Message, NodeListKind, NodeListReply, Options, Plain,
@@ -220,7 +219,7 @@ fn silent_server_is_left_when_lease_ends() {
         actions[..2],
         [Action::Cast { ring, vote }, Action::Disconnect]
     );
-    assert_eq!(bench.client.phase, Phase::Backoff);
+    assert!(bench.is_backing_off());
 }
 
 #[test]
@@ -241,7 +240,7 @@ fn resumed_process_checks_lease_before_casting() {
     bench.actions();
     bench.suspend(60_000);
     assert!(!bench.cast().contains(&(RING, true)));
-    assert_eq!(bench.client.phase, Phase::Backoff);
+    assert!(bench.is_backing_off());
 }
 
 #[test]
@@ -294,7 +293,7 @@ fn suspension_within_lease_keeps_vote() {
     bench.actions();
     bench.suspend(11_199);
     assert_eq!(bench.sent(), [Message::EchoRequest(Echo::new(9))]);
-    assert!(bench.client.phase.is_running());
+    assert!(bench.server().is_running());
 }
 
 #[test]

@@ -13,21 +13,21 @@
 //! what nodes of earlier releases do.
 
 use crate::base::{Millis, NodeId};
-use crate::report::{AwaitedFor, AwaitedNode};
+use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
 use crate::wire::{Agreement, Announcement, Arbiter, is_same};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Knowledge of a node about the agreement.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Consensus {
+pub(in crate::client) struct Consensus {
     node: NodeId,
     /// Announcement of this node.
-    pub(super) own: Announcement,
+    own: Announcement,
     /// Latest announcements of the other nodes.
     heard: BTreeMap<NodeId, Announcement>,
     /// Connected nodes that take no part, because they run an earlier release or the C program.
-    pub(super) silent: BTreeSet<NodeId>,
+    silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
 }
@@ -64,6 +64,44 @@ impl Consensus {
             silent: BTreeSet::new(),
             heartbeats: stored.heartbeats,
         }
+    }
+
+    /// Returns the announcement of this node.
+    pub(in crate::client) const fn own(&self) -> &Announcement {
+        &self.own
+    }
+
+    /// Returns the connected nodes that take no part.
+    pub(in crate::client) const fn silent(&self) -> &BTreeSet<NodeId> {
+        &self.silent
+    }
+
+    /// Returns the announcements of the other configured nodes.
+    fn others(&self) -> impl Iterator<Item = &Announcement> {
+        self.own
+            .nodes
+            .iter()
+            .filter_map(|node| self.heard.get(node))
+    }
+
+    /// Replaces the announcement of this node. It gets a new number if it has changed.
+    pub(super) fn announce(&mut self, own: Announcement) {
+        if self.own != own {
+            self.own = own;
+            self.announce_again();
+        }
+    }
+
+    pub(super) const fn announce_again(&mut self) {
+        self.own.number += 1;
+    }
+
+    /// Counts by an agreement that this node has stored.
+    pub(super) fn adopt(&mut self, agreement: Agreement) {
+        self.announce(Announcement {
+            agreement,
+            ..self.own.clone()
+        });
     }
 
     /// Returns the state to store with this agreement, or with the current one.
@@ -109,9 +147,7 @@ impl Consensus {
 
     /// Returns the newest agreement of another node, if this node has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
-        let others = self.heard.iter();
-        let others = others.filter(|(node, _)| self.own.nodes.contains(node));
-        let newest = others.map(|(_, one)| &one.agreement);
+        let newest = self.others().map(|one| &one.agreement);
         let newest = newest.max_by_key(|agreement| agreement.number());
         newest.filter(|newest| newest.number() > self.own.agreement.number())
     }
@@ -122,8 +158,6 @@ impl Consensus {
             return Some(newer.clone());
         }
         let current = &self.own.agreement;
-        let others = self.heard.iter();
-        let others = others.filter(|(node, _)| self.own.nodes.contains(node));
         let step = |sets| Agreement {
             take_overs: current.take_overs,
             step: current.step.saturating_add(1),
@@ -133,7 +167,7 @@ impl Consensus {
         if self.silent.intersection(&self.own.nodes).next().is_some() {
             return (!current.sets.is_empty()).then(|| step(Vec::new()));
         }
-        let all: Vec<&Announcement> = others.map(|(_, one)| one).chain([&self.own]).collect();
+        let all: Vec<&Announcement> = self.others().chain([&self.own]).collect();
         let has_stored = |one: &&Announcement| one.agreement.number() == current.number();
         let mut nodes = all.iter().flat_map(|one| &one.nodes);
         if !nodes.all(|node| *node == self.node || self.heard.contains_key(node))
@@ -143,7 +177,8 @@ impl Consensus {
         }
         let different: BTreeSet<_> = all.iter().map(|one| &one.agreement.sets).collect();
         if different.len() > 1 {
-            // Two nodes have taken this step at the same time.
+            // Two nodes have taken this step at the same time. All sets count. They are sorted, so that every node stores the
+            // same step. Any of them may follow alone; if it is not the wanted one, a usual change comes next.
             let is_open = different.iter().any(|sets| sets.is_empty());
             let sets: BTreeSet<_> = different.into_iter().flatten().cloned().collect();
             return Some(step(if is_open {
@@ -175,17 +210,27 @@ impl Consensus {
     }
 
     /// Whether all nodes that can be heard have stored the agreement and want no other one.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(in crate::client) fn is_settled(&self) -> bool {
         let current = &self.own.agreement;
-        let others = self.heard.iter();
-        let others = others.filter(|(node, _)| self.own.nodes.contains(node));
-        let mut all = others.map(|(_, one)| one).chain([&self.own]);
+        let mut all = self.others().chain([&self.own]);
         current.former.is_empty()
             && all.all(|one| one.agreement.number() == current.number() && one.counts_wanted())
     }
 
+    /// Describes the agreement. `None` if there is none.
+    pub(in crate::client) fn report(&self) -> Option<AgreementReport> {
+        let names = |set: &BTreeSet<Arbiter>| set.iter().map(|one| one.host.clone()).collect();
+        // During a change, the set that counts already.
+        Some(AgreementReport {
+            servers: names(self.own.agreement.sets.first()?),
+            configured: names(&self.own.wanted),
+            is_configured: self.own.counts_wanted(),
+            awaited: self.awaited(),
+        })
+    }
+
     /// Returns the nodes for which a change to the arbiters in this node's corosync.conf waits, with the reason.
-    pub(super) fn awaited(&self) -> Vec<AwaitedNode> {
+    fn awaited(&self) -> Vec<AwaitedNode> {
         if self.own.counts_wanted() {
             return Vec::new();
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub struct StartKeys(BTreeMap<String, CmapValue>);
 
 impl StartKeys {
-    pub(super) fn from_cmap(cmap: &CmapSnapshot) -> Self {
+    pub(in crate::client) fn from_cmap(cmap: &CmapSnapshot) -> Self {
         let found = KEY_PREFIXES
             .iter()
             .flat_map(|start| cmap.starting_with(start));
@@ -19,7 +19,7 @@ impl StartKeys {
     }
 
     /// Returns the keys that differ and need a restart with `algorithm`, sorted.
-    pub(super) fn differing(&self, other: &Self, algorithm: Algorithm) -> Vec<String> {
+    pub(in crate::client) fn differing(&self, other: &Self, algorithm: Algorithm) -> Vec<String> {
         let mut keys: Vec<&String> = self.0.keys().chain(other.0.keys()).collect();
         keys.sort();
         keys.dedup();

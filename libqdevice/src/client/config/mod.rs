@@ -1,14 +1,33 @@
-use super::heuristics::in_range;
-use super::node_list::{configured_nodes, node_names};
-use super::{
-    CmapSnapshot, ConfigFault, HeuristicsPlan, Notice, PollTimeouts, QdeviceSettings, StartKeys,
-};
+//! What a node reads: corosync.conf through cmap, and the advanced settings.
+
+mod cmap;
+mod command;
+mod fault;
+mod heuristics;
+mod logging;
+mod node_list;
+mod settings;
+mod start_keys;
+
+pub use cmap::{CmapSnapshot, CmapValue};
+pub use command::split_command;
+pub use fault::ConfigFault;
+pub use heuristics::{HeuristicsPlan, PollTimeouts};
+pub use logging::debug_enabled;
+pub(super) use node_list::same_nodes;
+pub use node_list::{node_names, unresolved_names};
+pub use settings::{MasterWins, QdeviceSettings};
+pub use start_keys::StartKeys;
+
+use super::notice::Notice;
 use crate::base::{
     AboutNode, Algorithm, ClusterName, KeepActivePartition, Millis, NodeId, NodeList, NodeNames,
     TieBreaker, TlsSupport, vote_times,
 };
 use crate::settings::{bool_word, number};
 use crate::vote::{Strategy, WaitForAll};
+use heuristics::in_range;
+use node_list::configured_nodes;
 
 /// Validated configuration of the client, from corosync.conf and the option `-S`. [C: qdevice-net-instance.c,
 /// qdevice-instance.c]
@@ -157,6 +176,35 @@ impl ClientConfig {
 }
 
 impl ClientConfig {
+    /// Applies a reload of corosync.conf. Returns what to log.
+    ///
+    /// Invalid timeouts or heuristics leave the old ones in force. The C program exits in this case, without withdrawing its
+    /// vote. [C: votequorum.c, `votequorum_refresh_config`; the C qdevice keeps its old interval]
+    pub(super) fn reload(&mut self, new: ClusterConfig) -> Vec<Notice> {
+        if !same_nodes(&self.nodes, &new.nodes) {
+            (self.nodes, self.about) = (new.nodes, new.about);
+        }
+        // The server learns them with the next connection.
+        self.names.update(&new.names);
+        if let Ok(timeouts) = new.timeouts {
+            // With a longer timeout, votequorum keeps the vote of a killed process for longer. The heartbeat then grows too, so
+            // that the server waits longer. A shorter heartbeat needs a restart, as in C.
+            self.heartbeat = self.heartbeat.max(new.heartbeat);
+            (self.timeout, self.sync_timeout) = (timeouts.normal, timeouts.sync);
+            self.cast_interval = timeouts.cast_interval();
+        }
+        let mut notices = new.notices;
+        match (new.timeouts, new.heuristics) {
+            (Ok(_), Ok(plan)) => self.heuristics = plan,
+            (Ok(_), Err(fault)) => {
+                notices.extend([Notice::ConfigRefused(fault), Notice::HeuristicsKept]);
+            }
+            // The heuristics stay too, because their defaults depend on the timeouts.
+            (Err(fault), _) => notices.extend([Notice::ConfigRefused(fault), Notice::TimeoutsKept]),
+        }
+        notices
+    }
+
     /// Returns one configuration for each server, in the order of `host` and `more_hosts`.
     pub fn each_server(&self) -> Vec<Self> {
         if !self.has_several_servers {
@@ -387,8 +435,8 @@ const MIN_TIMEOUT: Millis = Millis(4);
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::{CmapValue, HeuristicsMode};
     use super::*;
+    use crate::report::HeuristicsMode;
 
     /// Returns the keys of node 1 in the two-node cluster `demo`, with these changes. `None` removes a key.
     pub(in crate::client) fn cmap(changes: &[(&str, Option<CmapValue>)]) -> CmapSnapshot {

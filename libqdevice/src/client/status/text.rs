@@ -1,40 +1,40 @@
 //! Text of `corosync-qdevice-tool -s`. It is the same as in C, including the tabs. [C: qdevice-ipc-cmd.c,
 //! qdevice-net-ipc-cmd.c]
 
-use super::phase::Phase;
-use super::{AddressFamily, Client, ClientConfig, HeuristicsMode, ServerSet};
+use super::report::current_vote;
 use crate::base::{
     Algorithm, KeepActivePartition, NodeNames, NodeState, Protection, Quorate, TieBreaker, Time,
-    Verbosity,
+    Verbosity, Vote,
 };
-use crate::report::ConnectionState;
+use crate::client::config::AddressFamily;
+use crate::client::link::{ServerLink, Session};
+use crate::client::node::Node;
+use crate::client::observer::View;
+use crate::report::{ConnectionState, HeuristicsMode};
 use std::fmt::{self, Write};
 
 /// Returns the status text of a node. With several servers, it has a section for each and the combined result.
-pub fn servers_text(
-    servers: &ServerSet,
-    verbosity: Verbosity,
-    wall: &dyn Fn(Time) -> String,
-) -> String {
-    let clients = servers.shown_clients();
-    let mut text = status_text(clients[0], verbosity, wall);
-    for client in &clients[1..] {
+pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> String) -> String {
+    let view = &node.view();
+    let mut text = link_text(view, &view.servers[0], verbosity, wall);
+    for link in view.servers.in_use().skip(1) {
         let verbose = verbosity.is_verbose();
-        let report = Report {
-            client,
-            verbose,
-            wall,
-        };
         text.push('\n');
         // Writing to a String does not fail.
-        let _ = report.net(&mut text);
+        let _ = Report {
+            view,
+            link,
+            verbose,
+            wall,
+        }
+        .net(&mut text);
     }
-    if servers.is_combined() {
-        let cast = cast_vote(servers.is_cast());
-        let (backing, all) = servers.backing();
+    if view.names_servers() {
+        let cast = cast_vote(view.is_cast());
+        let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
     }
-    if let Some(agreement) = servers.agreement_report().filter(|one| !one.is_configured) {
+    if let Some(agreement) = view.agreement().filter(|one| !one.is_configured) {
         let awaited: Vec<String> = agreement
             .awaited
             .iter()
@@ -51,11 +51,17 @@ pub fn servers_text(
     text
 }
 
-/// Returns the status text. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
-pub fn status_text(client: &Client, verbosity: Verbosity, wall: &dyn Fn(Time) -> String) -> String {
+/// Returns the status text of the node and one link. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
+pub(in crate::client) fn link_text(
+    view: &View<'_>,
+    link: &ServerLink,
+    verbosity: Verbosity,
+    wall: &dyn Fn(Time) -> String,
+) -> String {
     let mut text = String::new();
     let report = Report {
-        client,
+        view,
+        link,
         verbose: verbosity.is_verbose(),
         wall,
     };
@@ -67,27 +73,19 @@ pub fn status_text(client: &Client, verbosity: Verbosity, wall: &dyn Fn(Time) ->
 }
 
 /// Returns the status line shown by the service manager.
-pub fn summary(servers: &ServerSet) -> String {
-    if !servers.is_combined() {
-        return summary_of(&servers.clients()[0]);
+pub fn summary(node: &Node) -> String {
+    let view = node.view();
+    let vote = match current_vote(&view) {
+        Vote::Ack => "voting yes",
+        Vote::Nack => "voting no",
+        Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "not voting",
+    };
+    if view.names_servers() {
+        let (backing, all) = view.backing();
+        return format!("{backing} of {all} servers back the vote, {vote}");
     }
-    let vote = if servers.is_cast() {
-        "voting yes"
-    } else {
-        "voting no"
-    };
-    let (backing, all) = servers.backing();
-    format!("{backing} of {all} servers back the vote, {vote}")
-}
-
-fn summary_of(client: &Client) -> String {
-    let vote = match (client.casting.is_active(), client.casting.is_ack()) {
-        (false, _) => "not voting",
-        (true, true) => "voting yes",
-        (true, false) => "voting no",
-    };
-    let ClientConfig { host, port, .. } = &client.config;
-    let state = match client.phase.state() {
+    let (host, port) = (view.servers[0].host(), node.config().port);
+    let state = match view.servers[0].state() {
         ConnectionState::Connected => "Connected to",
         ConnectionState::Connecting => "Connecting to",
         ConnectionState::Disconnected | ConnectionState::ConnectFailed => "No connection to",
@@ -96,14 +94,15 @@ fn summary_of(client: &Client) -> String {
 }
 
 struct Report<'a> {
-    client: &'a Client,
+    view: &'a View<'a>,
+    link: &'a ServerLink,
     verbose: bool,
     wall: &'a dyn Fn(Time) -> String,
 }
 
 impl Report<'_> {
     fn device(&self, out: &mut String) -> fmt::Result {
-        let (client, config) = (self.client, &self.client.config);
+        let (config, membership) = (&self.view.local.config, &self.view.local.membership);
         writeln!(out, "Qdevice information\n-------------------")?;
         writeln!(out, "Model:\t\t\tNet")?;
         writeln!(out, "Node ID:\t\t{}", config.node)?;
@@ -113,11 +112,10 @@ impl Report<'_> {
         }
         self.configured_nodes(out)?;
         if self.verbose {
-            writeln!(out, "Heuristics:\t\t{}", client.heuristics.mode().as_str())?;
-            writeln!(out, "Ring ID:\t\t{}", client.membership.ring())?;
+            writeln!(out, "Heuristics:\t\t{}", config.heuristics.mode.as_str())?;
+            writeln!(out, "Ring ID:\t\t{}", membership.ring())?;
         }
-        let members: Vec<String> = client
-            .membership
+        let members: Vec<String> = membership
             .nodes
             .ids()
             .map(|node| node.to_string())
@@ -130,7 +128,7 @@ impl Report<'_> {
     }
 
     fn configured_nodes(&self, out: &mut String) -> fmt::Result {
-        let config = &self.client.config;
+        let config = &self.view.local.config;
         if let Some(version) = config.about.configuration_version {
             writeln!(out, "Configuration version:\t{version}")?;
         }
@@ -149,7 +147,7 @@ impl Report<'_> {
     ///
     /// As in C, the device is not listed, but the numbering of the nodes includes it.
     fn quorum(&self, out: &mut String) -> fmt::Result {
-        let membership = &self.client.membership;
+        let membership = &self.view.local.membership;
         writeln!(
             out,
             "Quorate:\t\t{}",
@@ -163,7 +161,7 @@ impl Report<'_> {
             }
         }
         writeln!(out, "Expected votes:\t\t{}", membership.expected_votes)?;
-        match self.client.casting.last_poll() {
+        match self.view.voter.last_poll() {
             None => writeln!(out, "Last poll call:\t\tNever"),
             Some((at, vote)) => {
                 writeln!(
@@ -177,10 +175,10 @@ impl Report<'_> {
     }
 
     fn net(&self, out: &mut String) -> fmt::Result {
-        let config = &self.client.config;
+        let config = &self.view.local.config;
         writeln!(out, "Qdevice-net information\n----------------------")?;
         writeln!(out, "Cluster name:\t\t{}", config.cluster_name)?;
-        writeln!(out, "QNetd host:\t\t{}:{}", config.host, config.port)?;
+        writeln!(out, "QNetd host:\t\t{}:{}", self.link.host(), config.port)?;
         if self.verbose {
             match config.addresses {
                 AddressFamily::Any => {}
@@ -195,15 +193,11 @@ impl Report<'_> {
         writeln!(out, "Algorithm:\t\t{}", config.strategy.algorithm().title())?;
         self.tie_breakers(out)?;
         if self.verbose {
-            let casting = &self.client.casting;
-            let vote = cast_vote(casting.is_ack());
-            writeln!(
-                out,
-                "Poll timer running:\t{}{vote}",
-                yes_no(casting.is_active())
-            )?;
+            let is_active = matches!(self.link.vote(), Vote::Ack | Vote::Nack);
+            let vote = cast_vote(self.link.vote() == Vote::Ack);
+            writeln!(out, "Poll timer running:\t{}{vote}", yes_no(is_active))?;
         }
-        let state = match self.client.phase.state() {
+        let state = match self.link.state() {
             ConnectionState::Disconnected => "Disconnected",
             ConnectionState::Connecting => "Connecting",
             ConnectionState::ConnectFailed => "Connect failed",
@@ -220,7 +214,7 @@ impl Report<'_> {
 
     fn tie_breakers(&self, out: &mut String) -> fmt::Result {
         write!(out, "Tie-breaker:\t\tNode with ")?;
-        match self.client.config.tie_breaker {
+        match self.view.local.config.tie_breaker {
             TieBreaker::Lowest => writeln!(out, "lowest node ID")?,
             TieBreaker::Highest => writeln!(out, "highest node ID")?,
             TieBreaker::Node(node) => writeln!(out, "node ID {node}")?,
@@ -232,11 +226,10 @@ impl Report<'_> {
     }
 
     fn keep_active_partition(&self) -> &'static str {
-        let config = &self.client.config;
-        let lacks_option = matches!(
-            self.client.phase,
-            Phase::Running { session, .. } if !session.server.keep_active_partition
-        );
+        let config = &self.view.local.config;
+        let lacks_option = self.link.session().is_some_and(|session| {
+            self.link.is_running() && !session.server().keep_active_partition
+        });
         match (config.strategy.algorithm(), config.keep_active_partition) {
             (Algorithm::Test, _) => "Unsupported by algorithm",
             (Algorithm::TwoNodeLms | Algorithm::Lms, _) => "Algorithm hard-coded",
@@ -249,8 +242,11 @@ impl Report<'_> {
     }
 
     fn heuristics(&self, out: &mut String) -> fmt::Result {
-        let runs = &self.client.heuristics;
-        if runs.mode() == HeuristicsMode::Off {
+        let runs = self
+            .view
+            .heuristics
+            .report(&self.view.local.config.heuristics);
+        if runs.mode == HeuristicsMode::Off {
             return Ok(());
         }
         write!(out, "Heuristics result:\t{}", runs.latest.as_str())?;
@@ -267,12 +263,17 @@ impl Report<'_> {
     }
 
     fn connection(&self, out: &mut String) -> fmt::Result {
-        let Phase::Running { session, since } = self.client.phase else {
+        let session = self.link.session();
+        let Some((session, since)) = session.zip(session.and_then(Session::running_since)) else {
             return Ok(());
         };
-        writeln!(out, "TLS active:\t\t{}", tls_active(session.protection))?;
+        writeln!(
+            out,
+            "TLS active:\t\t{}",
+            tls_active(session.server().protection)
+        )?;
         writeln!(out, "Connected since:\t{}", (self.wall)(since))?;
-        if let Some(at) = session.lease.echo_reply_at {
+        if let Some(at) = session.lease().echo_reply_at() {
             writeln!(out, "Echo reply received:\t{}", (self.wall)(at))?;
         }
         Ok(())
@@ -297,23 +298,23 @@ const fn cast_vote(cast: bool) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::harness::{
+    use super::*;
+    use crate::base::{AboutNode, Heuristics, Millis, NodeId, TlsSupport, Vote};
+    use crate::client::tests::harness::{
         Bench, RING, config, config_with_heuristics, init_reply, init_reply_without, preinit_reply,
         vote_info,
     };
-    use super::super::{Event, Link, LinkFault};
-    use super::*;
-    use crate::base::{AboutNode, Heuristics, Millis, NodeId, TlsSupport, Vote};
+    use crate::client::{ClientConfig, Event, Link, LinkFault};
     use crate::wire::{Message, OptType, PreInitReply};
 
     fn brief(bench: &Bench) -> String {
-        status_text(&bench.client, Verbosity::Brief, &|at| {
+        servers_text(&bench.node, Verbosity::Brief, &|at| {
             format!("<{}>", at.as_millis())
         })
     }
 
     fn verbose(bench: &Bench) -> String {
-        status_text(&bench.client, Verbosity::Verbose, &|at| {
+        servers_text(&bench.node, Verbosity::Verbose, &|at| {
             format!("<{}>", at.as_millis())
         })
     }
@@ -330,7 +331,7 @@ mod tests {
         let mut bench = Bench::running();
         bench.receive(vote_info(1, Vote::Ack, RING));
         assert_eq!(
-            summary(&ServerSet::new(vec![bench.client])),
+            summary(&bench.node),
             "Connected to qnetd.example:5403, voting yes"
         );
     }

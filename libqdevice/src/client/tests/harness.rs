@@ -1,20 +1,22 @@
 //! Test bench: a client with a clock and a simulated corosync and server.
 
-use super::config::tests::cmap;
-use super::{
-    Action, Client, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
-    LinkFault, Notice, PollTimeouts, QdeviceSettings, Reason, StartFacts, StartKeys, VoteFacts,
-};
 use crate::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, TlsSupport, Vote};
+use crate::client::config::tests::cmap;
+use crate::client::link::ServerLink;
+use crate::client::{
+    Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
+    LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, StartFacts, StartKeys,
+};
+use crate::report::ConnectionState;
 use crate::wire::{
-    Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, PreInitReply, VoteReply,
+    Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain, PreInitReply, VoteReply,
 };
 
-pub(super) const RING: RingId = RingId::new(1, 4);
-pub(super) const OTHER_RING: RingId = RingId::new(1, 8);
+pub(in crate::client) const RING: RingId = RingId::new(1, 4);
+pub(in crate::client) const OTHER_RING: RingId = RingId::new(1, 8);
 
 /// Configuration of node 1 in the two-node cluster `demo`, with default times and without TLS.
-pub(super) fn config() -> ClientConfig {
+pub(in crate::client) fn config() -> ClientConfig {
     let cmap = cmap(&[
         ("quorum.device.net.tls", Some("off".into())),
         ("totem.config_version", Some(CmapValue::U64(2))),
@@ -30,7 +32,7 @@ pub(super) fn config() -> ClientConfig {
 }
 
 /// Reloaded configuration with the same values as [`config`].
-pub(super) fn cluster_config() -> ClusterConfig {
+pub(in crate::client) fn cluster_config() -> ClusterConfig {
     let config = config();
     ClusterConfig {
         nodes: config.nodes,
@@ -47,7 +49,7 @@ pub(super) fn cluster_config() -> ClusterConfig {
     }
 }
 
-pub(super) fn config_with_heuristics(mode: HeuristicsMode) -> ClientConfig {
+pub(in crate::client) fn config_with_heuristics(mode: HeuristicsMode) -> ClientConfig {
     let mut config = config();
     config.heuristics.mode = mode;
     config
@@ -57,7 +59,7 @@ pub(super) fn config_with_heuristics(mode: HeuristicsMode) -> ClientConfig {
     config
 }
 
-pub(super) fn preinit_reply(seq: u32, tls: TlsSupport) -> Message {
+pub(in crate::client) fn preinit_reply(seq: u32, tls: TlsSupport) -> Message {
     let (tls, client_cert_required) = (Some(tls), Some(0));
     Message::PreInitReply(PreInitReply {
         seq: Some(seq),
@@ -66,7 +68,7 @@ pub(super) fn preinit_reply(seq: u32, tls: TlsSupport) -> Message {
     })
 }
 
-pub(super) fn init_reply(seq: u32) -> InitReply {
+pub(in crate::client) fn init_reply(seq: u32) -> InitReply {
     InitReply {
         seq: Some(seq),
         error: Some(0),
@@ -81,7 +83,7 @@ pub(super) fn init_reply(seq: u32) -> InitReply {
 }
 
 /// INIT reply of a server that does not support `option`.
-pub(super) fn init_reply_without(option: OptType, seq: u32) -> InitReply {
+pub(in crate::client) fn init_reply_without(option: OptType, seq: u32) -> InitReply {
     let known = (0..=23).filter(|known| *known != option.number()).collect();
     InitReply {
         supported_options: Some(known),
@@ -89,7 +91,7 @@ pub(super) fn init_reply_without(option: OptType, seq: u32) -> InitReply {
     }
 }
 
-pub(super) fn vote_info(seq: u32, vote: Vote, ring: RingId) -> Message {
+pub(in crate::client) fn vote_info(seq: u32, vote: Vote, ring: RingId) -> Message {
     Message::VoteInfo(VoteReply {
         seq: Some(seq),
         vote: Some(vote),
@@ -98,7 +100,7 @@ pub(super) fn vote_info(seq: u32, vote: Vote, ring: RingId) -> Message {
     })
 }
 
-pub(super) fn list_reply(kind: NodeListKind, vote: Vote, ring: RingId) -> Message {
+pub(in crate::client) fn list_reply(kind: NodeListKind, vote: Vote, ring: RingId) -> Message {
     let (kind, ring, vote) = (Some(kind), Some(ring), Some(vote));
     Message::NodeListReply(NodeListReply {
         seq: Some(9),
@@ -108,7 +110,7 @@ pub(super) fn list_reply(kind: NodeListKind, vote: Vote, ring: RingId) -> Messag
     })
 }
 
-pub(super) fn quorum_nodes() -> NodeList {
+pub(in crate::client) fn quorum_nodes() -> NodeList {
     let node = |id, state| NodeInfo {
         id: NodeId(id),
         data_center: 0,
@@ -121,32 +123,52 @@ pub(super) fn quorum_nodes() -> NodeList {
     ])
 }
 
-/// Client with a clock. Collects the actions until a test reads them.
-pub(super) struct Bench {
-    pub(super) client: Client,
-    pub(super) now: u64,
+/// Creates a node of a cluster with three expected votes.
+pub(in crate::client) fn node(config: ClientConfig, start: StartFacts, seed: u64) -> Node {
+    let (last_server, expected_votes) = (start.last_server, 3);
+    let start = StartFacts {
+        expected_votes,
+        ..start
+    };
+    Node::new(config, start, |_| last_server, seed).unwrap()
+}
+
+/// Returns [`config`] with these servers.
+pub(in crate::client) fn config_with_servers(hosts: &[&str]) -> ClientConfig {
+    ClientConfig {
+        host: hosts.join(","),
+        has_several_servers: hosts.len() > 1,
+        ..config()
+    }
+}
+
+/// Returns the message that confirms a pushed vote.
+pub(in crate::client) const fn confirmation(seq: u32) -> Message {
+    Message::VoteInfoReply(Plain { seq: Some(seq) })
+}
+
+/// Node with one server and a clock. Collects the actions until a test reads them.
+pub(in crate::client) struct Bench {
+    pub(in crate::client) node: Node,
+    pub(in crate::client) now: u64,
     out: Vec<Action>,
 }
 
 impl Bench {
-    pub(super) fn new(config: ClientConfig) -> Self {
-        let start = StartFacts {
-            expected_votes: 3,
-            facts: VoteFacts::default(),
-            last_server: None,
-            has_old_vote: false,
-            left_vote: None,
-        };
-        let client = Client::new(config, start, 7).unwrap();
+    pub(in crate::client) fn new(config: ClientConfig) -> Self {
+        Self::started(config, StartFacts::default(), 7)
+    }
+
+    pub(in crate::client) fn started(config: ClientConfig, start: StartFacts, seed: u64) -> Self {
         Self {
-            client,
+            node: node(config, start, seed),
             now: 1_000,
             out: Vec::new(),
         }
     }
 
     /// A node that knows its ring and is connecting.
-    pub(super) fn connecting() -> Self {
+    pub(in crate::client) fn connecting() -> Self {
         let mut bench = Self::new(config());
         bench.membership(RING, &[1, 2]);
         bench.quorum(Quorate::Yes);
@@ -154,7 +176,7 @@ impl Bench {
     }
 
     /// A node that has sent INIT with sequence number 2.
-    pub(super) fn init_sent(config: ClientConfig) -> Self {
+    pub(in crate::client) fn init_sent(config: ClientConfig) -> Self {
         let mut bench = Self::new(config);
         bench.membership(RING, &[1, 2]);
         bench.quorum(Quorate::Yes);
@@ -164,21 +186,21 @@ impl Bench {
     }
 
     /// A node that has sent all reports to the server and waits for its vote.
-    pub(super) fn running() -> Self {
+    pub(in crate::client) fn running() -> Self {
         let mut bench = Self::init_sent(config());
         bench.receive(Message::InitReply(init_reply(2)));
         bench.forget()
     }
 
     /// A node that has the vote.
-    pub(super) fn voting() -> Self {
+    pub(in crate::client) fn voting() -> Self {
         let mut bench = Self::running();
         bench.receive(vote_info(1, Vote::Ack, RING));
         bench.forget()
     }
 
     /// A node that has lost its server and waits for the next attempt.
-    pub(super) fn backing_off() -> Self {
+    pub(in crate::client) fn backing_off() -> Self {
         let mut bench = Self::voting();
         bench.link(Link::Down(LinkFault::Closed));
         bench.forget()
@@ -189,32 +211,63 @@ impl Bench {
         self
     }
 
-    pub(super) fn time(&self) -> Time {
+    pub(in crate::client) fn time(&self) -> Time {
         Time::from_millis(self.now)
     }
 
-    pub(super) fn handle(&mut self, event: Event) {
-        self.client.handle(self.time(), event, &mut self.out);
+    pub(in crate::client) fn handle(&mut self, event: Event) {
+        let mut out = Vec::new();
+        self.node.handle(self.time(), event, &mut out);
+        self.out.extend(out.into_iter().map(|(_, action)| action));
     }
 
-    pub(super) fn link(&mut self, link: Link) {
+    fn handle_timeout(&mut self) {
+        let mut out = Vec::new();
+        self.node.handle_timeout(self.time(), &mut out);
+        self.out.extend(out.into_iter().map(|(_, action)| action));
+    }
+
+    pub(in crate::client) fn server(&self) -> &ServerLink {
+        &self.node.view().servers[0]
+    }
+
+    pub(in crate::client) fn last_poll(&self) -> Option<(Time, bool)> {
+        self.node.view().voter.last_poll()
+    }
+
+    /// Whether the node waits for its next attempt to connect.
+    pub(in crate::client) fn is_backing_off(&self) -> bool {
+        let server = self.server();
+        server.state() == ConnectionState::Disconnected && server.next_deadline().is_some()
+    }
+
+    pub(in crate::client) fn has_ended(&self) -> bool {
+        self.server().end().is_some()
+    }
+
+    /// Returns the configuration, to change it without a reload.
+    pub(in crate::client) const fn config_mut(&mut self) -> &mut ClientConfig {
+        &mut self.node.local_mut().config
+    }
+
+    pub(in crate::client) fn link(&mut self, link: Link) {
         self.handle(Event::Link(link));
     }
 
-    pub(super) fn receive(&mut self, message: Message) {
+    pub(in crate::client) fn receive(&mut self, message: Message) {
         self.link(Link::Received(Ok(message)));
     }
 
-    pub(super) fn corosync(&mut self, event: Corosync) {
+    pub(in crate::client) fn corosync(&mut self, event: Corosync) {
         self.handle(Event::Corosync(event));
     }
 
-    pub(super) fn membership(&mut self, ring: RingId, nodes: &[u32]) {
+    pub(in crate::client) fn membership(&mut self, ring: RingId, nodes: &[u32]) {
         let nodes = NodeList::of_ids(nodes.iter().copied());
         self.corosync(Corosync::Membership { ring, nodes });
     }
 
-    pub(super) fn quorum(&mut self, quorate: Quorate) {
+    pub(in crate::client) fn quorum(&mut self, quorate: Quorate) {
         self.corosync(Corosync::Quorum {
             quorate,
             nodes: quorum_nodes(),
@@ -222,19 +275,19 @@ impl Bench {
     }
 
     /// Replies to an echo request.
-    pub(super) fn echo(&mut self, seq: u32) {
+    pub(in crate::client) fn echo(&mut self, seq: u32) {
         self.receive(Message::EchoReply(Echo::new(seq)));
     }
 
     /// Lets `millis` pass and runs the timers. The server does not reply.
-    pub(super) fn wait(&mut self, millis: u64) {
+    pub(in crate::client) fn wait(&mut self, millis: u64) {
         let end = self.now + millis;
         while self.next_turn(end) {}
         self.now = end;
     }
 
     /// Lets `millis` pass and runs the timers. The server replies to echo requests.
-    pub(super) fn wait_with_server(&mut self, millis: u64) {
+    pub(in crate::client) fn wait_with_server(&mut self, millis: u64) {
         let end = self.now + millis;
         loop {
             let seen = self.out.len();
@@ -252,15 +305,15 @@ impl Bench {
     }
 
     /// Suspends the process for `millis`. Expired timers then run at once.
-    pub(super) fn suspend(&mut self, millis: u64) {
+    pub(in crate::client) fn suspend(&mut self, millis: u64) {
         self.now += millis;
-        self.client.handle_timeout(self.time(), &mut self.out);
+        self.handle_timeout();
     }
 
     /// Runs the next timer. Returns false if no timer is due until `end`.
     fn next_turn(&mut self, end: u64) -> bool {
         let Some(due) = self
-            .client
+            .node
             .next_deadline()
             .map(Time::as_millis)
             .filter(|due| *due <= end)
@@ -268,9 +321,9 @@ impl Bench {
             return false;
         };
         self.now = due.max(self.now);
-        self.client.handle_timeout(self.time(), &mut self.out);
+        self.handle_timeout();
         assert!(
-            self.client
+            self.node
                 .next_deadline()
                 .is_none_or(|next| next > self.time())
         );
@@ -278,7 +331,7 @@ impl Bench {
     }
 
     /// Returns the actions since the last call, without notices.
-    pub(super) fn actions(&mut self) -> Vec<Action> {
+    pub(in crate::client) fn actions(&mut self) -> Vec<Action> {
         let (notices, actions) = self
             .out
             .drain(..)
@@ -288,7 +341,7 @@ impl Bench {
     }
 
     /// Returns the notices since the last call and drops other actions.
-    pub(super) fn notices(&mut self) -> Vec<Notice> {
+    pub(in crate::client) fn notices(&mut self) -> Vec<Notice> {
         let notice = |action| {
             if let Action::Tell(notice) = action {
                 Some(notice)
@@ -300,7 +353,7 @@ impl Bench {
     }
 
     /// Returns the messages sent since the last call and drops other actions.
-    pub(super) fn sent(&mut self) -> Vec<Message> {
+    pub(in crate::client) fn sent(&mut self) -> Vec<Message> {
         let message = |action| {
             if let Action::Send(message) = action {
                 Some(message)
@@ -312,7 +365,7 @@ impl Bench {
     }
 
     /// Returns the polls since the last call and drops other actions.
-    pub(super) fn cast(&mut self) -> Vec<(RingId, bool)> {
+    pub(in crate::client) fn cast(&mut self) -> Vec<(RingId, bool)> {
         let poll = |action| {
             if let Action::Cast { ring, vote } = action {
                 Some((ring, vote))
@@ -324,7 +377,7 @@ impl Bench {
     }
 
     /// Returns why the connection or the daemon ended since the last call.
-    pub(super) fn reason(&mut self) -> Option<Reason> {
+    pub(in crate::client) fn reason(&mut self) -> Option<Reason> {
         self.notices().into_iter().find_map(|notice| {
             if let Notice::Ended(reason) = notice {
                 Some(reason)

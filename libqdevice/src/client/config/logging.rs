@@ -1,4 +1,5 @@
-use super::{CmapSnapshot, Notice};
+use super::CmapSnapshot;
+use crate::client::notice::Notice;
 use crate::settings::bool_word;
 
 /// Returns whether corosync.conf enables debug messages, and notices about invalid values.

@@ -1,6 +1,6 @@
-use super::ServerSet;
 use super::report::current_vote;
 use crate::base::{Quorate, Vote};
+use crate::client::node::Node;
 
 /// Returns a line about the vote of this node, which corosync shows beside the name of the node. Empty while the
 /// partition is quorate.
@@ -10,57 +10,58 @@ use crate::base::{Quorate, Vote};
 /// [pcs/lib/corosync/live.py]
 ///
 /// A space never follows a number: `ha_cluster_exporter` would take both for another node.
-pub fn vote_text(servers: &ServerSet) -> String {
-    let membership = &servers.typical_client().membership;
+pub fn vote_text(node: &Node) -> String {
+    let view = node.view();
+    let membership = &view.local.membership;
     let nodes: Vec<String> = membership.nodes.ids().map(|id| id.to_string()).collect();
     if membership.quorate == Quorate::Yes || nodes.is_empty() {
         return String::new();
     }
-    let vote = match current_vote(servers) {
-        (Vote::Ack, _) => "vote",
-        (_, true) => "no vote",
-        (_, false) => "no vote yet",
+    let vote = match current_vote(&view) {
+        Vote::Ack => "vote",
+        Vote::Nack => "no vote",
+        Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "no vote yet",
     };
     let noun = if nodes.len() == 1 { "node" } else { "nodes" };
-    let reason = servers.vote_changes().last();
+    let reason = view.observer.changes().last();
     let reason = reason.map_or("this daemon has just started", |last| last.reason.clause());
     format!("{vote} for {noun} {}: {reason}", nodes.join(", "))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::harness::{Bench, RING, vote_info};
-    use super::super::{Client, Link, LinkFault};
     use super::*;
     use crate::base::NodeList;
+    use crate::client::tests::harness::{Bench, RING, vote_info};
+    use crate::client::{Link, LinkFault};
 
-    fn text(client: &Client, quorate: Quorate) -> String {
-        let mut client = client.clone();
-        client.membership.quorate = quorate;
-        vote_text(&ServerSet::new(vec![client]))
+    fn text(node: &Node, quorate: Quorate) -> String {
+        let mut node = node.clone();
+        node.local_mut().membership.quorate = quorate;
+        vote_text(&node)
     }
 
     #[test]
     fn inquorate_node_says_who_has_no_vote_and_why() {
         let mut bench = Bench::voting();
-        bench.client.membership.nodes = NodeList::of_ids([4]);
-        let granted = text(&bench.client, Quorate::No);
+        bench.node.local_mut().membership.nodes = NodeList::of_ids([4]);
+        let granted = text(&bench.node, Quorate::No);
         assert_eq!(granted, "vote for node 4: the server decided so");
         bench.link(Link::Down(LinkFault::Closed));
-        let lost = text(&bench.client, Quorate::No);
+        let lost = text(&bench.node, Quorate::No);
         let expected = "no vote for node 4: the connection to the server was lost";
         assert_eq!(lost, expected);
 
         let mut bench = Bench::voting();
-        bench.client.membership.nodes = NodeList::of_ids([3, 4]);
+        bench.node.local_mut().membership.nodes = NodeList::of_ids([3, 4]);
         bench.receive(vote_info(2, Vote::Nack, RING));
-        let refused = text(&bench.client, Quorate::No);
+        let refused = text(&bench.node, Quorate::No);
         assert_eq!(refused, "no vote for nodes 3, 4: the server decided so");
     }
 
     #[test]
     fn quorate_node_has_no_text() {
         let bench = Bench::voting();
-        assert_eq!(text(&bench.client, Quorate::Yes), "");
+        assert_eq!(text(&bench.node, Quorate::Yes), "");
     }
 }

@@ -44,7 +44,7 @@ pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
 }
 
 /// Whether two lists contain the same nodes in any order.
-pub(super) fn same_nodes(a: &NodeList, b: &NodeList) -> bool {
+pub(in crate::client) fn same_nodes(a: &NodeList, b: &NodeList) -> bool {
     let all_in = |a: &NodeList, b: &NodeList| {
         a.0.iter().all(|n| {
             b.0.iter()

@@ -6,13 +6,14 @@
 //!
 //! The node does not know when its messages arrive. So the lease starts when the last answered
 //! message was sent. It ends at [`Lease::end`]. votequorum must not keep the vote longer: see
-//! [`Lease::poll_deadline`].
+//! [`Lease::limit`].
 
 use crate::base::{Millis, Time, vote_times};
+use crate::client::reason::Reason;
 
 /// Lease that limits how long this node may keep the server's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Lease {
+pub(in crate::client) struct Lease {
     /// Heartbeat that the server confirmed last.
     confirmed: Millis,
     /// Heartbeat that determines the length of the lease: the shortest one that the server may be
@@ -23,7 +24,7 @@ pub(super) struct Lease {
     /// Sequence number of the last echo request, and its send time until the reply arrives.
     echo: (u32, Option<Time>),
     /// Arrival of the last echo reply.
-    pub(super) echo_reply_at: Option<Time>,
+    echo_reply_at: Option<Time>,
     /// Heartbeat change that the server has not answered yet.
     change: Option<Change>,
     /// Whether the server has rejected a change of the heartbeat.
@@ -41,7 +42,7 @@ impl Lease {
     /// Creates a lease after a server has accepted this node.
     ///
     /// `heartbeat` was announced in a message sent at `renewed_at`.
-    pub(super) const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
+    pub(in crate::client) const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
         Self {
             confirmed: heartbeat,
             heartbeat,
@@ -54,7 +55,7 @@ impl Lease {
     }
 
     /// Returns the arguments of [`Lease::new`] for a lease that ends at the same time.
-    pub(super) const fn terms(&self) -> (Millis, Time) {
+    pub(in crate::client) const fn terms(&self) -> (Millis, Time) {
         (self.heartbeat, self.renewed_at)
     }
 
@@ -62,25 +63,24 @@ impl Lease {
     ///
     /// The lease ends 1.4 heartbeats after the last answered message was sent. The server waits for
     /// 1.5 heartbeats. The difference covers clock drift and delays.
-    pub(super) fn end(&self) -> Time {
+    pub(in crate::client) fn end(&self) -> Time {
         self.renewed_at.after(vote_times::lease(self.heartbeat))
     }
 
-    /// Returns the latest time for a poll that casts an ACK. `None` if the lease is shorter than
-    /// `timeout`.
+    /// Returns the latest time for a poll in favour. After a poll, votequorum keeps the vote for `timeout`, even if this process
+    /// is killed. The vote must not outlast the lease.
     ///
-    /// After a poll, votequorum keeps the vote for `timeout`, even if this process is killed. The
-    /// vote must not outlast the lease.
-    pub(super) fn poll_deadline(&self, timeout: Millis) -> Option<Time> {
-        let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0)?;
+    /// `None` if the lease is shorter than `timeout`. The partition is then quorate without this vote. If it `needs_device`
+    /// again, no poll is allowed until the server has confirmed the longer heartbeat.
+    pub(in crate::client) fn limit(&self, timeout: Millis, needs_device: bool) -> Option<Time> {
+        let awaits_longer = self.change.is_some_and(|change| change.to > self.heartbeat);
+        let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0);
+        let spare = spare.or((awaits_longer && needs_device).then_some(0))?;
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the server has not confirmed a longer heartbeat yet.
-    ///
-    /// It may then give this node up before a vote of a new poll ends in votequorum.
-    pub(super) fn awaits_longer(&self) -> bool {
-        (self.change).is_some_and(|change| change.to > self.heartbeat)
+    pub(in crate::client) const fn echo_reply_at(&self) -> Option<Time> {
+        self.echo_reply_at
     }
 
     /// Returns the time of the next echo request. `None` while one is pending.
@@ -108,21 +108,19 @@ impl Lease {
         Some(now.since(sent))
     }
 
-    /// Whether the lease expired because the server did not reply.
-    ///
-    /// `false` if this process was suspended and could not receive a reply.
-    pub(super) fn is_server_silent(&self, now: Time) -> bool {
-        let (_, sent) = self.echo;
-        sent.is_some() && now.since(self.end()) < MAX_LATENESS
-    }
-
-    /// Returns the milliseconds since the last answered message was sent.
-    pub(super) const fn age(&self, now: Time) -> u64 {
-        now.since(self.renewed_at)
+    /// Returns why the lease has expired: the server did not reply, or this process was suspended. `None` while it runs.
+    pub(super) fn expiry(&self, now: Time) -> Option<Reason> {
+        let is_silent = self.echo.1.is_some() && now.since(self.end()) < MAX_LATENESS;
+        let overslept = Reason::Overslept(now.since(self.renewed_at));
+        (self.end() <= now).then_some(if is_silent {
+            Reason::EchoTimeout
+        } else {
+            overslept
+        })
     }
 
     /// Returns the last announced heartbeat, even if the server has not confirmed it.
-    pub(super) fn announced(&self) -> Millis {
+    pub(in crate::client) fn announced(&self) -> Millis {
         self.change.map_or(self.confirmed, |change| change.to)
     }
 
@@ -210,11 +208,11 @@ mod tests {
     fn vote_after_last_poll_ends_with_lease() {
         for timeout in [1_250, 2_000, 5_000, 10_000, 30_000, 150_000] {
             let lease = lease(timeout / 5 * 4);
-            let last = lease.poll_deadline(Millis(timeout)).unwrap();
+            let last = lease.limit(Millis(timeout), false).unwrap();
             assert_eq!(last.after(Millis(timeout)), lease.end(), "{timeout}");
         }
-        assert_eq!(lease(8_000).poll_deadline(Millis(10_000)), Some(at(1_200)));
-        assert_eq!(lease(2_000).poll_deadline(Millis(10_000)), None);
+        assert_eq!(lease(8_000).limit(Millis(10_000), false), Some(at(1_200)));
+        assert_eq!(lease(2_000).limit(Millis(10_000), false), None);
     }
 
     #[test]

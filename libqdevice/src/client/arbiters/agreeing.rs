@@ -1,0 +1,231 @@
+//! A node's part in the agreement: what it hears, stores and announces.
+//!
+//! The order makes the agreement safe: store it, withdraw a vote that no longer counts, then tell the others. Announcements are
+//! [`Action::Confirm`], so the voter holds them back until votequorum has accepted the withdrawal.
+
+use super::consensus::{Consensus, StoredAgreement};
+use super::quorum::Quorum;
+use super::servers::Servers;
+use crate::base::{Millis, NodeId, Time, vote_times};
+use crate::client::event::Action;
+use crate::client::turn::{Agreed, Turn};
+use crate::wire::{Announcement, Message, Relay};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The node's part in the agreement.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(in crate::client) struct Agreeing {
+    consensus: Consensus,
+    /// Sessions whose servers have told their identity.
+    channels: BTreeMap<usize, Channel>,
+    stored: StoredAgreement,
+    store: Store,
+    /// Since when too few arbiters of the agreement are connected.
+    lost_since: Option<Time>,
+    /// When to replace the agreement, because an administrator has asked for it.
+    take_over_at: Option<Time>,
+    /// When to announce again, or to try again to store the agreement.
+    repeat_at: Option<Time>,
+}
+
+/// The relay of one session.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+struct Channel {
+    /// Number of the last announcement that the server has got.
+    told: Option<u64>,
+    /// Other nodes that are connected to the server.
+    nodes: BTreeSet<NodeId>,
+}
+
+/// Progress of storing the agreement.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Store {
+    Idle,
+    Writing {
+        state: StoredAgreement,
+        is_take_over: bool,
+    },
+    Failed,
+}
+
+impl Agreeing {
+    /// Creates the state of a node that has just started. See [`Consensus::new`] for `number`.
+    pub(in crate::client) fn new(node: NodeId, number: u64, stored: StoredAgreement) -> Self {
+        Self {
+            consensus: Consensus::new(node, number, stored.clone()),
+            channels: BTreeMap::new(),
+            stored,
+            store: Store::Idle,
+            lost_since: None,
+            take_over_at: None,
+            repeat_at: None,
+        }
+    }
+
+    pub(in crate::client) const fn consensus(&self) -> &Consensus {
+        &self.consensus
+    }
+
+    pub(in crate::client) fn agreed(&self) -> Agreed {
+        Agreed {
+            longest_heartbeat: self.consensus.longest_heartbeat(),
+            on_servers: !self.consensus.own().agreement.sets.is_empty(),
+        }
+    }
+
+    /// Whether another node is connected to one of this node's servers.
+    pub(in crate::client) fn reaches(&self, node: NodeId) -> bool {
+        self.channels.values().any(|one| one.nodes.contains(&node))
+    }
+
+    pub(in crate::client) fn next_deadline(&self) -> Option<Time> {
+        let take_over_at = self.take_over_at.filter(|_| self.store == Store::Idle);
+        take_over_at.into_iter().chain(self.repeat_at).min()
+    }
+
+    /// Returns the servers that count. A newer agreement of the other nodes counts too, even if this node cannot store it.
+    pub(in crate::client) fn quorum(&self, servers: &Servers) -> Quorum {
+        let own = &self.consensus.own().agreement.sets;
+        let newer = self.consensus.newer().into_iter().flat_map(|one| &one.sets);
+        let configured = own.is_empty().then_some(None);
+        servers.quorum(
+            configured
+                .into_iter()
+                .chain(own.iter().chain(newer).map(Some)),
+        )
+    }
+
+    /// Handles a message of the relay.
+    pub(in crate::client) fn on_relay(
+        &mut self,
+        server: usize,
+        relay: &Relay,
+        servers: &mut Servers,
+    ) {
+        if let Some(id) = relay.server {
+            servers.identify(server, Some(id).filter(|id| *id != 0));
+            self.channels.entry(server).or_default();
+        }
+        if let Some((node, channel)) = relay.node.zip(self.channels.get_mut(&server)) {
+            channel.nodes.insert(node);
+            match relay.text.as_deref() {
+                Some([]) => {
+                    channel.nodes.remove(&node);
+                    if !self.reaches(node) {
+                        self.consensus.expect_new_numbers(node);
+                    }
+                }
+                Some(text) => {
+                    if let Some(announcement) = Announcement::from_text(text) {
+                        self.consensus.hear(node, announcement);
+                    }
+                }
+                None => self.consensus.note_silent(node),
+            }
+        }
+        if relay.take_over {
+            // An absent node may have got its vote from the old arbiters just before they were lost.
+            let lease = vote_times::silent(self.consensus.longest_heartbeat());
+            self.take_over_at = self.lost_since.map(|since| since.after(lease));
+        }
+    }
+
+    /// Applies the agreement that was stored. If storing it has failed, tries again later.
+    pub(in crate::client) fn on_stored(&mut self, is_stored: bool) {
+        let next = if is_stored {
+            Store::Idle
+        } else {
+            Store::Failed
+        };
+        let Store::Writing {
+            state,
+            is_take_over,
+        } = std::mem::replace(&mut self.store, next)
+        else {
+            return;
+        };
+        if is_stored {
+            // If the old arbiters have returned meanwhile, the old agreement is stored again.
+            if !is_take_over || self.lost_since.is_some() {
+                self.consensus.adopt(state.agreement.clone());
+            }
+            self.take_over_at = self.take_over_at.filter(|_| !is_take_over);
+            self.stored = state;
+        }
+    }
+
+    /// Follows the agreement with the links, and updates this node's announcement.
+    pub(in crate::client) fn update(&mut self, servers: &mut Servers, turn: &mut Turn<'_>) {
+        servers.follow(&self.consensus.own().agreement, turn);
+        self.channels
+            .retain(|server, _| servers[*server].session().is_some());
+        let (config, old) = (&turn.local.config, self.consensus.own());
+        let mut own = Announcement {
+            nodes: config.nodes.ids().collect(),
+            wanted: servers.wanted().map(|(arbiter, _)| arbiter).collect(),
+            is_ready: true,
+            has_agreed_arbiters: true,
+            heartbeat: config.heartbeat,
+            ..old.clone()
+        };
+        // While the agreement is as in corosync.conf, the state of the connections does not matter to others.
+        if !own.counts_wanted() {
+            let quorum = self.quorum(servers);
+            let has_vote = quorum.suffice(|server| servers[server].is_backing());
+            let keeps_vote = |server: &usize| {
+                servers[*server].is_running() && (!has_vote || servers[*server].is_backing())
+            };
+            let wanted = servers.wanted().map(|(_, server)| server);
+            let keeping: BTreeSet<usize> = wanted.filter(keeps_vote).collect();
+            own.is_ready = keeping.len() * 2 > own.wanted.len();
+            own.has_agreed_arbiters = quorum.suffice(|server| servers[server].session().is_some());
+        }
+        self.consensus.announce(own);
+    }
+
+    /// Tells the other nodes what has changed, and takes the next step of the agreement if there is one.
+    pub(in crate::client) fn step(&mut self, turn: &mut Turn<'_>) {
+        let is_lost = !self.consensus.own().has_agreed_arbiters;
+        self.lost_since = self.lost_since.or(Some(turn.now)).filter(|_| is_lost);
+        // The old arbiters may have returned before the take-over.
+        self.take_over_at = self.take_over_at.filter(|_| is_lost);
+        if self.repeat_at.take_if(|at| *at <= turn.now).is_some() {
+            self.consensus.announce_again();
+            if self.store == Store::Failed {
+                self.store = Store::Idle;
+            }
+        }
+        // Without a server's identity, the first agreement would count any server with this name.
+        let own = self.consensus.own();
+        for (server, channel) in &mut self.channels {
+            if channel.told.replace(own.number) != Some(own.number) {
+                let relay = Relay {
+                    text: Some(own.to_text()),
+                    ..Relay::default()
+                };
+                turn.of(*server).act(Action::Confirm(Message::Relay(relay)));
+            }
+        }
+        if self.store == Store::Idle {
+            let is_due = self.take_over_at.is_some_and(|at| at <= turn.now);
+            let take_over = self.consensus.take_over().filter(|_| is_due);
+            let is_take_over = take_over.is_some();
+            let state = self
+                .consensus
+                .to_store(take_over.or_else(|| self.consensus.next()));
+            if !state.is_same(&self.stored) {
+                turn.act(Action::StoreAgreement(state.clone()));
+                self.store = Store::Writing {
+                    state,
+                    is_take_over,
+                };
+            }
+        }
+        let waits = self.store == Store::Failed || !self.consensus.is_settled();
+        let next = self.repeat_at.unwrap_or(turn.now.after(REPEAT_INTERVAL));
+        self.repeat_at = waits.then_some(next);
+    }
+}
+
+/// Interval between announcements while the nodes do not agree. The servers may have discarded one.
+const REPEAT_INTERVAL: Millis = Millis(10_000);

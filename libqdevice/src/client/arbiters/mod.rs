@@ -1,0 +1,13 @@
+//! Which servers count: the agreement of the nodes, and the names of the servers. The result is a [`Quorum`].
+
+mod agreeing;
+mod consensus;
+mod quorum;
+mod return_plan;
+mod servers;
+
+pub(super) use agreeing::Agreeing;
+pub use consensus::StoredAgreement;
+pub(super) use quorum::Quorum;
+pub(super) use return_plan::ReturnPlan;
+pub(super) use servers::Servers;

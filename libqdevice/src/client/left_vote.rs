@@ -1,0 +1,80 @@
+//! Keeps the vote while the daemon restarts.
+//!
+//! votequorum keeps a vote for `quorum.device.timeout` after the last poll, even without a daemon. A daemon that is about to be
+//! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
+
+use super::arbiters::{Quorum, Servers};
+use super::link::Lease;
+use super::turn::Turn;
+use crate::base::{Millis, RingId, StoredFault, Time, parse_stored};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Vote that a daemon has left in votequorum for the next one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LeftVote {
+    ring: RingId,
+    /// Time of the last poll.
+    cast_at: Time,
+    /// Arguments of [`Lease::new`], by the host name of the server.
+    leases: BTreeMap<String, (Millis, Time)>,
+}
+
+impl LeftVote {
+    /// Returns the vote to leave in votequorum, which was last polled at `cast_at`.
+    ///
+    /// `None` if too few leases outlast it. That is so with the short heartbeat: the cluster is then quorate without the vote.
+    pub(super) fn of(
+        servers: &Servers,
+        quorum: &Quorum,
+        cast_at: Time,
+        turn: &Turn<'_>,
+    ) -> Option<Self> {
+        let outlasts =
+            |lease: &Lease| lease.limit(turn.local.config.timeout, false) >= Some(cast_at);
+        let mut leases = BTreeMap::new();
+        for link in servers.iter() {
+            let lease = link.lasting_lease().filter(outlasts);
+            leases.extend(lease.map(|lease| (link.host().to_owned(), lease.terms())));
+        }
+        // The next daemon may know a server only by its other name.
+        for (other, connected) in servers.other_names() {
+            leases.extend(
+                leases
+                    .get(connected)
+                    .map(|terms| (other.to_owned(), *terms)),
+            );
+        }
+        let is_backed = quorum.suffice(|server| leases.contains_key(servers[server].host()));
+        let ring = turn.local.membership.ring.filter(|_| is_backed)?;
+        Some(Self {
+            ring,
+            cast_at,
+            leases,
+        })
+    }
+
+    pub(super) const fn cast_at(&self) -> Time {
+        self.cast_at
+    }
+
+    /// Returns the lease from the server at `host`. `None` if there is none for the current ring, or it has ended.
+    pub(super) fn lease(&self, host: &str, turn: &Turn<'_>) -> Option<Lease> {
+        let &(heartbeat, renewed_at) = self.leases.get(host)?;
+        let lease = Lease::new(heartbeat, renewed_at);
+        // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
+        let is_valid = heartbeat == turn.local.config.heartbeat && lease.end() > turn.now;
+        (is_valid && turn.local.membership.ring == Some(self.ring)).then_some(lease)
+    }
+
+    /// Parses the text that the last daemon has stored.
+    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
+        parse_stored(text, &[1])
+    }
+
+    /// Returns the text to store.
+    pub fn to_text(&self) -> String {
+        // Texts and numbers can always be written.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}

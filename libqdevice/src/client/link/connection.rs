@@ -1,0 +1,239 @@
+//! Phases of the connection to one server, and the attempts to connect.
+
+use super::handshake::Handshake;
+use super::session::{LastSeq, News, Session};
+use crate::base::{Millis, SplitMix64, Time};
+use crate::client::event::{Action, Link};
+use crate::client::notice::Notice;
+use crate::client::reason::{LinkFault, Next, Reason};
+use crate::client::turn::Turn;
+use crate::report::ConnectionState;
+
+/// The connection to one server.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(in crate::client) struct Connection {
+    host: String,
+    phase: Phase,
+    /// Sequence number at the end of the last connection.
+    seq: LastSeq,
+    rng: SplitMix64,
+}
+
+/// [C: qdevice-net-instance.h, `enum qdevice_net_instance_state`]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Phase {
+    /// Waiting for the first membership and for its heuristics result.
+    Starting,
+    /// Waiting for the next attempt, if one is planned.
+    Backoff(Option<Time>),
+    /// Connecting, or waiting for the connect timeout after all addresses have failed.
+    Connecting {
+        until: Time,
+        has_failed: bool,
+    },
+    Handshake(Handshake, Time),
+    Accepted(Session),
+    /// The daemon exits, or does not need this server.
+    Ended {
+        ok: bool,
+    },
+}
+
+impl Connection {
+    /// Creates a connection that waits for the first membership. `seed` determines its random delays.
+    pub(super) fn new(host: &str, seed: u64) -> Self {
+        Self {
+            host: host.to_owned(),
+            phase: Phase::Starting,
+            seq: LastSeq(1),
+            rng: SplitMix64::new(seed),
+        }
+    }
+
+    pub(in crate::client) fn host(&self) -> &str {
+        &self.host
+    }
+
+    /// Returns the session with a server that has accepted this node.
+    pub(in crate::client) const fn session(&self) -> Option<&Session> {
+        let Phase::Accepted(session) = &self.phase else {
+            return None;
+        };
+        Some(session)
+    }
+
+    pub(super) const fn session_mut(&mut self) -> Option<&mut Session> {
+        let Phase::Accepted(session) = &mut self.phase else {
+            return None;
+        };
+        Some(session)
+    }
+
+    /// Whether the server is connected and receives all reports.
+    pub(in crate::client) fn is_running(&self) -> bool {
+        self.session().and_then(Session::running_since).is_some()
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        matches!(self.phase, Phase::Handshake(..) | Phase::Accepted(_))
+    }
+
+    /// Whether the peer has proved less than the configuration asks for.
+    pub(super) const fn is_unverified(&self) -> bool {
+        matches!(&self.phase, Phase::Handshake(handshake, _) if !handshake.is_verified())
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.phase == Phase::Starting
+    }
+
+    /// Returns whether the connection has ended for good without a failure. `None` until then.
+    pub(in crate::client) fn end(&self) -> Option<bool> {
+        let mut results = [true, false].into_iter();
+        results.find(|&ok| self.phase == Phase::Ended { ok })
+    }
+
+    /// Returns the state as shown to the administrator.
+    pub(in crate::client) fn state(&self) -> ConnectionState {
+        match self.phase {
+            _ if self.is_running() => ConnectionState::Connected,
+            Phase::Backoff(_) | Phase::Ended { .. } => ConnectionState::Disconnected,
+            Phase::Connecting { has_failed, .. } if has_failed => ConnectionState::ConnectFailed,
+            Phase::Starting
+            | Phase::Connecting { .. }
+            | Phase::Handshake(..)
+            | Phase::Accepted(_) => ConnectionState::Connecting,
+        }
+    }
+
+    /// Returns when the current phase times out.
+    pub(super) fn deadline(&self) -> Option<Time> {
+        match &self.phase {
+            Phase::Starting | Phase::Ended { .. } => None,
+            Phase::Backoff(until) => *until,
+            Phase::Connecting { until, .. } | Phase::Handshake(_, until) => Some(*until),
+            Phase::Accepted(session) => Some(session.lease().end()),
+        }
+    }
+
+    /// Whether the attempt to connect, including the handshake, has taken too long.
+    pub(super) fn is_overdue(&self, now: Time) -> bool {
+        matches!(self.phase, Phase::Connecting { until, .. } | Phase::Handshake(_, until) if until <= now)
+    }
+
+    /// Handles an event of the connection. Ignores events that do not fit the current phase.
+    pub(super) fn on_event(
+        &mut self,
+        event: Link,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<News>, Reason> {
+        let is_open = self.is_open();
+        match (&mut self.phase, event) {
+            (Phase::Connecting { until, .. }, Link::Up) => {
+                self.phase = Phase::Handshake(Handshake::start(self.seq, turn), *until);
+            }
+            (Phase::Connecting { has_failed, .. }, Link::Down(fault)) => {
+                *has_failed = true;
+                return Ok(Some(News::ConnectFailed(fault)));
+            }
+            (Phase::Handshake(handshake, _), Link::TlsUp { has_certificate }) => {
+                handshake.on_tls_up(has_certificate, &self.host, turn);
+            }
+            (Phase::Handshake(handshake, _), Link::Received(Ok(message))) => {
+                if let Some(session) = handshake.on_message(&message, &self.host, turn)? {
+                    self.phase = Phase::Accepted(session);
+                    return Ok(Some(News::Accepted));
+                }
+            }
+            (Phase::Handshake(handshake, _), Link::Down(LinkFault::Closed))
+                if handshake.is_unanswered() =>
+            {
+                return Err(Reason::NoReply);
+            }
+            (Phase::Accepted(session), Link::Received(Ok(message))) => {
+                return session.on_message(message, turn);
+            }
+            (_, Link::Received(Err(malformed))) if is_open => {
+                return Err(Reason::Malformed(malformed));
+            }
+            (_, Link::SendFailed(fault)) if is_open => return Err(Reason::CannotSend(fault)),
+            (_, Link::Down(fault)) if is_open => return Err(Reason::LinkLost(fault)),
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    pub(super) fn connect(&mut self, turn: &mut Turn<'_>) {
+        let (port, timeout) = (turn.local.config.port, turn.local.config.connect_timeout);
+        let (host, until, has_failed) = (self.host.clone(), turn.now.after(timeout), false);
+        self.phase = Phase::Connecting { until, has_failed };
+        turn.tell(Notice::Connecting {
+            host,
+            port,
+            timeout,
+        });
+        turn.act(Action::Connect);
+    }
+
+    /// Closes the connection or cancels the attempt, then takes the `next` step. See [`back_off`](Self::back_off) for `is_urgent`.
+    pub(super) fn close(&mut self, next: Next, is_urgent: bool, turn: &mut Turn<'_>) {
+        let was_connecting = matches!(self.phase, Phase::Connecting { .. });
+        if was_connecting || self.is_open() {
+            turn.act(Action::Disconnect);
+        }
+        if let Phase::Handshake(handshake, _) = &self.phase {
+            self.seq = handshake.last_seq();
+        }
+        self.seq = self.session().map_or(self.seq, Session::last_seq);
+        match next {
+            // Needs no delay: the failed attempt has already taken the connect timeout.
+            Next::Retry if was_connecting => self.connect(turn),
+            Next::Retry | Next::GiveUp => self.back_off(is_urgent, turn),
+            Next::Exit { ok } => self.phase = Phase::Ended { ok },
+        }
+    }
+
+    /// Schedules the next attempt to connect, after a random delay.
+    ///
+    /// The delay keeps many nodes from reconnecting at the same moment. It is short if the attempt `is_urgent`.
+    pub(super) fn back_off(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
+        let interval = turn.local.config.cast_interval.0;
+        let delay = Millis(if is_urgent {
+            MIN_RECONNECT_DELAY + self.rng.below(MIN_RECONNECT_DELAY)
+        } else {
+            self.rng.below(interval - interval.div_ceil(10))
+        });
+        turn.tell(Notice::Sleeping(delay));
+        self.connect_at(turn.now.after(delay));
+    }
+
+    /// Schedules the next attempt. The connection must be closed.
+    pub(super) fn connect_at(&mut self, at: Time) {
+        self.phase = Phase::Backoff(Some(at));
+    }
+
+    /// Shortens the delay before the next attempt.
+    pub(in crate::client) fn connect_soon(&mut self, now: Time) {
+        if let Phase::Backoff(Some(until))
+        | Phase::Connecting {
+            until,
+            has_failed: true,
+        } = &mut self.phase
+        {
+            *until = now.after(SOON).min(*until);
+        }
+    }
+
+    /// Suspends the attempts to connect with `None`, or resumes them at this time.
+    pub(in crate::client) fn rest(&mut self, until: Option<Time>) {
+        if let Phase::Backoff(at) = &mut self.phase {
+            *at = until.map(|until| at.unwrap_or(until));
+        }
+    }
+}
+
+/// Shortest delay before reconnecting while this node still has the vote, in milliseconds. The longest is twice as long.
+const MIN_RECONNECT_DELAY: u32 = 300;
+
+/// Delay before connecting again when the cluster needs a server.
+pub(super) const SOON: Millis = Millis(100);

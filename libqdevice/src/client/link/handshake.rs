@@ -1,0 +1,229 @@
+//! Start of a connection: PREINIT, TLS if both sides support it, INIT. Any other message ends the connection.
+//!
+//! [C: qdevice-net-msg-received.c, qdevice-net-send.c]
+
+use super::lease::Lease;
+use super::session::{Features, LastSeq, Session, server_error};
+use crate::base::{Protection, RingId, TlsSupport};
+use crate::client::event::Action;
+use crate::client::notice::Notice;
+use crate::client::reason::Reason;
+use crate::client::turn::{Local, Turn};
+use crate::report::HeuristicsMode;
+use crate::wire::{
+    Init, InitReply, Message, MsgType, OptType, Plain, PreInit, PreInitReply, algorithm_number,
+};
+
+/// A connection on which the server has not accepted this node yet.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Handshake {
+    step: Step,
+    seq: LastSeq,
+}
+
+/// The last message sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Step {
+    PreInit,
+    /// No message may arrive during the TLS handshake.
+    StartTls {
+        certificate_requested: bool,
+    },
+    /// The lease begins with this message, and with the heartbeat in it.
+    Init {
+        ring: RingId,
+        protection: Protection,
+        lease: Lease,
+    },
+}
+
+impl Handshake {
+    /// Sends PREINIT with the cluster name. As in C, it has the same sequence number as the previous message.
+    pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
+        let cluster = turn.local.config.cluster_name.clone();
+        turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
+        Self {
+            step: Step::PreInit,
+            seq,
+        }
+    }
+
+    pub(super) const fn last_seq(&self) -> LastSeq {
+        self.seq
+    }
+
+    /// Whether the server has not replied yet.
+    pub(super) fn is_unanswered(&self) -> bool {
+        self.step == Step::PreInit
+    }
+
+    /// Whether the server has proved as much as the configuration asks for.
+    pub(super) const fn is_verified(&self) -> bool {
+        matches!(self.step, Step::Init { .. })
+    }
+
+    /// Handles a message. Returns the session once the server has accepted this node.
+    pub(super) fn on_message(
+        &mut self,
+        message: &Message,
+        host: &str,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<Session>, Reason> {
+        let check_seq = |seq| {
+            (seq == Some(self.seq.0))
+                .then_some(())
+                .ok_or(Reason::WrongSequence)
+        };
+        match (message, self.step) {
+            (Message::PreInitReply(reply), Step::PreInit) => {
+                check_seq(reply.seq)?;
+                self.on_preinit_reply(*reply, host, turn).map(|()| None)
+            }
+            (
+                Message::InitReply(reply),
+                Step::Init {
+                    ring,
+                    protection,
+                    lease,
+                },
+            ) => {
+                check_seq(reply.seq)?;
+                let server = accept(reply, protection, turn)?;
+                Ok(Some(Session::new(server, ring, lease, self.seq, turn)))
+            }
+            (Message::ServerError(error), _) => Err(server_error(*error)),
+            (Message::EchoReply(_), _) => Err(Reason::UnexpectedEcho),
+            (message, _) => Err(Reason::Unexpected(message.msg_type())),
+        }
+    }
+
+    fn on_preinit_reply(
+        &mut self,
+        reply: PreInitReply,
+        host: &str,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Reason> {
+        let (Some(server), Some(wanted)) = (reply.tls, reply.client_cert_required) else {
+            return Err(Reason::OptionMissing(MsgType::PreInitReply));
+        };
+        let client = turn.local.config.tls;
+        let modes = [server, client];
+        if !modes.contains(&TlsSupport::Unsupported) {
+            let (seq, certificate_requested) = (Some(self.seq.next()), wanted != 0);
+            turn.send(Message::StartTls(Plain { seq }));
+            turn.act(Action::StartTls);
+            self.step = Step::StartTls {
+                certificate_requested,
+            };
+            return Ok(());
+        }
+        if modes.contains(&TlsSupport::Required) {
+            return Err(Reason::IncompatibleTls { server, client });
+        }
+        if client == TlsSupport::Supported {
+            turn.tell(Notice::NotEncrypted);
+        }
+        self.send_init(Protection::Plain, host, turn);
+        Ok(())
+    }
+
+    pub(super) fn on_tls_up(&mut self, has_certificate: bool, host: &str, turn: &mut Turn<'_>) {
+        if let Step::StartTls {
+            certificate_requested,
+        } = self.step
+        {
+            let protection = if certificate_requested && has_certificate {
+                Protection::Verified
+            } else {
+                Protection::Encrypted
+            };
+            self.send_init(protection, host, turn);
+        }
+    }
+
+    fn send_init(&mut self, protection: Protection, host: &str, turn: &mut Turn<'_>) {
+        let Local {
+            config,
+            membership,
+            run,
+            agreed,
+        } = turn.local;
+        let (ring, relay) = (membership.ring(), agreed.map(|_| MsgType::Relay));
+        let messages = MsgType::upstream().chain(relay).map(MsgType::number);
+        turn.send(Message::Init(Init {
+            seq: Some(self.seq.next()),
+            supported_messages: Some(messages.collect()),
+            supported_options: Some(OptType::offered().map(OptType::number).collect()),
+            node: Some(config.node),
+            algorithm: Some(algorithm_number(config.strategy.algorithm())),
+            heartbeat: Some(config.heartbeat),
+            tie_breaker: Some(config.tie_breaker),
+            ring: Some(ring),
+            server_name: relay.map(|_| host.into()),
+            run: relay.map(|_| *run),
+            node_names: config.names.clone(),
+        }));
+        let lease = Lease::new(config.heartbeat, turn.now);
+        self.step = Step::Init {
+            ring,
+            protection,
+            lease,
+        };
+    }
+}
+
+/// Checks the INIT reply, in the same order as the C program, and applies its limits.
+fn accept(
+    reply: &InitReply,
+    protection: Protection,
+    turn: &mut Turn<'_>,
+) -> Result<Features, Reason> {
+    let (config, missing) = (
+        &turn.local.config,
+        Reason::OptionMissing(MsgType::InitReply),
+    );
+    match reply.error {
+        None => return Err(missing),
+        Some(0) => {}
+        Some(code) => return Err(Reason::InitRefused(code)),
+    }
+    let sizes = reply.max_request_size.zip(reply.max_reply_size);
+    let (Some((send, receive)), Some(messages), Some(options), Some(algorithms)) = (
+        sizes,
+        &reply.supported_messages,
+        &reply.supported_options,
+        &reply.supported_algorithms,
+    ) else {
+        return Err(missing);
+    };
+    let (needed, accepted) = (config.min_request_size, config.max_reply_size);
+    if u64::from(send) < needed {
+        return Err(Reason::RequestsTooShort {
+            server: send,
+            needed,
+        });
+    }
+    if u64::from(receive) > accepted {
+        return Err(Reason::RepliesTooLong {
+            server: receive,
+            accepted,
+        });
+    }
+    if !algorithms.contains(&algorithm_number(config.strategy.algorithm())) {
+        return Err(Reason::AlgorithmUnknownToServer);
+    }
+    let has = |option: OptType| options.contains(&option.number());
+    if !has(OptType::Heuristics) && config.heuristics.mode != HeuristicsMode::Off {
+        return Err(Reason::HeuristicsUnknownToServer);
+    }
+    turn.act(Action::Limit { receive, send });
+    Ok(Features {
+        protection,
+        heuristics: has(OptType::Heuristics),
+        keep_active_partition: has(OptType::KeepActivePartitionTieBreaker),
+        lease: has(OptType::Lease),
+        relay: turn.local.agreed.is_some() && messages.contains(&MsgType::Relay.number()),
+        id: reply.server_id,
+        run: reply.run,
+    })
+}

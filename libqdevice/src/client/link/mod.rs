@@ -1,0 +1,362 @@
+//! The link to one server: its connection, and its vote, which outlives the connection.
+//!
+//! It is the only reader of messages. Its result is a [`Backing`]. [C: qdevice-model-net.c]
+
+mod connection;
+mod grant;
+mod handshake;
+mod lease;
+mod log;
+mod session;
+
+pub(super) use grant::Backing;
+pub(super) use lease::Lease;
+pub(super) use session::{News, Session};
+
+use super::event::{Action, Link};
+use super::heuristics::Outcome;
+use super::reason::{Next, Reason};
+use super::turn::{Local, Turn};
+use crate::base::{Diagnostic, Time, Vote, VoteReason};
+use crate::report::HeuristicsMode;
+use crate::vote::Persistence;
+use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
+use connection::{Connection, SOON};
+use grant::Grant;
+use log::LinkLog;
+use std::ops::{Deref, DerefMut};
+
+/// The link to one server.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct ServerLink {
+    connection: Connection,
+    grant: Grant,
+    /// Id of the server that last arbitrated the cluster. See [`StartFacts::last_server`](super::StartFacts::last_server).
+    last_server: Option<u64>,
+    log: Diagnostic<LinkLog>,
+}
+
+impl Deref for ServerLink {
+    type Target = Connection;
+
+    fn deref(&self) -> &Connection {
+        &self.connection
+    }
+}
+
+impl DerefMut for ServerLink {
+    fn deref_mut(&mut self) -> &mut Connection {
+        &mut self.connection
+    }
+}
+
+impl ServerLink {
+    /// Creates a link that waits for the first membership. `seed` determines its random delays.
+    pub(super) fn new(host: &str, last_server: Option<u64>, seed: u64) -> Self {
+        Self {
+            connection: Connection::new(host, seed),
+            grant: Grant::new(),
+            last_server,
+            log: Diagnostic::default(),
+        }
+    }
+
+    /// Returns the last vote of the server, or of this node in its absence.
+    pub(super) const fn vote(&self) -> Vote {
+        self.grant.vote()
+    }
+
+    pub(super) fn backing(&self, local: &Local) -> Backing {
+        self.grant
+            .backing(self.session().map(Session::lease), local)
+    }
+
+    /// Whether the server's last decision gives this node the vote in the current ring.
+    pub(super) fn is_backing(&self) -> bool {
+        self.grant.is_granted()
+    }
+
+    /// Returns the lease under which the vote stays valid without the connection.
+    pub(super) fn lasting_lease(&self) -> Option<Lease> {
+        let lease = self.grant.kept_lease().or(self.honoured_lease());
+        lease.filter(|_| self.is_backing())
+    }
+
+    /// Returns the lease of the connection, if the server waits for its end.
+    fn honoured_lease(&self) -> Option<Lease> {
+        let session = self.session().filter(|session| session.server().lease);
+        session.filter(|_| self.is_running()).map(Session::lease)
+    }
+
+    /// Whether the cluster may lose its quorum unless this link connects soon.
+    fn needs_server(&self) -> bool {
+        self.grant.deadline().is_some()
+    }
+
+    pub(super) fn log(&self) -> &LinkLog {
+        &self.log
+    }
+
+    pub(super) fn next_echo(&self) -> Option<Time> {
+        self.session()?.lease().next_echo()
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Time> {
+        let deadlines = [self.deadline(), self.next_echo(), self.grant.deadline()];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Ends the vote and the connection if their leases have expired. Call this before anything else.
+    pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
+        if self.grant.deadline().is_some_and(|at| at <= turn.now) {
+            self.grant.expire(self.is_running(), turn);
+            self.hurry_if_needed(turn.now);
+        }
+        if let Some(reason) = self.session().and_then(|one| one.lease().expiry(turn.now)) {
+            self.disconnect(reason, turn);
+        }
+    }
+
+    fn hurry_if_needed(&mut self, now: Time) {
+        if self.needs_server() {
+            self.connect_soon(now);
+        }
+    }
+
+    /// Ends an attempt that takes too long, and starts the next one when it is due.
+    pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
+        if self.is_overdue(turn.now) {
+            self.disconnect(Reason::ConnectTimeout, turn);
+        }
+        if !self.is_open() && self.deadline().is_some_and(|at| at <= turn.now) {
+            self.connect(turn);
+        }
+    }
+
+    /// Handles an event of the connection. Returns what may concern the rest of the node.
+    pub(super) fn on_event(&mut self, event: Link, turn: &mut Turn<'_>) -> Option<News> {
+        let run = if let Link::Received(Ok(Message::InitReply(reply))) = &event {
+            reply.run
+        } else {
+            None
+        };
+        let news = self
+            .connection
+            .on_event(event, turn)
+            .unwrap_or_else(|reason| {
+                let is_duplicate =
+                    reason == Reason::InitRefused(ReplyErrorCode::DuplicateNodeId.number());
+                let is_refusal = matches!(reason, Reason::InitRefused(_));
+                self.disconnect(reason, turn);
+                is_refusal.then_some(News::Refused {
+                    duplicate_at: run.filter(|_| is_duplicate),
+                })
+            })?;
+        match &news {
+            News::ConnectFailed(fault) => {
+                self.log.on_connect_failed(fault.clone(), turn);
+                // Otherwise the next attempt starts when the connect timeout expires.
+                if self.needs_server() {
+                    self.back_off(true, turn);
+                }
+            }
+            // This server may give the vote to others without waiting for the end of the lease.
+            News::Accepted
+                if !self.session()?.server().lease
+                    || self.last_server(turn.local) == Some(LeaseUpdate::OtherServer) =>
+            {
+                self.grant.end_kept_vote(turn);
+            }
+            &News::Vote { vote, id, .. } => {
+                self.remember_server(vote, id, turn);
+                self.grant.on_vote(vote, turn);
+                if vote == Vote::Ack {
+                    self.renew_if_late(turn);
+                }
+            }
+            News::Echo => self.renew_if_late(turn),
+            News::Accepted | News::Refused { .. } | News::Relay(_) => {}
+        }
+        Some(news)
+    }
+
+    /// Returns whether this node got its last vote from the connected server. `None` if that is unknown or does not matter,
+    /// because the nodes have agreed on their servers.
+    fn last_server(&self, local: &Local) -> Option<LeaseUpdate> {
+        let is_agreed = local.agreed.is_some_and(|agreed| agreed.on_servers);
+        let last = self
+            .last_server
+            .filter(|id| *id != SERVER_WITHOUT_ID && !is_agreed)?;
+        let is_same = last == self.session()?.server().id?;
+        Some(if is_same {
+            LeaseUpdate::SameServer
+        } else {
+            LeaseUpdate::OtherServer
+        })
+    }
+
+    fn remember_server(&mut self, vote: Vote, id: Option<u64>, turn: &mut Turn<'_>) {
+        let has_id = self.session().is_some_and(|one| one.server().id.is_some());
+        let is_unnamed = !has_id && vote == Vote::Ack && turn.local.agreed.is_some();
+        let id = id.or(is_unnamed.then_some(SERVER_WITHOUT_ID));
+        if let Some(id) = id.filter(|id| self.last_server != Some(*id)) {
+            self.last_server = Some(id);
+            turn.act(Action::RememberServer(id));
+        }
+    }
+
+    /// Sends an echo request if the lease is too old for a poll. The reply renews it, unless it is from an earlier connection.
+    fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
+        let limit = self.backing(turn.local).limit();
+        if limit.is_some_and(|limit| limit < turn.now) && self.grant.kept_lease().is_none() {
+            self.send_echo(turn);
+        }
+    }
+
+    pub(super) fn send_echo(&mut self, turn: &mut Turn<'_>) {
+        if let Some(session) = self.session_mut() {
+            session.send_echo(turn);
+        }
+    }
+
+    pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
+        if let Some(session) = self.session_mut() {
+            session.lengthen_heartbeat(turn);
+        }
+    }
+
+    /// Starts with the vote that the last process has left. Otherwise waits while votequorum counts that of a killed one.
+    pub(super) fn on_first_membership(
+        &mut self,
+        left: Option<Lease>,
+        has_old_vote: bool,
+        turn: &mut Turn<'_>,
+    ) {
+        match left {
+            Some(lease) => self.grant.take_over(lease, turn),
+            None if has_old_vote => self
+                .grant
+                .wait_until(turn.now.after(turn.local.config.timeout), turn),
+            None => self.grant.lapse(turn),
+        }
+    }
+
+    /// Lets a link that is added to a running node connect soon.
+    pub(super) fn start_late(&mut self, turn: &mut Turn<'_>) {
+        self.grant.lapse(turn);
+        self.connect_at(turn.now.after(SOON));
+    }
+
+    pub(super) fn on_membership(&mut self, turn: &mut Turn<'_>) {
+        self.grant.on_membership(self.is_running(), turn);
+        self.hurry_if_needed(turn.now);
+        self.lengthen_heartbeat(turn);
+    }
+
+    pub(super) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
+        self.lengthen_heartbeat(turn);
+        self.renew_if_late(turn);
+        self.report(turn, Session::report_quorum);
+    }
+
+    pub(super) fn on_reload(&mut self, has_new_nodes: bool, turn: &mut Turn<'_>) {
+        self.lengthen_heartbeat(turn);
+        if has_new_nodes {
+            self.report(turn, |session, turn| {
+                session.report_config(NodeListKind::ChangedConfig, None, turn);
+            });
+        }
+        let is_on = turn.local.config.heuristics.mode != HeuristicsMode::Off;
+        if is_on && self.session().is_some_and(|one| !one.server().heuristics) {
+            self.disconnect(Reason::HeuristicsUnknownToServer, turn);
+        }
+    }
+
+    /// Reports a change of the cluster to the server. Without a server, the vote does not outlast the change.
+    fn report(&mut self, turn: &mut Turn<'_>, send: impl FnOnce(&mut Session, &mut Turn<'_>)) {
+        let session = self.connection.session_mut();
+        match session.filter(|session| session.running_since().is_some()) {
+            Some(session) => send(session, turn),
+            None => self.grant.lapse(turn),
+        }
+    }
+
+    /// Sends the reports that have waited for the heuristics. After the first membership, connects instead.
+    pub(super) fn on_heuristics(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
+        let (result, is_running) = (outcome.result, self.is_running());
+        if outcome.of_membership {
+            self.report(turn, |session, turn| {
+                session.report_membership(result, None, turn);
+            });
+            if is_running {
+                self.grant.on_reported(turn);
+            } else if self.is_starting() {
+                self.connect(turn);
+            }
+        }
+        let last_server = self.last_server(turn.local);
+        let Some(session) = self.connection.session_mut() else {
+            return;
+        };
+        if !is_running {
+            let is_kept = session.server().lease && self.grant.is_granted();
+            session.report_all(
+                result,
+                last_server,
+                is_kept.then_some(LeaseUpdate::Kept),
+                turn,
+            );
+            self.log.on_connected(self.connection.host(), turn);
+            if !is_kept {
+                self.grant.on_vote(Vote::WaitForReply, turn);
+            }
+        } else if outcome.is_regular {
+            session.report_heuristics(result, turn);
+        }
+    }
+
+    /// Ends the connection, then connects again or ends the link. See [`Grant::on_disconnect`] for the vote.
+    pub(super) fn disconnect(&mut self, reason: Reason, turn: &mut Turn<'_>) {
+        let config = &turn.local.config;
+        // With several servers, the fault of one must not end the daemon.
+        let persists =
+            config.has_several_servers || config.strategy.persistence() == Persistence::Always;
+        let next = match reason.next() {
+            _ if self.end().is_some() => return,
+            // Anybody may have sent the refusal, so it does not end a vote.
+            Next::GiveUp if self.is_unverified() && self.needs_server() => Next::Retry,
+            Next::GiveUp if !persists || self.is_starting() => Next::Exit { ok: false },
+            next @ (Next::Retry | Next::GiveUp | Next::Exit { .. }) => next,
+        };
+        let why = reason.vote_reason(next, self.is_running());
+        self.log.on_end(reason, next, self.connection.state(), turn);
+        self.leave(next, why, turn);
+    }
+
+    /// Ends the connection without a log line. `why` is the reason to log if the vote changes.
+    pub(super) fn leave(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
+        self.grant
+            .on_disconnect(next, self.honoured_lease(), why, turn);
+        let (is_against, is_urgent) = (self.vote() == Vote::Nack, self.needs_server());
+        if let Some(session) = self.session_mut().filter(|_| is_against) {
+            session.send_goodbye(turn);
+        }
+        self.close(next, is_urgent, turn);
+    }
+
+    /// Gives up the vote of this server. If it is connected, tells it, and connects again at `retry_at`.
+    pub(super) fn return_vote(&mut self, retry_at: Time, turn: &mut Turn<'_>) {
+        self.revoke(VoteReason::TooFewServers, turn);
+        if self.is_open() {
+            self.disconnect(Reason::TooFewServers, turn);
+            self.connect_at(retry_at);
+        }
+    }
+
+    pub(super) fn revoke(&mut self, reason: VoteReason, turn: &mut Turn<'_>) {
+        self.grant.revoke(reason, turn);
+    }
+}
+
+/// Stands for a server without an id, such as a C server.
+const SERVER_WITHOUT_ID: u64 = u64::MAX;

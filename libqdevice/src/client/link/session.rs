@@ -1,0 +1,373 @@
+//! Messages after the server has accepted this node: reports, votes and heartbeats.
+//!
+//! The heartbeat has two lengths:
+//! - Short while the cluster is quorate without the device. An isolated node is then detected sooner, and a lost vote does no
+//!   harm.
+//! - Normal, as in C, while quorum may depend on the vote. Short network failures then do not cost the vote.
+//!
+//! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
+
+use super::lease::Lease;
+use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, Time, Vote};
+use crate::client::event::Action;
+use crate::client::notice::Notice;
+use crate::client::reason::{LinkFault, Reason};
+use crate::client::turn::Turn;
+use crate::wire::{
+    Echo, HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReport, Options,
+    Plain, Relay, ReplyErrorCode, ServerError,
+};
+
+/// A connection on which the server has accepted this node.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(in crate::client) struct Session {
+    server: Features,
+    lease: Lease,
+    seq: LastSeq,
+    /// Ring of the last INIT or membership report. Votes for other rings are ignored.
+    reported: RingId,
+    /// Last reported result of the heuristics.
+    heuristics: Heuristics,
+    /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node reports every change.
+    running_since: Option<Time>,
+}
+
+/// Result of the handshake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the features are independent of one another"
+)]
+pub(in crate::client) struct Features {
+    pub(in crate::client) protection: Protection,
+    pub(super) heuristics: bool,
+    pub(in crate::client) keep_active_partition: bool,
+    /// Whether the server waits for the end of a lease ([`LeaseUpdate`]).
+    pub(in crate::client) lease: bool,
+    /// Whether node and server support [`Relay`].
+    pub(in crate::client) relay: bool,
+    /// Id of the server, if it has one.
+    pub(super) id: Option<u64>,
+    /// Random number of the server process, if it has one.
+    pub(in crate::client) run: Option<u64>,
+}
+
+/// Event of a connection that matters beyond it.
+pub(in crate::client) enum News {
+    /// All addresses of the server have failed.
+    ConnectFailed(LinkFault),
+    /// The server has accepted this node. The first reports need a result of the heuristics.
+    Accepted,
+    /// The server has refused this node. If that is because it knows the node already, this is the number of its process.
+    Refused {
+        duplicate_at: Option<u64>,
+    },
+    /// A vote for the reported ring, and the id of a server that arbitrates the cluster.
+    Vote {
+        vote: Vote,
+        is_pushed: bool,
+        id: Option<u64>,
+    },
+    /// An echo reply has renewed the lease.
+    Echo,
+    Relay(Relay),
+}
+
+impl Session {
+    pub(super) fn new(
+        server: Features,
+        reported: RingId,
+        lease: Lease,
+        seq: LastSeq,
+        turn: &mut Turn<'_>,
+    ) -> Self {
+        let longest = turn.local.agreed.map(|agreed| agreed.longest_heartbeat);
+        if server.relay && longest > Some(turn.local.config.heartbeat) {
+            // First, because a restarted server must not decide before it knows this.
+            turn.send(Message::Relay(Relay {
+                heartbeat: longest,
+                ..Relay::default()
+            }));
+        }
+        let (heuristics, running_since) = (Heuristics::Undefined, None);
+        let mut session = Self {
+            server,
+            lease,
+            seq,
+            reported,
+            heuristics,
+            running_since,
+        };
+        // The timeout may have grown meanwhile.
+        session.lengthen_heartbeat(turn);
+        session
+    }
+
+    pub(in crate::client) const fn server(&self) -> Features {
+        self.server
+    }
+
+    pub(in crate::client) const fn lease(&self) -> Lease {
+        self.lease
+    }
+
+    pub(in crate::client) const fn running_since(&self) -> Option<Time> {
+        self.running_since
+    }
+
+    pub(super) const fn last_seq(&self) -> LastSeq {
+        self.seq
+    }
+
+    /// Handles a message. Rejects those that only a node may send.
+    pub(super) fn on_message(
+        &mut self,
+        message: Message,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<News>, Reason> {
+        let (kind, seq) = (message.msg_type(), message.seq());
+        let is_running = self.running_since.is_some();
+        let (vote, ring, id) = match message {
+            Message::Relay(relay) if self.server.relay => return Ok(Some(News::Relay(relay))),
+            Message::EchoReply(_) => return self.on_echo_reply(seq, turn),
+            Message::ServerError(error) => return self.on_error(error, turn),
+            Message::SetOptionReply(options) => {
+                self.lease.on_confirmed(options.heartbeat.and(seq));
+                return Ok(None);
+            }
+            // Accepts a vote that arrives before this node has sent its first report. The C client disconnects.
+            Message::VoteInfo(info) => (info.vote, info.ring, info.server_id),
+            Message::AskForVoteReply(reply) if is_running => {
+                (reply.vote, reply.ring, reply.server_id)
+            }
+            // The next two replies are incomplete without a list kind or a heuristics result.
+            Message::NodeListReply(reply) if is_running => {
+                let undecided = matches!(reply.vote, Some(Vote::WaitForReply | Vote::AskLater));
+                // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
+                // the old vote stays. The C client stops casting it.
+                let stays = reply.kind == Some(NodeListKind::ChangedConfig) && undecided;
+                let vote = stays.then_some(Vote::NoChange).or(reply.vote);
+                (reply.kind.and(vote), reply.ring, None)
+            }
+            Message::HeuristicsChangeReply(reply) if is_running => {
+                let is_complete = reply.heuristics != Heuristics::Undefined;
+                (reply.vote.filter(|_| is_complete), reply.ring, None)
+            }
+            Message::PreInit(_)
+            | Message::PreInitReply(_)
+            | Message::StartTls(_)
+            | Message::Init(_)
+            | Message::InitReply(_)
+            | Message::SetOption(_)
+            | Message::EchoRequest(_)
+            | Message::NodeList(_)
+            | Message::NodeListReply(_)
+            | Message::AskForVote(_)
+            | Message::AskForVoteReply(_)
+            | Message::VoteInfoReply(_)
+            | Message::HeuristicsChange(_)
+            | Message::HeuristicsChangeReply(_)
+            | Message::Relay(_) => return Err(Reason::Unexpected(kind)),
+        };
+        let (Some(_), Some(mut vote), Some(ring)) = (seq, vote, ring) else {
+            return Err(Reason::OptionMissing(kind));
+        };
+        // Before the first reports, the membership may have changed since INIT.
+        if ring != self.reported || !is_running && ring != turn.local.membership.ring() {
+            turn.tell(Notice::VoteForOldRing { vote, ring });
+            vote = Vote::NoChange;
+        }
+        // The server waits until each pushed vote is confirmed, even one for an old ring.
+        let (is_pushed, confirmation) = (
+            kind == MsgType::VoteInfo,
+            Message::VoteInfoReply(Plain { seq }),
+        );
+        if is_pushed && vote == Vote::Nack {
+            turn.act(Action::Confirm(confirmation));
+        } else if is_pushed {
+            turn.send(confirmation);
+        }
+        Ok(Some(News::Vote {
+            vote,
+            is_pushed,
+            id,
+        }))
+    }
+
+    /// Keeps the old heartbeat if the server rejects a new one. Any other error ends the connection.
+    fn on_error(
+        &mut self,
+        error: ServerError,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<News>, Reason> {
+        let invalid = ReplyErrorCode::InvalidHeartbeatInterval.number();
+        if error.error != Some(invalid) || !self.lease.on_refused(error.seq) {
+            return Err(server_error(error));
+        }
+        turn.tell(Notice::HeartbeatRefused);
+        Ok(None)
+    }
+
+    /// Renews the lease. Announces the short heartbeat if the cluster is quorate without the device's vote.
+    ///
+    /// At another time, the shorter lease could expire at once. A slow connection keeps the normal heartbeat.
+    fn on_echo_reply(
+        &mut self,
+        seq: Option<u32>,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<News>, Reason> {
+        let seq = seq.ok_or(Reason::OptionMissing(MsgType::EchoReply))?;
+        let round_trip = self.lease.on_echo_reply(seq, turn.now);
+        let round_trip = round_trip.ok_or(Reason::UnexpectedEcho)?;
+        let config = &turn.local.config;
+        let may_shorten = self.running_since.is_some()
+            && self.lease.may_shorten()
+            && turn.local.membership.is_quorate_without_device(config);
+        let is_allowed = |short: &Millis| may_shorten && round_trip <= u64::from(short.0) / 4;
+        if let Some(short) = config.short_heartbeat.filter(is_allowed) {
+            self.announce(short, turn);
+        }
+        Ok(Some(News::Echo))
+    }
+
+    /// Announces the normal heartbeat if quorum may depend on the device's vote.
+    ///
+    /// Call this before reporting a membership, because the server uses the heartbeat for its decision.
+    pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
+        let config = &turn.local.config;
+        if !turn.local.membership.is_quorate_without_device(config) {
+            self.announce(config.heartbeat, turn);
+        }
+    }
+
+    fn announce(&mut self, heartbeat: Millis, turn: &mut Turn<'_>) {
+        if self.lease.announced() != heartbeat {
+            let options = Options {
+                heartbeat: Some(heartbeat),
+                ..self.options()
+            };
+            self.lease.announce(heartbeat, self.seq.0, turn.now);
+            turn.send(Message::SetOption(options));
+        }
+    }
+
+    /// Sends an echo request unless one is pending.
+    pub(super) fn send_echo(&mut self, turn: &mut Turn<'_>) {
+        if self.lease.next_echo().is_some() {
+            let seq = self.lease.start_echo(turn.now);
+            turn.send(Message::EchoRequest(Echo::new(seq)));
+        }
+    }
+
+    /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes without a delay.
+    pub(super) fn send_goodbye(&mut self, turn: &mut Turn<'_>) {
+        if self.server.lease {
+            let options = Options {
+                lease: Some(LeaseUpdate::Goodbye),
+                ..self.options()
+            };
+            turn.act(Action::SendGoodbye(Message::SetOption(options)));
+        }
+    }
+
+    fn options(&mut self) -> Options {
+        Options {
+            seq: Some(self.seq.next()),
+            ..Options::default()
+        }
+    }
+
+    /// Sends the first reports. `last_server` and `kept` tell the server about the vote of an earlier connection.
+    pub(super) fn report_all(
+        &mut self,
+        result: Heuristics,
+        last_server: Option<LeaseUpdate>,
+        kept: Option<LeaseUpdate>,
+        turn: &mut Turn<'_>,
+    ) {
+        self.running_since = Some(turn.now);
+        if self.server.keep_active_partition {
+            let keep_active_partition = Some(turn.local.config.keep_active_partition);
+            turn.send(Message::SetOption(Options {
+                keep_active_partition,
+                ..self.options()
+            }));
+        }
+        self.report_config(NodeListKind::InitialConfig, last_server, turn);
+        self.report_membership(result, kept, turn);
+        self.report_quorum(turn);
+    }
+
+    pub(super) fn report_config(
+        &mut self,
+        kind: NodeListKind,
+        lease: Option<LeaseUpdate>,
+        turn: &mut Turn<'_>,
+    ) {
+        let config = &turn.local.config;
+        turn.send(Message::NodeList(NodeListReport {
+            about: config.about.clone(),
+            lease,
+            ..NodeListReport::new(self.seq.next(), kind, config.nodes.clone())
+        }));
+    }
+
+    pub(super) fn report_membership(
+        &mut self,
+        heuristics: Heuristics,
+        lease: Option<LeaseUpdate>,
+        turn: &mut Turn<'_>,
+    ) {
+        let membership = &turn.local.membership;
+        (self.reported, self.heuristics) = (membership.ring(), heuristics);
+        let nodes = membership.nodes.ids().collect();
+        turn.send(Message::NodeList(NodeListReport {
+            heuristics,
+            lease,
+            ..NodeListReport::membership(self.seq.next(), self.reported, nodes)
+        }));
+    }
+
+    /// Reports the quorum state and its node list. The list omits the device (node id 0).
+    pub(super) fn report_quorum(&mut self, turn: &mut Turn<'_>) {
+        let membership = &turn.local.membership;
+        let nodes = membership.quorum_nodes.0.iter().copied();
+        let nodes = NodeList(nodes.filter(|node| node.id.0 != 0).collect());
+        turn.send(Message::NodeList(NodeListReport {
+            quorate: Some(membership.quorate),
+            lease: (self.server.lease && turn.local.keeps_vote()).then_some(LeaseUpdate::Kept),
+            ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
+        }));
+    }
+
+    /// Reports the result of a regular run if it has changed.
+    pub(super) fn report_heuristics(&mut self, heuristics: Heuristics, turn: &mut Turn<'_>) {
+        // The protocol allows `Undefined` only with a membership.
+        if heuristics != Heuristics::Undefined && heuristics != self.heuristics {
+            self.heuristics = heuristics;
+            let seq = Some(self.seq.next());
+            turn.send(Message::HeuristicsChange(HeuristicsReport {
+                seq,
+                heuristics,
+            }));
+        }
+    }
+}
+
+/// Returns the reason for a disconnect after an error of the server.
+pub(super) fn server_error(error: ServerError) -> Reason {
+    let missing = Reason::OptionMissing(MsgType::ServerError);
+    error.error.map_or(missing, Reason::ServerError)
+}
+
+/// Sequence number of the last message, counted across connections. Echo requests have numbers of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct LastSeq(pub(super) u32);
+
+impl LastSeq {
+    /// Returns the number of the next message.
+    pub(super) const fn next(&mut self) -> u32 {
+        self.0 = self.0.wrapping_add(1);
+        self.0
+    }
+}

@@ -1,0 +1,220 @@
+//! What can be shown about a node: its history, and a view of its parts. No decision depends on this file.
+
+use super::arbiters::{Agreeing, Quorum, Servers};
+use super::config::{ClientConfig, StartKeys};
+use super::event::Action;
+use super::heuristics::Runs;
+use super::notice::Notice;
+use super::turn::{Local, Turn};
+use super::voter::Voter;
+use crate::base::{NodeId, RingId, Time, Vote, VoteReason};
+use crate::report::{AgreementReport, Moment, VoteChange};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Read-only view of a [`Node`](super::Node).
+#[derive(Debug)]
+pub struct View<'a> {
+    pub(super) local: &'a Local,
+    pub(super) heuristics: &'a Runs,
+    pub(super) servers: &'a Servers,
+    pub(super) agreeing: Option<&'a Agreeing>,
+    pub(super) quorum: Quorum,
+    pub(super) voter: &'a Voter,
+    pub(super) observer: &'a Observer,
+}
+
+impl View<'_> {
+    /// Whether texts must name the servers, because the vote of the node is not simply that of its only server.
+    pub const fn names_servers(&self) -> bool {
+        self.local.config.has_several_servers
+    }
+
+    /// Describes the agreement. `None` if there is none.
+    pub(super) fn agreement(&self) -> Option<AgreementReport> {
+        self.agreeing?.consensus().report()
+    }
+
+    /// Whether the vote is cast in the current ring.
+    pub fn is_cast(&self) -> bool {
+        self.voter.cast_at().is_some()
+    }
+
+    /// Whether the vote may be cast if just these servers back it. `backs` gets the index of a server.
+    pub fn suffice(&self, backs: impl Fn(usize) -> bool) -> bool {
+        self.quorum.suffice(backs)
+    }
+
+    /// Whether the servers that are connected suffice for the vote.
+    pub fn reaches_majority(&self) -> bool {
+        self.suffice(|server| self.servers[server].is_running())
+    }
+
+    /// Returns how many servers back the vote of this node, and how many count. The vote needs more than half.
+    pub fn backing(&self) -> (usize, usize) {
+        self.quorum
+            .tally(|server| self.servers[server].is_backing())
+    }
+}
+
+/// Records and logs the changes of a node, in bounded memory.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Observer {
+    /// Last changes of the node's vote. Their `at_ms` has the node's time, not calendar time.
+    changes: VecDeque<VoteChange>,
+    /// Last logged agreement.
+    agreement: Option<AgreementReport>,
+    /// Last seen values of the keys that the daemon reads only at start.
+    start_keys: Option<StartKeys>,
+    /// Members of this partition that are connected to none of this node's servers, and since when.
+    apart: BTreeMap<NodeId, Time>,
+}
+
+impl Observer {
+    /// Returns the changes of the vote, oldest first.
+    pub(super) fn changes(&self) -> impl Iterator<Item = &VoteChange> {
+        self.changes.iter()
+    }
+
+    /// Returns the nodes that must have reached a copy of a server if they have the vote, and since when.
+    pub(super) const fn apart(&self) -> &BTreeMap<NodeId, Time> {
+        &self.apart
+    }
+
+    /// Looks at the state and the actions at the end of a call.
+    pub(super) fn observe(
+        &mut self,
+        servers: &Servers,
+        agreeing: Option<&Agreeing>,
+        quorum: &Quorum,
+        turn: &mut Turn<'_>,
+    ) {
+        if turn.local.config.has_several_servers {
+            self.record_poll(quorum.tally(|server| servers[server].is_backing()), turn);
+        } else {
+            for (_, action) in turn.actions.iter() {
+                if let Action::Tell(Notice::VoteChanged {
+                    to, ring, reason, ..
+                }) = action
+                {
+                    self.record(turn.now, *to, *ring, *reason);
+                }
+            }
+        }
+        if let Some(agreeing) = agreeing {
+            self.log_agreement(agreeing, turn);
+            self.find_apart(servers, agreeing, turn);
+        }
+    }
+
+    fn record_poll(&mut self, (backing, servers): (usize, usize), turn: &mut Turn<'_>) {
+        let Some(&(_, Action::Cast { ring, vote: cast })) = turn.actions.first() else {
+            return;
+        };
+        let (vote, reason) = if cast {
+            (Vote::Ack, VoteReason::ServerDecision)
+        } else {
+            (Vote::Nack, VoteReason::TooFewServers)
+        };
+        if self.record(turn.now, vote, Some(ring), reason) {
+            let notice = Notice::ServersBack {
+                backing,
+                servers,
+                ring,
+                cast,
+            };
+            turn.actions.insert(1, (0, Action::Tell(notice)));
+        }
+    }
+
+    /// Stores a change of the vote, and drops the oldest one if there are too many. Returns false if the vote is unchanged.
+    fn record(&mut self, at: Time, new: Vote, ring: Option<RingId>, reason: VoteReason) -> bool {
+        let last = self.changes.back();
+        let (sequence, old) =
+            last.map_or((1, Vote::AskLater), |last| (last.sequence + 1, last.new));
+        if old == new {
+            return false;
+        }
+        if self.changes.len() == CAPACITY {
+            self.changes.pop_front();
+        }
+        let at_ms = Moment(at.as_millis());
+        self.changes.push_back(VoteChange {
+            sequence,
+            at_ms,
+            old,
+            new,
+            ring,
+            reason,
+        });
+        true
+    }
+
+    /// Logs the servers that count, if that or the configuration has changed.
+    fn log_agreement(&mut self, agreeing: &Agreeing, turn: &mut Turn<'_>) {
+        let consensus = agreeing.consensus();
+        // During a change, the next step follows at once.
+        if consensus.own().agreement.sets.len() > 1 {
+            return;
+        }
+        let awaited = Vec::new();
+        let agreed = consensus
+            .report()
+            .map(|report| AgreementReport { awaited, ..report });
+        if agreed != self.agreement {
+            self.agreement.clone_from(&agreed);
+            turn.actions
+                .extend(agreed.map(|one| (0, Action::Tell(Notice::ServersAgreed(one)))));
+        }
+    }
+
+    fn find_apart(&mut self, servers: &Servers, agreeing: &Agreeing, turn: &Turn<'_>) {
+        // A server without the relay does not tell which nodes are connected.
+        let mut sessions = servers.iter().filter_map(|link| link.session()).peekable();
+        let is_known = sessions.peek().is_some() && sessions.all(|one| one.server().relay);
+        let own = turn.local.config.node;
+        let is_apart = |node: &NodeId| is_known && *node != own && !agreeing.reaches(*node);
+        let apart = turn.local.membership.nodes.ids().filter(is_apart);
+        let since = |node| (node, self.apart.get(&node).copied().unwrap_or(turn.now));
+        self.apart = apart.map(since).collect();
+    }
+
+    /// Returns a warning about reloaded keys that only take effect after a restart. Each change is logged once.
+    pub(super) fn restart_needed(
+        &mut self,
+        config: &ClientConfig,
+        keys: &StartKeys,
+    ) -> Option<Notice> {
+        let differing = config
+            .start_keys
+            .differing(keys, config.strategy.algorithm());
+        let is_new = self.start_keys.as_ref() != Some(keys);
+        self.start_keys = Some(keys.clone());
+        (is_new && !differing.is_empty()).then_some(Notice::RestartNeeded { keys: differing })
+    }
+}
+
+/// Number of changes kept.
+const CAPACITY: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_newest_changes_and_skips_repeats() {
+        let mut observer = Observer::default();
+        for number in 0..50 {
+            for vote in [Vote::Ack, Vote::Nack, Vote::Nack] {
+                observer.record(
+                    Time::from_millis(number),
+                    vote,
+                    None,
+                    VoteReason::ServerLost,
+                );
+            }
+        }
+        let kept: Vec<_> = observer.changes().collect();
+        assert_eq!(kept.len(), CAPACITY);
+        assert_eq!(kept[0].sequence, 37);
+    }
+}

@@ -1,0 +1,12 @@
+//! What is shown about a node: texts and JSON reports.
+
+mod report;
+mod run_report;
+mod text;
+mod vote_text;
+
+pub use report::device_report;
+pub use run_report::{LastLines, RunReport, Wall};
+pub(super) use text::link_text;
+pub use text::{servers_text, summary};
+pub use vote_text::vote_text;

@@ -1,0 +1,205 @@
+//! JSON reports of the client.
+
+use super::run_report::Wall;
+use crate::base::{KeepActivePartition, Quorate, Time, Vote};
+use crate::client::arbiters::Agreeing;
+use crate::client::config::ClientConfig;
+use crate::client::link::{ServerLink, Session};
+use crate::client::node::Node;
+use crate::client::observer::View;
+use crate::report::{
+    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, Heading, LinkFailure,
+    LinkReport, QuorumNode, ServerChoice, VoteChange,
+};
+
+/// Returns the reply to the IPC command `json status`. The daemon adds the values that the node does not know.
+pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceReport {
+    let view = node.view();
+    let (config, membership, link) = (
+        &view.local.config,
+        &view.local.membership,
+        typical_link(&view),
+    );
+    let consensus = view.agreeing.map(Agreeing::consensus);
+    let silent = consensus.iter().flat_map(|consensus| consensus.silent());
+    let apart = view.observer.apart().iter().map(|(node, since)| ApartNode {
+        node: *node,
+        since_ms: wall(*since),
+    });
+    let changes = view.observer.changes().map(|kept| VoteChange {
+        at_ms: wall(Time::from_millis(kept.at_ms.0)),
+        ..*kept
+    });
+    let configured = config.nodes.0.iter().map(|node| ConfiguredNode {
+        id: node.id,
+        data_center: node.data_center,
+        name: config.names.get(node.id).cloned(),
+    });
+    // Skips the entry of the device itself.
+    let voters = membership.quorum_nodes.0.iter();
+    let voters = voters.filter(|node| node.id.0 != 0).map(|node| QuorumNode {
+        id: node.id,
+        state: node.state,
+    });
+    DeviceReport {
+        heading,
+        node: config.node,
+        cluster: config.cluster_name.to_text().0,
+        timeout_ms: config.timeout.0.into(),
+        sync_timeout_ms: config.sync_timeout.0.into(),
+        about: config.about.clone(),
+        configured: configured.collect(),
+        ring: membership.ring,
+        membership: membership.nodes.ids().collect(),
+        quorate: membership.quorate == Quorate::Yes,
+        quorum_nodes: voters.collect(),
+        expected_votes: membership.expected_votes,
+        server: server_choice(config, link),
+        link: link_report(link, wall),
+        cast: cast_report(&view, wall),
+        servers: backing_servers(&view, wall),
+        agreement: view.agreement(),
+        apart: apart.collect(),
+        other_programs: silent.copied().collect(),
+        heuristics: view.heuristics.report(&config.heuristics),
+        certificates: Vec::new(),
+        history: changes.collect(),
+    }
+}
+
+/// Returns a link that is connected if more than half of them are, and otherwise one that is not.
+fn typical_link<'a>(view: &View<'a>) -> &'a ServerLink {
+    let is_connected = view.reaches_majority();
+    let typical = view
+        .servers
+        .in_use()
+        .find(|link| link.is_running() == is_connected);
+    typical.unwrap_or(&view.servers[0])
+}
+
+fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
+    ServerChoice {
+        host: link.host().to_owned(),
+        port: config.port,
+        tls: config.tls,
+        algorithm: config.strategy.algorithm(),
+        tie_breaker: config.tie_breaker,
+        keep_active_partition: config.keep_active_partition == KeepActivePartition::Enabled,
+        connect_timeout_ms: config.connect_timeout.0.into(),
+        heartbeat_ms: config.heartbeat.0.into(),
+    }
+}
+
+/// Returns a report for each server. Empty if the node has only one server.
+fn backing_servers(view: &View<'_>, wall: Wall<'_>) -> Vec<BackingServer> {
+    let report = |link: &ServerLink| BackingServer {
+        host: link.host().to_owned(),
+        port: view.local.config.port,
+        vote: link.vote(),
+        link: link_report(link, wall),
+    };
+    let shown = view.servers.in_use().filter(|_| view.names_servers());
+    shown.map(report).collect()
+}
+
+fn link_report(link: &ServerLink, wall: Wall<'_>) -> LinkReport {
+    let session = link.session().filter(|_| link.is_running());
+    let lease = session.map(Session::lease);
+    LinkReport {
+        state: link.state(),
+        protection: session.map(|session| session.server().protection),
+        connected_at_ms: session.and_then(Session::running_since).map(wall),
+        echo_reply_at_ms: lease.and_then(|lease| lease.echo_reply_at()).map(wall),
+        lease_ends_at_ms: lease.map(|lease| wall(lease.end())),
+        heartbeat_ms: lease.map(|lease| lease.announced().0.into()),
+        has_lease: session.map(|session| session.server().lease),
+        connects: link.log().connects(),
+        last_failure: link.log().last_failure().map(|(at, reason)| LinkFailure {
+            at_ms: wall(*at),
+            text: reason.to_string(),
+        }),
+    }
+}
+
+fn cast_report(view: &View<'_>, wall: Wall<'_>) -> CastReport {
+    let (vote, last) = (current_vote(view), view.voter.last_poll());
+    CastReport {
+        vote,
+        active: matches!(vote, Vote::Ack | Vote::Nack),
+        interval_ms: view.local.config.cast_interval.0.into(),
+        last_poll_at_ms: last.map(|(at, _)| wall(at)),
+        last_poll_for: last.map(|(_, vote)| vote),
+    }
+}
+
+/// Returns the vote of this node.
+pub(super) fn current_vote(view: &View<'_>) -> Vote {
+    match view.names_servers() {
+        false => view.servers[0].vote(),
+        true if view.is_cast() => Vote::Ack,
+        true => Vote::Nack,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::{NodeId, NodeState, Protection, Vote, VoteReason};
+    use crate::client::tests::harness::{Bench, RING, vote_info};
+    use crate::client::{Link, LinkFault};
+    use crate::report::{ConnectionState, Moment};
+
+    fn report(bench: &Bench) -> DeviceReport {
+        let wall = |at: Time| Moment(at.as_millis());
+        device_report(&bench.node, Heading::of("test", Moment(0)), &wall)
+    }
+
+    #[test]
+    fn reports_connected_voting_node() {
+        let mut bench = Bench::running();
+        bench.receive(vote_info(1, Vote::Ack, RING));
+        let report = report(&bench);
+        assert_eq!(report.link.state, ConnectionState::Connected);
+        assert_eq!(report.link.protection, Some(Protection::Plain));
+        assert_eq!(report.link.connects, 1);
+        assert_eq!((report.cast.vote, report.cast.active), (Vote::Ack, true));
+        assert_eq!(report.cast.last_poll_for, Some(true));
+        let dead = QuorumNode {
+            id: NodeId(2),
+            state: Some(NodeState::Dead),
+        };
+        assert_eq!(report.quorum_nodes.last(), Some(&dead));
+    }
+
+    #[test]
+    fn reports_vote_changes_with_reasons() {
+        let mut bench = Bench::running();
+        bench.receive(vote_info(1, Vote::Ack, RING));
+        bench.link(Link::Down(LinkFault::Closed));
+        let report = report(&bench);
+        let [.., granted, lost] = report.history.as_slice() else {
+            panic!("two changes")
+        };
+        let change = |change: &VoteChange| (change.new, change.reason);
+        assert_eq!(change(granted), (Vote::Ack, VoteReason::ServerDecision));
+        assert_eq!(change(lost), (Vote::Nack, VoteReason::ServerLost));
+        assert_eq!(report.link.state, ConnectionState::Disconnected);
+    }
+
+    #[test]
+    fn reports_last_failure() {
+        let mut bench = Bench::backing_off();
+        let failure = |bench: &Bench| report(bench).link.last_failure.unwrap();
+        assert_eq!(failure(&bench).text, "Server closed connection");
+        bench.wait(5_000);
+        let refused = LinkFault::ConnectFailed("Connection refused".into());
+        bench.link(Link::Down(refused));
+        let at_ms = Moment(bench.now);
+        bench.wait(8_000);
+        let expected = LinkFailure {
+            at_ms,
+            text: "Can't connect to qnetd host. Connection refused".into(),
+        };
+        assert_eq!(failure(&bench), expected, "not the timeout that followed");
+    }
+}

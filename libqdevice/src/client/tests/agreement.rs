@@ -1,0 +1,463 @@
+//! The part of a node in the agreement on the servers.
+
+use crate::base::{NodeId, NodeList, Time, TlsSupport, Vote};
+use crate::client::tests::harness::{
+    RING, config_with_servers, init_reply, node, preinit_reply, vote_info,
+};
+use crate::client::{self, Action, Corosync, Event, Link, LinkFault, StartFacts, StoredAgreement};
+use crate::report::ConnectionState;
+use crate::wire::{
+    Agreement, Announcement, Arbiter, Message, MsgType, OptType, Relay, ReplyErrorCode,
+};
+use std::collections::BTreeSet;
+
+/// Node 1 of two nodes, and what it has stored.
+struct Node {
+    servers: client::Node,
+    stored: StoredAgreement,
+    now: u64,
+    /// Number of the other node's last announcement.
+    number: u64,
+    is_disk_full: bool,
+    /// Texts for the other node, with the indexes of the servers.
+    texts: Vec<(usize, Announcement)>,
+    votes: Vec<bool>,
+    /// Sequence number of the last message.
+    seq: u32,
+}
+
+impl Node {
+    /// Starts the node with these names in corosync.conf.
+    fn new(hosts: &[&str], stored: StoredAgreement) -> Self {
+        let servers = node(config_with_servers(hosts), StartFacts::default(), 7);
+        let servers = servers.agreeing(stored.clone(), 1_000);
+        let mut node = Self {
+            servers,
+            stored,
+            now: 1_000,
+            number: 1_000,
+            is_disk_full: false,
+            texts: Vec::new(),
+            votes: Vec::new(),
+            seq: 0,
+        };
+        let nodes = NodeList::of_ids([1]);
+        node.handle(Event::Corosync(Corosync::Membership { ring: RING, nodes }));
+        node
+    }
+
+    fn handle(&mut self, event: Event) {
+        let mut out = Vec::new();
+        let now = Time::from_millis(self.now);
+        self.servers.handle(now, event, &mut out);
+        self.perform(out);
+    }
+
+    fn link(&mut self, server: usize, link: Link) {
+        let mut out = Vec::new();
+        let now = Time::from_millis(self.now);
+        self.servers.handle_link(now, server, link, &mut out);
+        self.perform(out);
+    }
+
+    fn receive(&mut self, server: usize, message: Message) {
+        self.link(server, Link::Received(Ok(message)));
+    }
+
+    fn perform(&mut self, actions: Vec<(usize, Action)>) {
+        let mut storing = None;
+        for (server, action) in actions {
+            match action {
+                Action::StoreAgreement(state) => storing = Some(state),
+                Action::Confirm(Message::Relay(relay)) => {
+                    let text = relay.text.unwrap();
+                    let text = Announcement::from_text(&text).unwrap();
+                    assert_eq!(text.agreement, self.stored.agreement, "not stored");
+                    self.texts.push((server, text));
+                }
+                Action::Cast { vote, .. } => self.votes.push(vote),
+                Action::Send(message) => self.seq = message.seq().unwrap_or(self.seq),
+                Action::Connect
+                | Action::StartTls
+                | Action::Confirm(_)
+                | Action::SendGoodbye(_)
+                | Action::Limit { .. }
+                | Action::Disconnect
+                | Action::RunHeuristics { .. }
+                | Action::LeaveVote(_)
+                | Action::RememberServer(_)
+                | Action::Ready
+                | Action::Tell(_)
+                | Action::Exit { .. } => {}
+            }
+        }
+        if let Some(state) = storing {
+            if !self.is_disk_full {
+                self.stored = state;
+            }
+            self.handle(Event::AgreementStored(!self.is_disk_full));
+        }
+    }
+
+    fn connect(&mut self, server: usize, id: u64) {
+        self.start_handshake(server, 0);
+        let server_id = Relay {
+            server: Some(id),
+            ..Relay::default()
+        };
+        self.receive(server, Message::Relay(server_id));
+    }
+
+    /// Connects until the INIT reply, which has this error code.
+    fn start_handshake(&mut self, server: usize, error: u16) {
+        self.wait(1_000);
+        self.link(server, Link::Up);
+        self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
+        let mut accepted = init_reply(self.seq);
+        let options = accepted.supported_options.as_mut().unwrap();
+        options.push(OptType::Lease.number());
+        let messages = accepted.supported_messages.as_mut().unwrap();
+        messages.push(MsgType::Relay.number());
+        (accepted.error, accepted.run) = (Some(error), Some(9));
+        self.receive(server, Message::InitReply(accepted));
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.now += millis;
+        let mut out = Vec::new();
+        self.servers
+            .handle_timeout(Time::from_millis(self.now), &mut out);
+        self.perform(out);
+    }
+
+    fn vote(&mut self, server: usize, vote: Vote) {
+        self.receive(server, vote_info(1, vote, RING));
+    }
+
+    /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this node.
+    fn hear(&mut self, server: usize, hosts: &[(&str, u64)]) {
+        let agreement = self.stored.agreement.clone();
+        self.hear_agreement(server, hosts, agreement);
+    }
+
+    fn hear_agreement(&mut self, server: usize, hosts: &[(&str, u64)], agreement: Agreement) {
+        self.number += 1;
+        let announcement = Announcement {
+            number: self.number,
+            nodes: [NodeId(1), NodeId(2)].into(),
+            wanted: set(hosts),
+            is_ready: true,
+            agreement,
+            ..Announcement::default()
+        };
+        let relay = Relay {
+            node: Some(NodeId(2)),
+            text: Some(announcement.to_text()),
+            ..Relay::default()
+        };
+        self.receive(server, Message::Relay(relay));
+    }
+
+    fn sets(&self) -> &[BTreeSet<Arbiter>] {
+        &self.stored.agreement.sets
+    }
+}
+
+fn set(hosts: &[(&str, u64)]) -> BTreeSet<Arbiter> {
+    let arbiter = |(host, id): &(&str, u64)| Arbiter {
+        host: (*host).to_owned(),
+        id: Some(*id),
+    };
+    hosts.iter().map(arbiter).collect()
+}
+
+fn agreed_on(sets: &[&[(&str, u64)]]) -> StoredAgreement {
+    let agreement = Agreement {
+        step: 1,
+        sets: sets.iter().map(|hosts| set(hosts)).collect(),
+        ..Agreement::default()
+    };
+    StoredAgreement {
+        agreement,
+        ..StoredAgreement::default()
+    }
+}
+
+#[test]
+fn nodes_with_one_arbiter_agree_at_once() {
+    let mut node = Node::new(&["a"], StoredAgreement::default());
+    node.connect(0, 5);
+    assert_eq!(node.texts.len(), 1, "with the identity");
+    node.hear(0, &[("a", 5)]);
+    assert_eq!(node.sets(), [set(&[("a", 5)])]);
+    node.hear(0, &[("a", 5)]);
+    let (sent, step) = (node.texts.len(), node.stored.agreement.step);
+    node.vote(0, Vote::Ack);
+    node.hear(0, &[("a", 5)]);
+    assert_eq!((node.texts.len(), node.stored.agreement.step), (sent, step));
+    assert!(!node.servers.view().names_servers() && node.votes.last() == Some(&true));
+    assert_eq!(node.servers.view().agreeing.unwrap().next_deadline(), None);
+}
+
+/// In a split, the node with the vote gets a shorter list.
+#[test]
+fn shorter_list_does_not_count_alone() {
+    let three = [("a", 5), ("b", 5), ("c", 5)];
+    let mut node = Node::new(&["a"], agreed_on(&[&three]));
+    assert_eq!(node.servers.hosts().count(), 3);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&false));
+    node.connect(1, 5);
+    node.vote(1, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+}
+
+#[test]
+fn moves_to_new_arbiter_with_other_node() {
+    let mut node = Node::new(&["b"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 6);
+    node.connect(1, 5);
+    node.vote(1, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+    node.hear(0, &[("b", 6)]);
+    assert_eq!(node.sets().len(), 1, "b does not back the vote yet");
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.sets(), [set(&[("a", 5)]), set(&[("b", 6)])]);
+    node.vote(1, Vote::Nack);
+    assert_eq!(node.votes.last(), Some(&false), "both are needed");
+    node.hear(0, &[("b", 6)]);
+    assert_eq!(node.sets(), [set(&[("b", 6)])]);
+    assert_eq!(node.votes.last(), Some(&true));
+    assert_eq!(
+        node.servers.view().servers.in_use().count(),
+        1,
+        "a is not needed"
+    );
+}
+
+#[test]
+fn follows_agreement_on_unknown_arbiter() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+    let mut next = agreed_on(&[&[("b", 6)]]).agreement;
+    next.take_overs = 1;
+    node.hear_agreement(0, &[("b", 6)], next);
+    assert_eq!(node.votes.last(), Some(&false));
+    node.connect(1, 6);
+    node.vote(1, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+}
+
+#[test]
+fn other_server_with_same_name_does_not_count() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    node.link(0, Link::Down(LinkFault::Closed));
+    node.connect(0, 6);
+    assert_eq!(node.votes.last(), Some(&false));
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&false));
+    node.receive(
+        0,
+        Message::Relay(Relay {
+            take_over: true,
+            ..Relay::default()
+        }),
+    );
+    assert_eq!(
+        node.sets(),
+        [set(&[("a", 5)])],
+        "another node may have a vote"
+    );
+    node.wait(12_000);
+    assert_eq!(node.sets(), [set(&[("a", 6)])]);
+}
+
+#[test]
+fn old_arbiter_returns_while_take_over_is_stored() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.wait(20_000);
+    let take_over = Message::Relay(Relay {
+        take_over: true,
+        ..Relay::default()
+    });
+    node.connect(0, 6);
+    let (now, mut out) = (Time::from_millis(node.now), Vec::new());
+    let link = Link::Received(Ok(take_over));
+    node.servers.handle_link(now, 0, link, &mut out);
+    let stores = |(_, action): &(usize, Action)| matches!(action, Action::StoreAgreement(_));
+    assert!(out.iter().any(stores), "{out:?}");
+    node.connect(1, 5);
+    node.handle(Event::AgreementStored(true));
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+}
+
+/// The arbiter has got a new name in corosync.conf of this node.
+#[test]
+fn server_counts_under_its_new_name() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&false));
+    let duplicate = ReplyErrorCode::DuplicateNodeId.number();
+    node.start_handshake(1, duplicate);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+    node.vote(0, Vote::Nack);
+    assert_eq!(node.votes.last(), Some(&false));
+}
+
+#[test]
+fn kept_vote_ends_when_server_decides_again() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.connect(1, 5);
+    node.vote(1, Vote::Ack);
+    node.link(1, Link::Down(LinkFault::Closed));
+    assert_eq!(node.votes.last(), Some(&true));
+    node.connect(0, 5);
+    assert_eq!(node.votes.last(), Some(&true));
+    node.vote(0, Vote::Nack);
+    assert_eq!(node.votes.last(), Some(&false));
+}
+
+#[test]
+fn finds_node_that_uses_a_copy_of_the_server() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    let nodes = NodeList::of_ids([1, 2]);
+    node.handle(Event::Corosync(Corosync::Membership { ring: RING, nodes }));
+    let apart = |node: &Node| {
+        let nodes = node.servers.view().observer.apart().keys();
+        nodes.map(|node| node.0).collect::<Vec<_>>()
+    };
+    assert_eq!(apart(&node), [0; 0]);
+    node.connect(0, 5);
+    assert_eq!(apart(&node), [2]);
+    node.hear(0, &[("a", 5)]);
+    assert_eq!(apart(&node), [0; 0]);
+    let gone = Relay {
+        node: Some(NodeId(2)),
+        text: Some(Vec::new()),
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(gone));
+    assert_eq!(apart(&node), [2]);
+}
+
+/// The other node has been installed again, and its clock is slow.
+#[test]
+fn hears_returning_node_with_lower_numbers() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 5);
+    node.number += 3_600_000;
+    node.hear(0, &[("a", 5)]);
+    let gone = Relay {
+        node: Some(NodeId(2)),
+        text: Some(Vec::new()),
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(gone));
+    node.number -= 3_600_000;
+    let mut next = agreed_on(&[&[("b", 6)]]).agreement;
+    next.step = 2;
+    node.hear_agreement(0, &[("b", 6)], next);
+    assert_eq!(node.sets(), [set(&[("b", 6)])]);
+}
+
+/// The other node has taken over with another arbiter.
+#[test]
+fn newer_agreement_counts_before_it_is_stored() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.is_disk_full = true;
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    let mut next = agreed_on(&[&[("b", 6)]]).agreement;
+    next.take_overs = 1;
+    node.hear_agreement(0, &[("b", 6)], next);
+    assert_eq!(node.votes.last(), Some(&false));
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&false));
+}
+
+#[test]
+fn full_disk_keeps_agreement_and_tries_again() {
+    let mut node = Node::new(&["a"], StoredAgreement::default());
+    node.is_disk_full = true;
+    node.connect(0, 5);
+    node.hear(0, &[("a", 5)]);
+    assert_eq!(node.sets(), []);
+    node.is_disk_full = false;
+    node.hear(0, &[("a", 5)]);
+    assert_eq!(node.sets(), []);
+    node.wait(10_000);
+    assert_eq!(node.sets(), [set(&[("a", 5)])]);
+}
+
+#[test]
+fn relay_before_admission_ends_connection() {
+    let agreed = agreed_on(&[&[("a", 5)]]);
+    let mut node = Node::new(&["a"], agreed.clone());
+    node.link(0, Link::Up);
+    let mut next = agreed_on(&[&[("b", 6)]]).agreement;
+    next.take_overs = 1;
+    node.hear_agreement(0, &[("b", 6)], next);
+    assert_eq!(node.stored, agreed);
+    assert_eq!(
+        node.servers.view().servers[0].state(),
+        ConnectionState::Disconnected
+    );
+    node.wait(5_000);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&true));
+}
+
+#[test]
+fn early_init_reply_gives_server_no_other_name() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.connect(0, 5);
+    node.link(1, Link::Up);
+    let mut duplicate = init_reply(1);
+    duplicate.error = Some(ReplyErrorCode::DuplicateNodeId.number());
+    duplicate.run = Some(9);
+    node.receive(1, Message::InitReply(duplicate));
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.votes.last(), Some(&false));
+}
+
+#[test]
+fn take_over_is_stored_when_disk_recovers() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.wait(20_000);
+    node.connect(0, 6);
+    node.is_disk_full = true;
+    let take_over = Relay {
+        take_over: true,
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(take_over));
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+    node.is_disk_full = false;
+    node.wait(10_000);
+    assert_eq!(node.sets(), [set(&[("new", 6)])]);
+}
+
+/// The old arbiter may have answered an absent node until this process started.
+#[test]
+fn take_over_waits_for_lease_after_start() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.wait(10_000);
+    node.connect(0, 6);
+    let take_over = Relay {
+        take_over: true,
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(take_over));
+    node.wait(999);
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+    node.wait(1);
+    assert_eq!(node.sets(), [set(&[("new", 6)])]);
+}

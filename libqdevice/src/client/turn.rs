@@ -1,0 +1,79 @@
+//! Context that the parts of a node share during one call.
+
+use super::config::ClientConfig;
+use super::event::Action;
+use super::membership::Membership;
+use super::notice::Notice;
+use crate::base::{Millis, Time, Vote};
+use crate::wire::Message;
+
+/// Facts about this node that its links, arbiters and voter read. Only the node changes them.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Local {
+    pub(super) config: ClientConfig,
+    pub(super) membership: Membership,
+    /// Random number of this process.
+    pub(super) run: u64,
+    /// `None` if this node takes no part in the agreement.
+    pub(super) agreed: Option<Agreed>,
+}
+
+/// Part of the agreement that concerns every link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Agreed {
+    /// Longest heartbeat interval of all nodes.
+    pub(super) longest_heartbeat: Millis,
+    /// Whether the nodes have agreed on the servers that count.
+    pub(super) on_servers: bool,
+}
+
+impl Local {
+    /// Whether the algorithm lets this node keep its vote without a server.
+    pub(super) fn keeps_vote(&self) -> bool {
+        let (strategy, quorate) = (self.config.strategy, self.membership.quorate);
+        strategy.vote_when_disconnected(quorate, self.config.wait_for_all) == Vote::NoChange
+    }
+}
+
+/// One call of the node: its time, and the resulting actions with the indexes of their servers.
+pub(super) struct Turn<'a> {
+    pub(super) now: Time,
+    pub(super) local: &'a Local,
+    /// Server that the next actions concern.
+    pub(super) server: usize,
+    pub(super) actions: &'a mut Actions,
+}
+
+pub(super) type Actions = Vec<(usize, Action)>;
+
+impl<'a> Turn<'a> {
+    pub(super) const fn new(now: Time, local: &'a Local, actions: &'a mut Actions) -> Self {
+        Self {
+            now,
+            local,
+            server: 0,
+            actions,
+        }
+    }
+
+    /// Returns the context for the link to this server.
+    pub(super) const fn of(&mut self, server: usize) -> Turn<'_> {
+        Turn {
+            actions: self.actions,
+            server,
+            ..*self
+        }
+    }
+
+    pub(super) fn act(&mut self, action: Action) {
+        self.actions.push((self.server, action));
+    }
+
+    pub(super) fn send(&mut self, message: Message) {
+        self.act(Action::Send(message));
+    }
+
+    pub(super) fn tell(&mut self, notice: Notice) {
+        self.act(Action::Tell(notice));
+    }
+}
