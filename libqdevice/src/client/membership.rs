@@ -21,9 +21,10 @@ impl Membership {
         self.ring.unwrap_or_default()
     }
 
-    /// Whether the members need the vote of the device to be quorate. Assumes one vote for each node.
-    pub(super) fn needs_device(&self) -> bool {
-        self.nodes.ids().count() * 2 <= usize::try_from(self.expected_votes).unwrap_or(usize::MAX)
+    /// Whether the members need the vote of the device to be quorate.
+    pub(super) fn needs_device(&self, config: &ClientConfig) -> bool {
+        let votes = |node| u64::from(config.node_votes.get(&node).copied().unwrap_or(1));
+        self.nodes.ids().map(votes).sum::<u64>() * 2 <= u64::from(self.expected_votes)
     }
 
     /// Whether all configured nodes are members, and the partition is quorate without the device's
@@ -41,5 +42,25 @@ impl Membership {
                 .nodes
                 .ids()
                 .all(|node| self.nodes.ids().any(|member| member == node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::config::tests::cmap;
+    use crate::client::{CmapValue, QdeviceSettings};
+
+    #[test]
+    fn members_count_with_their_votes() {
+        let heavy = cmap(&[("nodelist.node.0.quorum_votes", Some(CmapValue::U32(3)))]);
+        let config = ClientConfig::from_cmap(&heavy, &QdeviceSettings::default()).unwrap();
+        let alone = |node| Membership {
+            nodes: NodeList::of_ids([node]),
+            expected_votes: 5,
+            ..Membership::default()
+        };
+        assert!(!alone(1).needs_device(&config));
+        assert!(alone(2).needs_device(&config));
     }
 }

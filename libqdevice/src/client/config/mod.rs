@@ -27,7 +27,8 @@ use crate::base::{
 use crate::settings::{bool_word, number};
 use crate::vote::{Strategy, WaitForAll};
 use heuristics::in_range;
-use node_list::configured_nodes;
+use node_list::{configured_nodes, node_votes};
+use std::collections::BTreeMap;
 
 /// Validated configuration of the client, from corosync.conf and the option `-S`. [C: qdevice-net-instance.c,
 /// qdevice-instance.c]
@@ -76,6 +77,8 @@ pub struct ClientConfig {
     pub nodes: NodeList,
     /// Names of these nodes, as far as they are known.
     pub names: NodeNames,
+    /// Votes of these nodes. A missing one has one vote.
+    pub node_votes: BTreeMap<NodeId, u32>,
     pub about: AboutNode,
     pub heuristics: HeuristicsPlan,
     pub start_keys: StartKeys,
@@ -89,6 +92,8 @@ pub struct ClusterConfig {
     pub nodes: NodeList,
     /// Names of these nodes, as far as they are known.
     pub names: NodeNames,
+    /// Votes of these nodes. A missing one has one vote.
+    pub node_votes: BTreeMap<NodeId, u32>,
     pub about: AboutNode,
     /// Poll timeouts, or the reason why they are invalid.
     pub timeouts: Result<PollTimeouts, ConfigFault>,
@@ -167,6 +172,7 @@ impl ClientConfig {
             max_reply_size: settings.net_max_msg_receive_size,
             nodes,
             names: node_names(cmap),
+            node_votes: node_votes(cmap),
             about: about_node(cmap),
             heuristics,
             start_keys: StartKeys::from_cmap(cmap),
@@ -184,6 +190,7 @@ impl ClientConfig {
         if !same_nodes(&self.nodes, &new.nodes) {
             (self.nodes, self.about) = (new.nodes, new.about);
         }
+        self.node_votes = new.node_votes;
         // The server learns them with the next connection.
         self.names.update(&new.names);
         if let Ok(timeouts) = new.timeouts {
@@ -255,6 +262,7 @@ impl ClusterConfig {
         Ok(Self {
             nodes: configured_nodes(cmap)?,
             names: node_names(cmap),
+            node_votes: node_votes(cmap),
             about: about_node(cmap),
             timeouts,
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
@@ -450,7 +458,7 @@ pub(super) mod tests {
             ("nodelist.node.1.nodeid", Some(CmapValue::U32(2))),
         ];
         let all = keys.into_iter().chain(changes.iter().cloned());
-        let all: std::collections::BTreeMap<_, _> = all.collect();
+        let all: BTreeMap<_, _> = all.collect();
         all.into_iter()
             .filter_map(|(key, value)| Some((key, value?)))
             .collect()

@@ -2,7 +2,7 @@
 
 use super::{CmapSnapshot, CmapValue, ConfigFault};
 use crate::base::{NodeId, NodeInfo, NodeList, NodeName, NodeNames};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// Reads the nodes from `nodelist.node.*`, in cmap's order and without duplicate ids.
@@ -41,6 +41,15 @@ pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
         Some((id, NodeName::new(name.as_bytes())))
     };
     positions(cmap).filter_map(name).collect()
+}
+
+/// Reads the votes of the nodes that have `quorum_votes`.
+pub(super) fn node_votes(cmap: &CmapSnapshot) -> BTreeMap<NodeId, u32> {
+    let votes = |position| {
+        let votes = cmap.u32(&key(position, "quorum_votes"))?;
+        Some((node_id(cmap, position).ok()?, votes))
+    };
+    positions(cmap).filter_map(votes).collect()
 }
 
 /// Whether two lists contain the same nodes in any order.

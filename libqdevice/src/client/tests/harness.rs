@@ -37,6 +37,7 @@ pub(in crate::client) fn cluster_config() -> ClusterConfig {
     ClusterConfig {
         nodes: config.nodes,
         names: config.names,
+        node_votes: config.node_votes,
         about: config.about,
         timeouts: Ok(PollTimeouts {
             normal: config.timeout,
