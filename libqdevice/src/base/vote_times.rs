@@ -42,6 +42,11 @@ pub fn silent(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 15) / 10)
 }
 
+/// Returns the longest heartbeat with which the server gives up a silent node a second before `limit`.
+pub fn heartbeat_within(limit: Millis) -> Millis {
+    millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / 15)
+}
+
 /// Returns how long the server waits for the vote of a C node, after its last message.
 ///
 /// The C node withdraws its vote after up to two heartbeats. If it is killed just before that, votequorum keeps the vote for

@@ -73,6 +73,26 @@ impl Value for Millis {
     }
 }
 
+/// A time that the program derives unless it is set.
+impl Value for Option<Millis> {
+    type Limits = RangeInclusive<u32>;
+
+    fn parse(text: &str, limits: &Self::Limits) -> Option<Self> {
+        let is_derived = text == "auto";
+        is_derived
+            .then_some(None)
+            .or_else(|| Millis::parse(text, limits).map(Some))
+    }
+
+    fn show(&self) -> String {
+        self.map_or_else(|| "auto".to_owned(), |time| time.show())
+    }
+
+    fn values(limits: &Self::Limits) -> String {
+        format!("{}, or auto", Millis::values(limits))
+    }
+}
+
 /// Setting with a few possible values.
 pub trait Choice: PartialEq + Copy + 'static {
     /// Word of each value.

@@ -30,6 +30,9 @@ impl Plan {
             Algorithm::Test | Algorithm::FfSplit | Algorithm::Lms => 3 + rng.index(3),
         };
         let mut plan = Self::quiet(seed, algorithm, nodes);
+        if seed % 3 == 0 {
+            plan.settings = "net_adaptive_heartbeat_interval=2000".into();
+        }
         plan.tie_breaker = match rng.below(4) {
             0 => TieBreaker::Highest,
             1 => TieBreaker::Node(NodeId(

@@ -37,11 +37,13 @@ pub struct CmapSnapshot {
 
 impl CmapSnapshot {
     /// Prefixes of the keys that the client reads.
-    pub const PREFIXES: [&str; 6] = [
+    pub const PREFIXES: [&str; 8] = [
         "logging.",
         "nodelist.",
         "quorum.device.",
         "quorum.wait_for_all",
+        "runtime.config.totem.consensus",
+        "runtime.config.totem.token",
         "runtime.votequorum.",
         "totem.",
     ];

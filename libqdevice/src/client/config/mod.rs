@@ -99,6 +99,8 @@ pub struct ClusterConfig {
     pub timeouts: Result<PollTimeouts, ConfigFault>,
     /// Heartbeat interval derived from `timeouts`.
     pub heartbeat: Millis,
+    /// Heartbeat interval while the cluster is quorate without the device, unless `heartbeat` is shorter.
+    pub short_heartbeat: Option<Millis>,
     /// Heuristics settings, or the reason why they are invalid.
     pub heuristics: Result<HeuristicsPlan, ConfigFault>,
     pub start_keys: StartKeys,
@@ -166,7 +168,8 @@ impl ClientConfig {
             keep_active_partition: keep_active_partition(cmap)?,
             device_votes: cmap.u32("quorum.device.votes"),
             heartbeat,
-            short_heartbeat: short_heartbeat(heartbeat, settings),
+            short_heartbeat: short_heartbeat(cmap, timeouts.sync, settings)
+                .filter(|short| *short < heartbeat),
             cast_interval: timeouts.cast_interval(),
             min_request_size: settings.net_min_msg_send_size,
             max_reply_size: settings.net_max_msg_receive_size,
@@ -197,6 +200,7 @@ impl ClientConfig {
             // With a longer timeout, votequorum keeps the vote of a killed process for longer. The heartbeat then grows too, so
             // that the server waits longer. A shorter heartbeat needs a restart, as in C.
             self.heartbeat = self.heartbeat.max(new.heartbeat);
+            self.short_heartbeat = new.short_heartbeat.filter(|short| *short < self.heartbeat);
             (self.timeout, self.sync_timeout) = (timeouts.normal, timeouts.sync);
             self.cast_interval = timeouts.cast_interval();
         }
@@ -258,7 +262,10 @@ impl ClusterConfig {
         let mut notices = Vec::new();
         let heuristics = heuristics(cmap, settings, &mut notices);
         let timeouts = poll_timeouts(cmap);
-        let normal = timeouts.as_ref().map_or(Millis(0), |all| all.normal);
+        let (normal, sync) = timeouts
+            .as_ref()
+            .map(|all| (all.normal, all.sync))
+            .unwrap_or_default();
         Ok(Self {
             nodes: configured_nodes(cmap)?,
             names: node_names(cmap),
@@ -266,6 +273,7 @@ impl ClusterConfig {
             about: about_node(cmap),
             timeouts,
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
+            short_heartbeat: short_heartbeat(cmap, sync, settings),
             heuristics,
             start_keys: StartKeys::from_cmap(cmap),
             notices,
@@ -318,11 +326,23 @@ fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Noti
     used
 }
 
-/// Returns the short heartbeat. `None` if it would not be shorter than `heartbeat`.
-fn short_heartbeat(heartbeat: Millis, settings: &QdeviceSettings) -> Option<Millis> {
-    let least = settings.net_heartbeat_interval_min;
-    let short = settings.net_adaptive_heartbeat_interval.max(least);
-    (settings.net_adaptive_heartbeat && short < heartbeat).then_some(short)
+/// Returns the heartbeat while all nodes are together. `None` if it must not be shortened.
+///
+/// The time until a failover is also the longest outage that costs no vote. So the default is as long as possible, to ride out
+/// what the C programs do. But the server must give up a dead node before votequorum stops waiting for the survivor's poll.
+fn short_heartbeat(
+    cmap: &CmapSnapshot,
+    sync_timeout: Millis,
+    settings: &QdeviceSettings,
+) -> Option<Millis> {
+    let totem = |name| {
+        cmap.u32(&format!("runtime.config.totem.{name}"))
+            .unwrap_or(0)
+    };
+    let ring = totem("token").saturating_add(totem("consensus"));
+    let longest = vote_times::heartbeat_within(Millis(ring.saturating_add(sync_timeout.0)));
+    let short = settings.net_adaptive_heartbeat_interval.unwrap_or(longest);
+    (settings.net_adaptive_heartbeat).then_some(short.max(settings.net_heartbeat_interval_min))
 }
 
 fn tls(cmap: &CmapSnapshot) -> Result<TlsSupport, ConfigFault> {
@@ -684,16 +704,42 @@ pub(super) mod tests {
         let short = |interval, min, adaptive| {
             let settings = QdeviceSettings {
                 net_adaptive_heartbeat: adaptive,
-                net_adaptive_heartbeat_interval: Millis(interval),
+                net_adaptive_heartbeat_interval: Some(Millis(interval)),
                 net_heartbeat_interval_min: Millis(min),
                 ..QdeviceSettings::default()
             };
-            short_heartbeat(Millis(8_000), &settings)
+            ClientConfig::from_cmap(&cmap(&[]), &settings)
+                .unwrap()
+                .short_heartbeat
         };
         assert_eq!(short(2_000, 1_000, true), Some(Millis(2_000)));
         assert_eq!(short(2_000, 3_000, true), Some(Millis(3_000)));
         assert_eq!(short(8_000, 1_000, true), None);
         assert_eq!(short(2_000, 1_000, false), None);
+    }
+
+    #[test]
+    fn heartbeat_is_short_only_for_short_sync_timeout() {
+        let short = |sync_timeout| {
+            let keys = [
+                ("runtime.config.totem.token", 3_000),
+                ("runtime.config.totem.consensus", 3_600),
+                ("quorum.device.sync_timeout", sync_timeout),
+            ];
+            let keys = keys.map(|(key, value)| (key, Some(CmapValue::U32(value))));
+            let mut reloaded = read(&[]).unwrap();
+            reloaded.reload(
+                ClusterConfig::from_cmap(&cmap(&keys), &QdeviceSettings::default()).unwrap(),
+            );
+            assert_eq!(
+                reloaded.short_heartbeat,
+                read(&keys).unwrap().short_heartbeat
+            );
+            reloaded.short_heartbeat
+        };
+        assert_eq!(short(30_000), None);
+        // The server gives up a dead node after 10.6 s, votequorum the survivor after 11.6 s.
+        assert_eq!(short(5_000), Some(Millis(7_066)));
     }
 
     #[test]

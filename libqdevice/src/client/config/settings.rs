@@ -71,8 +71,9 @@ settings! {
         net_heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
         /// Whether to use a short heartbeat while all nodes are members. Not in the C program.
         net_adaptive_heartbeat: bool = true;
-        /// Short heartbeat, in milliseconds. Not in the C program.
-        net_adaptive_heartbeat_interval: Millis = Millis(2000), 500..=u32::MAX;
+        /// Short heartbeat, in milliseconds. It makes failover faster, but shorter outages then stop the service. With auto it is
+        /// short only if corosync would not wait for the server otherwise. Not in the C program.
+        net_adaptive_heartbeat_interval: Option<Millis> = None, 500..=u32::MAX;
         /// Shortest connect timeout that can be configured, in milliseconds.
         net_min_connect_timeout: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest connect timeout that can be configured, in milliseconds.
@@ -170,7 +171,7 @@ mod tests {
                 "net_heartbeat_interval_min=1000",
                 "net_heartbeat_interval_max=120000",
                 "net_adaptive_heartbeat=on",
-                "net_adaptive_heartbeat_interval=2000",
+                "net_adaptive_heartbeat_interval=auto",
                 "net_min_connect_timeout=1000",
                 "net_max_connect_timeout=120000",
                 "net_test_algorithm_enabled=off",

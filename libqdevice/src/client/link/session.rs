@@ -1,8 +1,8 @@
 //! Messages after the server has accepted this node: reports, votes and heartbeats.
 //!
 //! The heartbeat has two lengths:
-//! - Short while the cluster is quorate without the device. An isolated node is then detected sooner, and a lost vote does no
-//!   harm.
+//! - Short while the cluster is quorate without the device. An isolated node is then detected sooner. By default it is not
+//!   shorter, because an outage beyond the lease stops the service.
 //! - Normal, as in C, while quorum may depend on the vote. Short network failures then do not cost the vote.
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
@@ -223,9 +223,10 @@ impl Session {
         let may_shorten = self.running_since.is_some()
             && self.lease.may_shorten()
             && turn.local.membership.is_quorate_without_device(config);
-        let is_allowed = |short: &Millis| may_shorten && round_trip <= u64::from(short.0) / 4;
-        if let Some(short) = config.short_heartbeat.filter(is_allowed) {
-            self.announce(short, turn);
+        // A reload may have ended the short heartbeat.
+        let wanted = config.short_heartbeat.unwrap_or(config.heartbeat);
+        if may_shorten && round_trip <= u64::from(wanted.0) / 4 {
+            self.announce(wanted, turn);
         }
         Ok(Some(News::Echo))
     }

@@ -44,6 +44,7 @@ pub(in crate::client) fn cluster_config() -> ClusterConfig {
             sync: config.sync_timeout,
         }),
         heartbeat: config.heartbeat,
+        short_heartbeat: config.short_heartbeat,
         heuristics: Ok(config.heuristics),
         start_keys: config.start_keys,
         notices: Vec::new(),

@@ -20,6 +20,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             isolate,
         ),
         Scenario::new(
+            "isolate1-short",
+            "like isolate1, but sooner, with a short heartbeat of our qdevice",
+            |stage| isolate_with(stage, "2000", Duration::from_secs(6)),
+        ),
+        Scenario::new(
             "steady-split",
             "in a split, the node with the vote loses qnetd: the other takes over",
             |stage| steady_split(stage, Algorithm::FfSplit, Device::default()),
@@ -36,8 +41,18 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 ///
 /// Node 1 must lose its quorum before node 2 becomes quorate, unless both daemons are C programs.
 pub(super) fn isolate(stage: &Stage<'_>) -> Result<Outcome> {
+    // The server gives up a node after 12 s.
+    isolate_with(stage, "auto", Duration::from_secs(15))
+}
+
+/// Like [`isolate`]. Our qdevice has this short `heartbeat`, and node 2 must then be quorate within `limit`.
+fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<Outcome> {
     let device = Device::with_default_times();
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
+        if stage.pairing.qdevice == Side::Ours {
+            let setting = format!("net_adaptive_heartbeat_interval={heartbeat}");
+            cluster.set_qdevice_options(&["-f", "-d", "-S", &setting]);
+        }
         cluster.boot()?;
         if stage.pairing.qdevice == Side::Ours {
             // The short heartbeat interval starts with the second echo reply.
@@ -54,7 +69,7 @@ pub(super) fn isolate(stage: &Stage<'_>) -> Result<Outcome> {
         outcome.add("node 2 in", taken.since(cut));
         outcome.add("node 1 out", out.since(cut));
         if stage.pairing.qdevice == Side::Ours {
-            ensure!(taken.since(cut) < SOON, "node 2 took over late");
+            ensure!(taken.since(cut) < limit, "node 2 took over late");
         }
         if [stage.pairing.qdevice, stage.pairing.qnetd].contains(&Side::Ours) {
             let last = cluster.votes().last(1, |s| s.has(Flag::Quorate));
@@ -68,9 +83,6 @@ pub(super) fn isolate(stage: &Stage<'_>) -> Result<Outcome> {
         Ok(())
     })
 }
-
-/// Time limit for node 2 to become quorate with our qdevice. The C programs need twice as long.
-const SOON: Duration = Duration::from_secs(6);
 
 /// Separates two nodes, then cuts the connection between qnetd and the node with the vote.
 ///

@@ -1,0 +1,64 @@
+//! By default, an outage that the C programs ride out does not cost the vote.
+//!
+//! The C server gives up a silent node after 4 to 12 s, depending on the time of its last heartbeat.
+
+use libqdevice::base::Algorithm;
+use sim::FaultKind::{self, Crash, Cut, Partition};
+use sim::{Fault, Flaw, Plan, World};
+
+const START: u64 = 30_000;
+
+/// Returns whether node 1 withdraws its vote after these faults, each with its duration in milliseconds.
+fn withdraws(seed: u64, settings: &str, faults: &[(u64, FaultKind)]) -> bool {
+    let mut plan = Plan::quiet(seed, Algorithm::FfSplit, 2);
+    (plan.token, plan.faults_end) = (3_000, 60_000);
+    plan.settings = settings.into();
+    // The faults begin at different times between two echoes.
+    let at = START + seed * 130;
+    let fault = |(duration, kind)| Fault { at, duration, kind };
+    plan.faults = faults.iter().cloned().map(fault).collect();
+    let outcome = World::new(&plan, Flaw::None).traced().run();
+    assert_eq!(outcome.violation, None, "{plan}");
+    let mut lines = outcome
+        .trace
+        .iter()
+        .skip_while(|line| !line.contains("begins"));
+    lines.any(|line| line.contains("node 1 casts false"))
+}
+
+const fn cut(node: usize) -> FaultKind {
+    Cut {
+        node,
+        up: true,
+        down: true,
+    }
+}
+
+/// Returns the outages of everything, of node 2, and of the way to the arbiter while node 2 dies.
+fn outages(millis: u64) -> [Vec<(u64, FaultKind)>; 3] {
+    let split = (millis, Partition(vec![0, 1]));
+    [
+        vec![split.clone(), (millis, cut(0)), (millis, cut(1))],
+        vec![split, (millis, cut(1))],
+        vec![(u64::MAX, Crash(1)), (millis, cut(0))],
+    ]
+}
+
+#[test]
+fn outage_of_9_s_keeps_vote() {
+    for seconds in 1..=9 {
+        for (seed, faults) in (0..).zip(outages(seconds * 1_000)) {
+            assert!(!withdraws(seed + seconds, "", &faults), "{faults:?}");
+        }
+    }
+}
+
+#[test]
+fn short_heartbeat_does_not_ride_out_7_s() {
+    let [everything, ..] = outages(7_000);
+    assert!(withdraws(
+        0,
+        "net_adaptive_heartbeat_interval=2000",
+        &everything
+    ));
+}
