@@ -348,7 +348,7 @@ content! {
 }
 
 content! {
-    /// Text from one node to all other nodes of its cluster. The server passes it on without reading it.
+    /// Text from one node to all other nodes of its cluster. The server passes it on unchanged.
     ///
     /// Sent only if client and server both list [`MsgType::Relay`] as supported.
     pub struct Relay {
