@@ -14,6 +14,7 @@ use crate::wire::{
 use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "most steps are events")]
 enum Step {
     Handle(Event),
     Wait(u64),

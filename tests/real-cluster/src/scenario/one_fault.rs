@@ -88,7 +88,7 @@ fn last_node(
         let began = Moment::now();
         fault(cluster)?;
         interrupt::pause(cluster.conf().device.timeout * 2)?;
-        add_outage(stage, cluster, outcome, began)
+        add_outage(stage, cluster, outcome, began, SYNC)
     })
 }
 
@@ -128,8 +128,6 @@ fn node_dies_while_server_restarts(stage: &Stage<'_>) -> Result<Outcome> {
     };
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.boot()?;
-        // Long enough for the short heartbeat.
-        interrupt::pause(Duration::from_secs(5))?;
         let began = Moment::now();
         let qnetd = cluster.take_qnetd()?;
         qnetd.terminate()?;
@@ -138,22 +136,30 @@ fn node_dies_while_server_restarts(stage: &Stage<'_>) -> Result<Outcome> {
         interrupt::pause(Duration::from_secs(2))?;
         cluster.start_qnetd(&[])?;
         interrupt::pause(cluster.conf().device.timeout * 2)?;
-        add_outage(stage, cluster, outcome, began)
+        // corosync waits until the server has given up node 2. A lost quorum would not return.
+        add_outage(
+            stage,
+            cluster,
+            outcome,
+            began,
+            SYNC + Duration::from_secs(12),
+        )
     })
 }
 
-/// Adds the time for which node 1 was not quorate. It must be 0 with our programs.
+/// Adds the time for which node 1 was not quorate. With our programs it must be below `limit`.
 fn add_outage(
     stage: &Stage<'_>,
     cluster: &Cluster,
     outcome: &mut Outcome,
     began: Moment,
+    limit: Duration,
 ) -> Result<()> {
     let lost = time_without_quorum(cluster, 1, began);
     outcome.add("without quorum", lost);
     let is_ours = [stage.pairing.qdevice, stage.pairing.qnetd] == [Side::Ours; 2];
     ensure!(
-        !is_ours || lost < SYNC,
+        !is_ours || lost < limit,
         "node 1 was not quorate for {lost:?}"
     );
     Ok(())
@@ -252,7 +258,7 @@ fn node_lists_differ(stage: &Stage<'_>) -> Result<Outcome> {
         let (left, right) = ([1, 2, 3].map(Place::Node), [4, 5].map(Place::Node));
         let began = cluster.cut(&left, &right)?;
         interrupt::pause(Duration::from_secs(60))?;
-        add_outage(stage, cluster, outcome, began)
+        add_outage(stage, cluster, outcome, began, SYNC)
     })
 }
 
