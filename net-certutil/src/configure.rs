@@ -35,7 +35,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         return Err(Failure::usage("All servers must use the same port"));
     }
     let hosts: Vec<&str> = servers.iter().map(|(host, _)| &**host).collect();
-    let change = Change::prepare(env, &hosts.join(", "), port)?;
+    let change = Change::prepare(env, &hosts.join(","), port)?;
     for (host, port) in &servers {
         check_server(env, host, *port)?;
     }

@@ -274,7 +274,7 @@ impl NodeConf {
             cluster: conf
                 .key("totem.cluster_name")
                 .map(|key| key.value.to_owned()),
-            host: conf.text("quorum.device.net.host"),
+            host: conf.servers(),
             port: conf.text("quorum.device.net.port"),
             tls: conf.text("quorum.device.net.tls"),
             is_alone: lists("nodelist.node.0.") && !lists("nodelist.node.1."),

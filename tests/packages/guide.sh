@@ -12,7 +12,8 @@ lan_up() {
     local n=0 name root
     trap lan_down EXIT
     cat >"$work/names" <<'HOOK'
-printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.2 node1' '10.0.0.3 node2' '10.0.0.4 node3' >etc/hosts
+printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.2 node1' '10.0.0.3 node2' '10.0.0.4 node3' \
+    '10.0.0.1 qnetd1' '10.0.0.5 server2 qnetd2' '10.0.0.6 server3 qnetd3' >etc/hosts
 [ -z "${SHARED_PVE:-}" ] || { mkdir etc/pve && mount --bind "$SHARED_PVE" etc/pve; }
 HOOK
     for name in $machines; do
@@ -110,7 +111,7 @@ typed() {
 deliver() {
     local machine
     for machine in $machines; do
-        [ "$machine" = server ] && give "$("$1" qnetd)" || give "$("$1" qdevice)"
+        [[ $machine = server* ]] && give "$("$1" qnetd)" || give "$("$1" qdevice)"
     done
 }
 

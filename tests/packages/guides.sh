@@ -67,10 +67,9 @@ NANO
     done
 }
 
-guide_pcs() {
+# Starts pcsd everywhere, and creates the cluster with pcs.
+pcs_cluster() {
     local name
-    say "pcs"
-    fresh_machines || return
     for name in $machines; do
         # Both programs ask for the password.
         on "$name" 'for program in bin/passwd sbin/pcs; do
@@ -81,6 +80,12 @@ guide_pcs() {
     done
     check "pcs creates a cluster" on node1 'pcs host auth node1 node2 -u hacluster &&
         pcs cluster setup trial node1 node2 --force --start --wait'
+}
+
+guide_pcs() {
+    say "pcs"
+    fresh_machines || return
+    pcs_cluster
     leads_to_vote $tools pcs
     is_removed 'pcs quorum device remove'
     say "pcs, without pcsd on the server"
@@ -103,6 +108,89 @@ guide_crmsh() {
     done
     soon "pacemaker runs on both nodes" on node1 'crm_mon -1 | grep "Online:.*node1 node2"'
     leads_to_vote $tools crmsh
+    is_removed 'crm cluster remove --qdevice -y'
+    lan_down
+}
+
+# Follows docs/several-arbiters.md. The cluster has its device, with the first server.
+two_more_arbiters() {
+    local guide=docs/several-arbiters.md name
+    documented server 'corosync-qnetd-certutil --backup qnetd.tar' $guide
+    for name in server2 server3; do
+        step $name 'apt-get install -y -q corosync-qnetd'
+        on server 'cat /root/give/qnetd.tar' | on $name 'cat >/root/give/qnetd.tar'
+        documented $name 'systemctl stop corosync-qnetd && corosync-qnetd-certutil --restore qnetd.tar && systemctl start corosync-qnetd' $guide
+    done
+    for name in node1 node2; do
+        documented $name 'corosync-qdevice-net-certutil --configure qnetd1 qnetd2 qnetd3' $guide
+    done
+    documented node1 'corosync-cfgtool -R' $guide
+    for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' $guide; done
+    have_three_arbiters node1 node2
+}
+have_three_arbiters() { # NODE...
+    local name
+    for name; do
+        tries=120 soon "$name has the vote of three arbiters" on "$name" "corosync-qdevice-tool -s | grep 'for the vote:.*3 of 3' &&
+            corosync-quorumtool -s | grep -A 12 '^Nodes:  *$#\$' | grep 'Flags:.*Quorate.*Qdevice'"
+    done
+}
+
+three_arbiters_pcs() {
+    local machines="server node1 node2 node3 server2 server3" list=/etc/corosync/corosync.conf
+    say "pcs adds and removes a node of a cluster with three arbiters"
+    fresh_machines || return
+    pcs_cluster
+    leads_to_vote $tools pcs
+    step node1 'pcs quorum device update model algorithm=lms'
+    two_more_arbiters
+    step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
+    step node1 'pcs host auth qnetd1 node3 -u hacluster'
+    check "pcs fails with the list in host" on node1 "cp $list /run/kept; sed -i 's/ host: qnetd1/&,qnetd2,qnetd3/' $list
+        pcs cluster node add node3 2>&1 | grep 'qnetd1,qnetd2,qnetd3.* not known'; found=\$?; cp /run/kept $list; exit \$found"
+    step node1 'pcs cluster node add node3 --start --wait'
+    have_three_arbiters node1 node2 node3
+    machine=node3 install_debs "$(theirs qdevice)" >/dev/null 2>&1
+    check "a C node does not start, so it cannot vote with one arbiter" on node3 'systemctl stop corosync-qdevice
+        timeout 20 corosync-qdevice -f 2>&1 | grep "force_ip_version must be"'
+    # pcs asks the leaving node for the votes of the device.
+    step node3 'dpkg -i corosync-qdevice_4*.deb && systemctl restart corosync-qdevice'
+    have_three_arbiters node3
+    step node1 'pcs cluster node remove node3'
+    have_three_arbiters node1 node2
+    is_removed 'pcs quorum device remove'
+    lan_down
+}
+
+# Debian's `crm cluster join` fails with and without a device, unless it gets the files of csync2 in /etc/csync2, the old protocol of
+# scp, and the hint that knet needs a node list.
+three_arbiters_crmsh() {
+    local machines="server node1 node2 node3 server2 server3" name
+    say "crmsh adds and removes a node of a cluster with three arbiters"
+    fresh_machines || return
+    for name in node1 node2 node3; do
+        on node1 'tar -C /root -c .ssh' | on $name 'tar -C /root -x --skip-old-files'
+        on $name 'systemctl stop corosync; rm /etc/corosync/corosync.conf; mkdir /etc/csync2
+            openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=trial \
+                -keyout /etc/csync2_ssl_key.pem -out /etc/csync2_ssl_cert.pem 2>/dev/null
+            sed -i "/^def is_unicast/a\\    return True" /usr/lib/python3/dist-packages/crmsh/corosync.py
+            install -d -o hacluster -m 700 /var/lib/pacemaker/.ssh
+            sed -i -e "/^CSYNC2_KEY/s#2.key#2/key#" -e "/^CSYNC2_CFG/s#/etc#/etc/csync2#" -e "s/scp root@/scp -O root@/" \
+                /usr/lib/python3/dist-packages/crmsh/bootstrap.py
+            mv /etc/csync2.cfg /etc/csync2/; ln -s csync2/csync2.cfg /etc/'
+    done
+    step node1 'crm cluster init -n trial -u -i lan -y'
+    step node2 'crm cluster join -c node1 -i lan -y'
+    leads_to_vote $tools crmsh
+    two_more_arbiters
+    step node3 'apt-get install -y -q corosync-qdevice && systemctl stop corosync'
+    step server 'corosync-qnetd-certutil --token --add -n trial'
+    step node3 "$(grep -o -m 1 'corosync-qdevice-net-certutil --join .*' "$work/output")"
+    step node3 'crm cluster join -c node1 -i lan -y'
+    have_three_arbiters node1 node2 node3
+    step node1 'crm corosync status qnetd'
+    step node1 'crm cluster remove node3 -y'
+    have_three_arbiters node1 node2
     is_removed 'crm cluster remove --qdevice -y'
     lan_down
 }

@@ -19,10 +19,10 @@ pub enum Refusal {
 }
 
 impl CorosyncConf {
-    /// Adds a quorum device that uses the server `host`, or changes the server of the existing device.
+    /// Adds a quorum device, or changes the servers of the existing device. Commas separate the servers in `hosts`.
     ///
     /// Keeps the algorithm and other settings of an existing device. Ends all [conflicts](Self::conflicts) and returns them.
-    pub fn add_device(&mut self, host: &str, port: u16) -> Result<Vec<Conflict>, Refusal> {
+    pub fn add_device(&mut self, hosts: &str, port: u16) -> Result<Vec<Conflict>, Refusal> {
         if let Some(fault) = self.fault() {
             return Err(fault.clone().into());
         }
@@ -45,7 +45,7 @@ impl CorosyncConf {
             self.set(DEVICE, "votes", "1", Existing::Replace);
         }
         self.set(NET, "algorithm", "ffsplit", Existing::Keep);
-        self.set(NET, "host", host, Existing::Replace);
+        self.set_servers(hosts);
         if port != 5403 || self.key("quorum.device.net.port").is_some() {
             self.set(NET, "port", &port.to_string(), Existing::Replace);
         }
@@ -63,6 +63,37 @@ impl CorosyncConf {
             Some(conflict) => Err(Refusal::Conflict { conflict }),
             None => Ok(changes),
         }
+    }
+
+    /// Returns the servers in `host` and `more_hosts`, separated by commas.
+    pub fn servers(&self) -> Option<String> {
+        let host = self.text("quorum.device.net.host")?;
+        Some(match self.text(MORE_HOSTS) {
+            Some(more) if !more.is_empty() => format!("{host},{more}"),
+            Some(_) | None => host,
+        })
+    }
+
+    /// Sets the servers. `host` gets only the first, because pcs and crmsh connect to it when they add a node.
+    ///
+    /// Beside `more_hosts`, `force_ip_version` is a word. Daemons that would ignore `more_hosts` do not start with it.
+    fn set_servers(&mut self, hosts: &str) {
+        let (host, more) = hosts.split_once(',').unzip();
+        self.set(NET, "host", host.unwrap_or(hosts), Existing::Replace);
+        match more {
+            Some(more) => self.set(NET, "more_hosts", more, Existing::Replace),
+            None => self.remove(MORE_HOSTS),
+        }
+        let version = match (self.text(IP_VERSION).as_deref(), more) {
+            (None | Some("0"), Some(_)) => "any",
+            (Some("4"), Some(_)) => "ipv4",
+            (Some("6"), Some(_)) => "ipv6",
+            (Some("any"), None) => return self.remove(IP_VERSION),
+            (Some("ipv4"), None) => "4",
+            (Some("ipv6"), None) => "6",
+            (Some(_) | None, _) => return,
+        };
+        self.set(NET, "force_ip_version", version, Existing::Replace);
     }
 
     /// Makes one of the changes that [`conflicts`](Self::conflicts) proposes.
@@ -229,3 +260,5 @@ fn blanks(line: &Line) -> String {
 
 const DEVICE: &str = "quorum.device";
 const NET: &str = "quorum.device.net";
+const MORE_HOSTS: &str = "quorum.device.net.more_hosts";
+const IP_VERSION: &str = "quorum.device.net.force_ip_version";

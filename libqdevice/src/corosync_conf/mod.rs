@@ -5,6 +5,7 @@
 
 mod edit;
 mod fault;
+mod proxmox;
 mod reader;
 #[cfg(test)]
 mod tests;

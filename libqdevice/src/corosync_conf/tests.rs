@@ -152,6 +152,28 @@ fn existing_device_keeps_its_settings() {
 }
 
 #[test]
+fn host_stays_one_name_with_three_servers() {
+    let with = |old: &str, hosts: &str| {
+        let mut conf = CorosyncConf::parse(old.as_bytes());
+        conf.add_device(hosts, 5403).unwrap();
+        assert_eq!(conf.servers().as_deref(), Some(hosts));
+        assert_eq!(conf.lines_unfit_for_proxmox(), []);
+        String::from_utf8(conf.bytes()).unwrap()
+    };
+    let any = with(CLINIC, "a");
+    let ipv6 = any.replace("host: a\n", "host: a\n\t\t\tforce_ip_version: 6\n");
+    for (one, word) in [(any, "any"), (ipv6, "ipv6")] {
+        let three = with(&one, "a,b,c");
+        let version = format!("force_ip_version: {word}\n");
+        for line in ["\thost: a\n", "\tmore_hosts: b,c\n", &version] {
+            assert!(three.contains(line), "{three}");
+        }
+        assert_eq!(with(&three, "a,b,c"), three);
+        assert_eq!(with(&three, "a"), one);
+    }
+}
+
+#[test]
 fn settings_that_exclude_a_device_are_corrected() {
     for (setting, change) in [
         ("two_node: 1", "remove quorum.two_node"),

@@ -38,12 +38,14 @@ fn join_can_add_the_device() {
         "{checked}"
     );
     // A token names only one of several servers, so the list stays.
-    let several = new.replace(&host, "host: a, b, c\n");
-    fs::write(node.path("corosync.conf"), &several).unwrap();
-    let kept = node.run_ok(OURS.node, &args);
-    assert!(kept.contains("several servers and stays"), "{kept}");
-    let kept = fs::read_to_string(node.path("corosync.conf")).unwrap();
-    assert_eq!(kept, several);
+    for list in ["host: a, b, c\n", "host: a\nmore_hosts: b,c\n"] {
+        let several = new.replace(&host, list);
+        fs::write(node.path("corosync.conf"), &several).unwrap();
+        let kept = node.run_ok(OURS.node, &args);
+        assert!(kept.contains("several servers and stays"), "{kept}");
+        let kept = fs::read_to_string(node.path("corosync.conf")).unwrap();
+        assert_eq!(kept, several);
+    }
     drop(server);
     let refused = node.run(OURS.node, &["--configure", &address]);
     assert_eq!(refused.exit, Some(3), "{refused:?}");
