@@ -128,7 +128,10 @@ node_hooks() {
 echo "$COROSYNC_EVENT $(id -un)" >>/tmp/events/node
 HOOK
     soon "hooks of the node run as nobody and write to /tmp" sh_inside 'grep "server-connected nobody" /tmp/events/node'
-    inside rm /etc/corosync/qdevice/hooks.d/trial
+    sh_inside 'cd /etc/corosync; mv qdevice/hooks.d/trial qdevice-hooks.d/; rmdir qdevice/hooks.d; rm /tmp/events/node
+        systemctl restart corosync-qdevice'
+    soon "and from the directory that pvecm does not delete" sh_inside 'grep "server-connected nobody" /tmp/events/node'
+    inside rm /etc/corosync/qdevice-hooks.d/trial
 }
 
 # configure_heuristics COMMAND: one command, asked now and then.

@@ -47,9 +47,16 @@ pub(crate) fn check(
                 };
                 Finding::warning(
                     format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
-                    edit.remedy(&format!(
-                        "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
-                    )),
+                    edit.remedy(&match edit {
+                        Edit::EachNode => format!(
+                            "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
+                        ),
+                        // Proxmox cannot read a value with a blank.
+                        Edit::Proxmox => format!(
+                            "correct the command, or put \"/usr/bin/timeout 2 {command}\" into a script on every node and \
+                             name that in exec_{name}"
+                        ),
+                    }),
                 )
             }
             None => Finding::ok(format!("Heuristics command {name} is executable: {shown}")),
@@ -167,6 +174,8 @@ mod tests {
             text.contains("exec_ping: /usr/bin/timeout 2 /bin/cat x"),
             "{text}"
         );
+        let text = checks::text(&check(&config, false, Some(&run), Edit::Proxmox), "Fix");
+        assert!(text.contains("/bin/cat x\" into a script"), "{text}");
         config.heuristics.mode = HeuristicsMode::Sync;
         let text = found(&config, &run);
         assert!(text.contains("for up to 15 s"), "{text}");

@@ -7,6 +7,7 @@
 //! commands      checks the heuristics commands
 //! apart         finds nodes that get their vote elsewhere
 //! quorum        explains a missing quorum, and finds dangerous states of votequorum
+//! proxmox       finds what Proxmox VE cannot read, or would delete
 //! reach         checks the server and the certificates
 //! running       checks the daemon and compares its settings with corosync.conf
 //!
@@ -25,6 +26,7 @@ mod commands;
 mod conf;
 mod firewall;
 mod options;
+mod proxmox;
 mod quorum;
 mod reach;
 mod running;
@@ -197,6 +199,10 @@ pub(super) fn examine(
     let use_path = settings.heuristics_use_execvp;
     findings.extend(commands::check(&config, use_path, last_run.as_ref(), edit));
     findings.extend(commands::hooks(settings.event_hook.as_ref()));
+    if edit == Edit::Proxmox {
+        findings.extend(proxmox::check_lines(&conf));
+        findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));
+    }
     known(&findings);
     let network = reach::network(
         &config,
@@ -404,6 +410,15 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("\n           device {\n"), "{text}");
+    }
+
+    #[test]
+    fn names_blank_in_value_only_on_proxmox() {
+        let node = Node::new(&conf().replace("tls: off", "tls: off\n x: a, b"));
+        assert!(!node.examined().0.contains("Proxmox"));
+        fs::write(node.0.path().join("pve"), "").unwrap();
+        let (text, _) = node.examined();
+        assert!(text.contains("the value contains a blank"), "{text}");
     }
 
     #[test]

@@ -1,3 +1,4 @@
+use crate::base::shell_word;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -21,20 +22,15 @@ pub struct Found {
 /// could run commands with the rights of a hook.
 pub(super) fn hooks(path: &Path, owner: u32) -> Found {
     let mut found = Found::default();
-    match look(path, owner) {
-        Ok(Some(Kind::Program)) => found.hooks.push(path.to_owned()),
-        Ok(Some(Kind::Directory)) => match entries(path) {
-            Ok(entries) => entries.iter().for_each(|entry| found.take(entry, owner)),
-            Err(error) => found.refused.push(unreadable(path, &error)),
-        },
-        Ok(Some(Kind::Other)) => found.refused.push(format!(
-            "Cannot run hook {}: not an executable file. Fix: chmod 755 {}",
-            path.display(),
-            path.display()
-        )),
-        Ok(None) => {}
-        Err(refused) => found.refused.push(refused),
+    if let Some(lasting) = lasting_directory(path) {
+        found.search(&lasting, owner);
     }
+    found.search(path, owner);
+    // A hook that was copied to the lasting directory runs only there.
+    found
+        .hooks
+        .sort_by(|a, b| a.file_name().cmp(&b.file_name()));
+    found.hooks.dedup_by(|a, b| a.file_name() == b.file_name());
     if found.hooks.len() > MAX_HOOKS {
         let text = format!(
             "Running only the first {MAX_HOOKS} hooks in {}",
@@ -46,7 +42,30 @@ pub(super) fn hooks(path: &Path, owner: u32) -> Found {
     found
 }
 
+/// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove` does not delete them.
+pub fn lasting_directory(path: &Path) -> Option<PathBuf> {
+    let parent = path.parent().filter(|_| path.ends_with("qdevice/hooks.d"));
+    Some(parent?.with_file_name("qdevice-hooks.d"))
+}
+
 impl Found {
+    fn search(&mut self, path: &Path, owner: u32) {
+        match look(path, owner) {
+            Ok(Some(Kind::Program)) => self.hooks.push(path.to_owned()),
+            Ok(Some(Kind::Directory)) => match entries(path) {
+                Ok(entries) => entries.iter().for_each(|entry| self.take(entry, owner)),
+                Err(error) => self.refused.push(unreadable(path, &error)),
+            },
+            Ok(Some(Kind::Other)) => self.refused.push(format!(
+                "Cannot run hook {}: not an executable file. Fix: chmod 755 {}",
+                path.display(),
+                shell_word(&path.to_string_lossy())
+            )),
+            Ok(None) => {}
+            Err(refused) => self.refused.push(refused),
+        }
+    }
+
     fn take(&mut self, entry: &Path, owner: u32) {
         let name = entry.file_name().unwrap_or_default().to_string_lossy();
         if is_leftover(&name) {
@@ -90,7 +109,7 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, String> {
     if is_trusted(&metadata, owner) {
         return Ok(Some(kind));
     }
-    let path = path.display();
+    let path = shell_word(&path.to_string_lossy());
     Err(format!(
         "Cannot run hooks from {path}: it must be owned and writable by root only. \
          Fix: chown root:root {path}; chmod go-w {path}"

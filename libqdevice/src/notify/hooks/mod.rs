@@ -9,7 +9,7 @@ mod run;
 use super::Records;
 use crate::base::{Facts, Level, Repeats};
 use crate::io::log::{tell, tell_of};
-pub use find::Found;
+pub use find::{Found, lasting_directory};
 use nix::unistd::{User, geteuid};
 use run::Runner;
 use std::collections::BTreeSet;
