@@ -1,5 +1,6 @@
 use libqdevice::base::{Algorithm, TlsSupport};
 use libqdevice::io::log::{Debug, Place};
+use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::options::{BadOption, Given, flag, parse, program, valued};
 use libqdevice::io::{help_hint, help_options, socket_group};
 use libqdevice::server::QnetdSettings;
@@ -143,6 +144,22 @@ pub(crate) fn read(
         }
     }
     Ok(Invocation::Serve(Box::new(cli)))
+}
+
+/// Whether `/etc/default` has `-s req`, and the unit has started the daemon without any `-s` because of `/etc/sysconfig`.
+///
+/// crmsh creates that file without asking. The C unit of Debian does not read it.
+pub(crate) fn has_lost_required_tls(args: &[OsString]) -> bool {
+    let last_mode = |args: &[OsString]| {
+        let given = parse(&command(), args.to_vec()).into_iter().flatten();
+        given.filter(|option| option.letter == 's').last()
+    };
+    if std::env::var_os("COROSYNC_QNETD_OPTIONS").is_none() || last_mode(args).is_some() {
+        return false;
+    }
+    let files = OptionFiles::read("/etc".as_ref(), NAME);
+    last_mode(&[&[NAME.into()], files.replaced()].concat())
+        .is_some_and(|mode| tls(&mode.value.to_string_lossy()) == Ok(TlsSupport::Required))
 }
 
 impl Default for Cli {

@@ -39,7 +39,14 @@ use tokio::sync::mpsc;
 
 /// Runs the daemon. `args` starts with the name of the program.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.into_iter().collect();
+    let mut args: Vec<OsString> = args.into_iter().collect();
+    if cli::has_lost_required_tls(&args) {
+        print_error(
+            &"/etc/sysconfig/corosync-qnetd replaces the options in /etc/default/corosync-qnetd. Keeping only -s req. \
+              Fix: move the options into one file",
+        );
+        args.insert(1, "-sreq".into());
+    }
     let mut deprecated = Vec::new();
     let request = cli::read(args.clone(), &mut deprecated);
     if !is_daemon() {

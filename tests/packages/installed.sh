@@ -18,6 +18,7 @@ as_installed() { # ROOT
     check "corosync and the device start" sh_inside 'systemctl restart corosync && systemctl start corosync-qdevice'
     soon "the node has the vote" is_connected
     server_options
+    two_option_files
     permitted_users
     server_hooks
     node_hooks
@@ -77,6 +78,29 @@ server_options() {
     check "the server can run as root" drop_in User=root
     soon "the node has the vote" is_connected
     check "the unit is as before" drop_in ''
+    soon "the node has the vote" is_connected
+}
+
+# crmsh creates /etc/sysconfig/corosync-qnetd on Debian, too.
+two_option_files() {
+    local crmsh=/etc/sysconfig/corosync-qnetd
+    sh_inside "cat >$options; printf '# B\\374ro\\n' >>$options; systemctl restart corosync-qnetd" <<'OPTIONS'
+; COROSYNC_QNETD_OPTIONS=-d
+ COROSYNC_QNETD_OPTIONS = "-s \
+  req -S 'local_socket_file=/srv/qnetd/a b'
+  -m "\
+77
+OPTIONS
+    check "systemd reads continued lines, quotes and Latin-1" sh_inside \
+        'corosync-qnetd-tool -s -v -p "/srv/qnetd/a b" | grep "allowed clients:.*77"'
+    check "and so does the doctor" sh_inside 'corosync-qnetd-tool --doctor | grep "^ok .*qnetd is running"'
+    sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"\"' >$crmsh; systemctl restart corosync-qnetd"
+    check "TLS stays required beside crmsh's empty options" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Required"'
+    check "the journal says so" sh_inside 'journalctl --sync; journalctl -u corosync-qnetd | grep "Keeping only -s req"'
+    check "the doctor names the other options" sh_inside 'corosync-qnetd-tool --doctor | grep "lacks: -s req -S .*/a b -m 77$"'
+    sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >$crmsh; systemctl restart corosync-qnetd"
+    check "-s in /etc/sysconfig counts" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Supported"'
+    sh_inside "rm $crmsh $options; systemctl restart corosync-qnetd"
     soon "the node has the vote" is_connected
 }
 

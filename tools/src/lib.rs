@@ -197,7 +197,7 @@ impl Tool {
                 shown = findings.len();
             }
         };
-        let (report, findings) = match self.side {
+        let (report, mut findings) = match self.side {
             Side::Server => {
                 let places = doctor::ServerPlaces::of(daemon);
                 ("qnetd-doctor", doctor::examine_server(&places, daemon))
@@ -209,6 +209,7 @@ impl Tool {
                 ("qdevice-doctor", findings)
             }
         };
+        findings.extend(doctor::check_option_files("/etc".as_ref(), self.side));
         let rest = match invocation.form {
             Form::Json => doctor::json(&findings, clock::heading(report)),
             Form::Text | Form::Table => checks::text(&findings[shown..], "Fix"),

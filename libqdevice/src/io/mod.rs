@@ -11,6 +11,7 @@ pub mod ipc_client;
 pub mod ipc_server;
 pub mod lock_file;
 pub mod log;
+pub mod option_files;
 pub mod options;
 pub mod os_error;
 mod priority;

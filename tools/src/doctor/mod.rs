@@ -33,7 +33,7 @@ mod running;
 mod server;
 mod timing;
 
-pub(super) use options::socket;
+pub(super) use options::{check_option_files, socket};
 pub(super) use server::{ServerPlaces, examine_server};
 
 use crate::answer::{Failed, Source};

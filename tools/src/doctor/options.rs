@@ -1,12 +1,14 @@
 use crate::Side;
 use crate::answer::Source;
-use libqdevice::client::{QdeviceSettings, split_command};
+use libqdevice::client::QdeviceSettings;
+use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::options::{Given, flag, parse, program, valued};
+use libqdevice::report::checks::Finding;
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Settings, split};
 use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 /// Returns the local socket of a daemon. That is `given`, unless it is the usual one, does not exist, and the daemon is
@@ -46,9 +48,12 @@ impl DaemonOptions {
 
     /// Returns the options in the files that the unit reads.
     fn in_files(name: &'static str) -> Self {
-        let files = ["/etc/default", "/etc/sysconfig"].map(|dir| Path::new(dir).join(name));
-        let texts = files.map(|file| fs::read_to_string(file).unwrap_or_default());
-        Self::parse(configured(&texts.join("\n"), name))
+        Self::of_words(OptionFiles::read(Path::new("/etc"), name).used())
+    }
+
+    /// Parses options without the name of the program.
+    fn of_words(words: &[OsString]) -> Self {
+        Self::parse([&[OsString::new()], words].concat())
     }
 
     fn parse(words: Vec<OsString>) -> Self {
@@ -96,33 +101,58 @@ fn command_line(process: i32, name: &str) -> Option<Vec<OsString>> {
     is_daemon.then_some(words)
 }
 
-/// Returns the command line with the options in the files that the unit reads. The last assignment counts.
-/// [systemd.exec(5), `EnvironmentFile=`]
-fn configured(files: &str, name: &str) -> Vec<OsString> {
-    let variable = format!("{}_OPTIONS", name.to_uppercase().replace('-', "_"));
-    let assignments = files.lines().filter_map(|line| line.split_once('='));
-    let mut values = assignments.filter(|(name, _)| name.trim() == variable);
-    let value = values.next_back().map_or("", |(_, value)| value);
-    // First the quotes of the assignment, then those in its value.
-    let value = split_command(value.as_bytes()).join(&b' ');
-    let words = split_command(&value).into_iter().map(OsString::from_vec);
-    [name.into()].into_iter().chain(words).collect()
+/// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.
+pub(crate) fn check_option_files(etc: &Path, side: Side) -> Option<Finding> {
+    let name = match side {
+        Side::Server => "corosync-qnetd",
+        Side::Node => "corosync-qdevice",
+    };
+    let files = OptionFiles::read(etc, name);
+    let used = DaemonOptions::of_words(files.used()).0;
+    let mut lost = DaemonOptions::of_words(files.replaced()).0;
+    lost.retain(|option| !used.contains(option));
+    let shown = |option: &Given| format!("-{} {}", option.letter, option.value.to_string_lossy());
+    let lost: Vec<String> = lost.iter().map(shown).collect();
+    let etc = etc.display();
+    (!lost.is_empty()).then(|| {
+        Finding::warning(
+            format!(
+                "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
+                lost.join(" ").trim_end().escape_debug()
+            ),
+            format!(
+                "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
+            ),
+        )
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::server::QnetdSettings;
 
     #[test]
-    fn last_assignment_counts() {
-        let options = |files| DaemonOptions::parse(configured(files, "corosync-qnetd"));
-        let none = options("#COROSYNC_QNETD_OPTIONS=\"-p 1\"\nCOROSYNC_QNETD_RUNAS=x\n");
-        assert_eq!(none.value('p'), None);
-        let given = options(
-            "COROSYNC_QNETD_OPTIONS=\"-p 1\"\n COROSYNC_QNETD_OPTIONS=\"-d -p 7 -S nss_db_dir=/a,listen_backlog=x \
-             -S 'state_file=/b'\" \r\n",
-        );
+    fn names_options_that_sysconfig_replaces() {
+        let dir = tempfile::tempdir().unwrap();
+        let etc = dir.path();
+        let write = |dir: &str, value: &str| {
+            fs::create_dir_all(etc.join(dir)).unwrap();
+            let line = format!("COROSYNC_QNETD_OPTIONS=\"{value}\"\n");
+            let text = [b"# B\xfcro\n", line.as_bytes()].concat();
+            fs::write(etc.join(dir).join("corosync-qnetd"), text).unwrap();
+            check_option_files(etc, Side::Server).map(|finding| finding.text)
+        };
+        let alone = write("default", "-p 7 \\\n -s req");
+        let replaced = write("sysconfig", "-p7");
+        let repeated = write("sysconfig", "-s req -d -p 7");
+        assert_eq!((alone, repeated), (None, None));
+        assert!(replaced.unwrap().ends_with("and lacks: -s req"));
+    }
+
+    #[test]
+    fn ignores_invalid_settings() {
+        let words = ["-d", "-p", "7", "-S", "nss_db_dir=/a,listen_backlog=x"];
+        let given = DaemonOptions::of_words(&words.map(Into::into));
         assert_eq!(given.value('p'), Some("7".as_ref()));
         let settings: QnetdSettings = given.settings();
         assert_eq!(settings.nss_db_dir, "/a");
