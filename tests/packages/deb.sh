@@ -9,6 +9,7 @@ tarball=$(readlink -f "$1")
 . "$here/guides.sh"
 . "$here/installed.sh"
 . "$here/agent.sh"
+. "$here/fips.sh"
 mkdir -p "$work/deb"
 
 build() {
@@ -239,7 +240,8 @@ check "debug information is in a package of its own" has_debug_information
 trial_root
 c_packages
 for trial in ${TRIALS:-installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
-    guide_pcs guide_crmsh guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container}; do
+    guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
+    guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container}; do
     "$trial" || check "the machines of $trial boot" false
 done
 summary

@@ -1,10 +1,9 @@
 use super::error::CertError;
 use super::key::Key;
-use super::saved_file;
+use super::{pkcs12, saved_file};
 use openssl::error::ErrorStack;
 use openssl::pkcs12::{ParsedPkcs12_2, Pkcs12};
 use openssl::provider::Provider;
-use openssl::stack::Stack;
 use openssl::x509::X509;
 use zeroize::Zeroizing;
 
@@ -61,26 +60,18 @@ impl Bundle {
 
     /// Encodes the bundle. NSS needs the nickname and stores the certificate under it.
     pub fn to_der(&self, nickname: &str) -> Result<Zeroizing<Vec<u8>>, CertError> {
-        let build = || {
-            let mut chain = Stack::new()?;
-            for certificate in &self.chain {
-                chain.push(certificate.clone())?;
-            }
-            let file = Pkcs12::builder()
-                .name(nickname)
-                .pkey(&self.key)
-                .cert(&self.certificate)
-                .ca(chain)
-                .build2("")?;
-            file.to_der().map(Zeroizing::new)
-        };
-        build().map_err(CertError::openssl("creating the PKCS#12 file"))
+        pkcs12::encode(nickname, &self.key, &self.certificate, &self.chain)
+            .map_err(CertError::openssl("creating the PKCS#12 file"))
     }
 }
 
 /// Decrypts the bundle. Old NSS versions used ciphers that need OpenSSL's legacy provider.
 fn open(file: &Pkcs12) -> Result<ParsedPkcs12_2, ErrorStack> {
-    file.parse2("").or_else(|_| {
+    file.parse2("").or_else(|error| {
+        // In FIPS mode. The signature of the certificate, and its match with the key, still show damage.
+        if error.to_string().contains("PKCS12KDF") {
+            return pkcs12::without_mac(file).ok_or(error)?.parse2("");
+        }
         let _legacy = Provider::try_load(None, "legacy", true)?;
         file.parse2("")
     })
@@ -123,7 +114,19 @@ mod tests {
     fn rejects_key_of_another_certificate() {
         let mut made = bundle();
         made.key = generate_key(KeyKind::P256).unwrap();
-        assert!(made.to_der("Cluster Cert").is_err());
+        assert!(Bundle::parse(&made.to_der("Cluster Cert").unwrap()).is_err());
+    }
+
+    #[test]
+    fn wrong_mac_is_rejected_and_can_be_removed() {
+        let made = bundle();
+        let mut file = made.to_der("Cluster Cert").unwrap();
+        // A byte of the salt.
+        let at = file.len() - 10;
+        file[at] ^= 1;
+        assert!(Bundle::parse(&file).is_err());
+        let plain = pkcs12::without_mac(&Pkcs12::from_der(&file).unwrap()).unwrap();
+        assert!(plain.parse2("").unwrap().pkey.unwrap().public_eq(&made.key));
     }
 
     #[test]

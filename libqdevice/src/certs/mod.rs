@@ -18,6 +18,7 @@ mod locked_dir;
 mod names;
 mod nss;
 mod open_tokens;
+mod pkcs12;
 mod profile;
 mod renewal;
 mod request;
