@@ -6,8 +6,9 @@ use crate::listing::renewal;
 use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     Access, AnchorSource, CertError, Credential, Database, Description, Identity, Phase, Role,
-    Side, chain_fault,
+    Side, chain_fault, shell_word,
 };
+use openssl::ssl::{SslContextBuilder, SslMethod};
 use openssl::x509::X509;
 use std::path::Path;
 
@@ -42,7 +43,7 @@ pub(crate) fn load_identity(
                     Side::Server => "CT,,",
                     Side::Node => "CT,c,c",
                 },
-                dir.display()
+                shell_word(&dir.to_string_lossy())
             ),
         );
     }
@@ -85,6 +86,36 @@ pub(crate) fn check_chain(
         ),
         Err(error) => findings.failed(&error),
     }
+}
+
+/// Checks that the system's crypto policy accepts our certificate and the authorities. TLS fails otherwise.
+pub(crate) fn check_policy(
+    own: &Credential,
+    anchors: &[X509],
+    [own_remedy, authority_remedy]: [&str; 2],
+    findings: &mut Findings,
+) {
+    let authorities = anchors.iter().map(|anchor| (anchor, authority_remedy));
+    let mut all = authorities.chain([(&own.certificate, own_remedy)]);
+    // A new authority also replaces the other certificates.
+    if let Some((text, remedy)) = all.find_map(|(one, remedy)| Some((policy_fault(one)?, remedy))) {
+        findings.error(text, remedy);
+    }
+}
+
+/// Returns a sentence if the system's crypto policy refuses the key or the signature of a certificate.
+pub(crate) fn policy_fault(certificate: &X509) -> Option<String> {
+    let mut context = SslContextBuilder::new(SslMethod::tls()).ok()?;
+    let refused = context.set_certificate(certificate).err()?;
+    let reason = refused.errors().first().and_then(|error| error.reason());
+    let description = Description::of(certificate).ok()?;
+    Some(format!(
+        "The crypto policy of this system refuses the certificate {} ({}, {} bits): {}",
+        description.subject,
+        description.key_type,
+        description.key_bits,
+        reason.unwrap_or("too weak")
+    ))
 }
 
 /// Describes the certificate in use in one line.

@@ -1,4 +1,6 @@
-use crate::check::{CLOCK, check_chain, check_dates, describe, load_identity, new_entry};
+use crate::check::{
+    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
+};
 use crate::env::Env;
 use crate::findings::Findings;
 use crate::inventory::names;
@@ -79,6 +81,9 @@ fn check_own(
     }
     let remedy = conf.enrol_command();
     check_chain(own, &identity.anchors, Side::Node, &remedy, findings);
+    let on_server =
+        "corosync-qnetd-certutil --check (on the server: it needs a stronger authority)";
+    check_policy(own, &identity.anchors, [&remedy, on_server], findings);
     let Some(cluster) = &conf.cluster else { return };
     let certified = certified_names(&own.certificate);
     let shown = String::from_utf8_lossy(cluster);
@@ -251,7 +256,7 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
 pub(crate) struct NodeConf {
     /// `totem.cluster_name`
     pub(crate) cluster: Option<Vec<u8>>,
-    /// `quorum.device.net.host`: one server, or several separated with commas
+    /// `quorum.device.net.host` and `more_hosts`: one server, or several separated with commas
     pub(crate) host: Option<String>,
     /// `quorum.device.net.port`
     port: Option<String>,

@@ -1,4 +1,6 @@
-use crate::check::{check_chain, check_dates, describe, load_identity, new_entry};
+use crate::check::{
+    check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
+};
 use crate::env::Env;
 use crate::files;
 use crate::findings::{Findings, Severity};
@@ -9,7 +11,7 @@ use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, CertError, Database, DenyList, Identity, Role, SERVER_NAME,
     SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, new_authority_command,
-    parse_certificate, read_deny_list,
+    parse_certificate, read_deny_list, shell_word,
 };
 use std::path::Path;
 
@@ -55,8 +57,8 @@ fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings
             ),
             format!(
                 "certutil -L -a -n '{AUTHORITY_NICKNAME}' -d {} > {}",
-                dir.display(),
-                file.display()
+                shell_word(&dir.to_string_lossy()),
+                shell_word(&file.to_string_lossy())
             ),
         );
     }
@@ -88,6 +90,7 @@ fn check_own(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut
         Err(error) => findings.failed(&error),
     }
     check_chain(own, &identity.anchors, Side::Server, &remedy, findings);
+    check_policy(own, &identity.anchors, [&remedy, &remedy], findings);
     let names = names(&own.certificate);
     if names.iter().any(|name| name == SERVER_NAME) {
         findings.ok(format!(
@@ -118,7 +121,7 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
             if let Some(fault) = list.fault(&file) {
                 findings.error(
                     format!("Some revoked certificates may be accepted: {fault}"),
-                    format!("${{EDITOR:-vi}} {}", file.display()),
+                    format!("${{EDITOR:-vi}} {}", shell_word(&file.to_string_lossy())),
                 );
             }
         }
@@ -136,8 +139,8 @@ fn check_clusters(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings:
     for entry in entries.iter().filter(|entry| !entry.is_replaced()) {
         let mut anchors = identity.anchors.iter();
         let is_signed_here = anchors.any(|anchor| issued_by(&entry.certificate, anchor));
+        let name = entry.clusters.first().map_or("NAME", String::as_str);
         if !is_signed_here {
-            let name = entry.clusters.first().map_or("NAME", String::as_str);
             findings.warning(
                 format!(
                     "The certificate of cluster {} was issued by another authority, before this \
@@ -146,6 +149,9 @@ fn check_clusters(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings:
                 ),
                 format!("{} (on one node)", enrol_command(name, "SERVER")),
             );
+        } else if let Some(text) = policy_fault(&entry.certificate) {
+            let remedy = format!("{} (on one node)", enrol_command(name, "SERVER"));
+            findings.warning(text, remedy);
         } else if entry.date_warning().is_some() {
             check_cluster_dates(entry, findings);
         } else {

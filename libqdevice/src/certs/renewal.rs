@@ -47,7 +47,7 @@ pub fn enrol_command(cluster: &str, server: &str) -> String {
 /// database to `DIR.old`.
 #[must_use]
 pub fn new_authority_command(dir: &Path) -> String {
-    let dir = dir.display();
+    let dir = shell_word(&dir.to_string_lossy());
     format!(
         "mv {dir} {dir}.old && corosync-qnetd-certutil -i (then restart corosync-qnetd and enrol every cluster again)"
     )

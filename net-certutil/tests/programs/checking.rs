@@ -441,3 +441,34 @@ fn json_report_and_exit_status_3() {
     let wrong = host.run(OURS.server, &["--check", "--jsn"]);
     assert_eq!(wrong.exit, Some(3), "{wrong:?}");
 }
+
+#[test]
+fn finds_keys_that_the_policy_refuses() {
+    let Some(host) = crate::host::enrolled_with_key("rsa2048") else {
+        return;
+    };
+    // As the policy FUTURE of RHEL: RSA keys need 3072 bits.
+    let policy = "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nCipherString = DEFAULT:@SECLEVEL=3\n";
+    fs::write(host.path("policy"), policy).unwrap();
+    let check = |program| {
+        let policy = "OPENSSL_CONF=/etc/corosync/policy";
+        host.run("env", &[policy, program, "--check"])
+    };
+    let refused = "The crypto policy of this system refuses the certificate CN=QNet CA";
+    assert_output(&check(OURS.node), 2, &[refused]);
+    let server = check(OURS.server);
+    assert_output(&server, 2, &[refused, "refuses the certificate CN=c "]);
+    follow(&host, &server.out);
+    assert_output(&check(OURS.server), 0, &[]);
+}
+
+#[test]
+fn quotes_paths_in_proposed_commands() {
+    let Some(host) = enrolled() else { return };
+    let dir = "/etc/corosync/my db";
+    host.run_ok("mv", &[SERVER_DB, dir]);
+    fs::remove_file(host.path("my db/qnetd-cacert.crt")).unwrap();
+    let check = || host.run(OURS.server, &["--database", dir, "--check"]);
+    follow(&host, &check().out);
+    assert_output(&check(), 0, &[]);
+}
