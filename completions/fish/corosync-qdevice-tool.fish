@@ -11,6 +11,7 @@ complete -c corosync-qdevice-tool -l heuristics -d 'Show the last run of the heu
 complete -c corosync-qdevice-tool -l quorum -d 'Show votes, quorum and flags from votequorum'
 complete -c corosync-qdevice-tool -l watch -d 'Show events as they happen'
 complete -c corosync-qdevice-tool -l metrics -d 'Print metrics in OpenMetrics format'
+complete -c corosync-qdevice-tool -l prometheus -d 'Print metrics for node_exporter and promtool'
 complete -c corosync-qdevice-tool -s v -d 'Show more details'
 complete -c corosync-qdevice-tool -l table -d 'Print a table'
 complete -c corosync-qdevice-tool -l json -d 'Print JSON'

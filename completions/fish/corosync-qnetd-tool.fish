@@ -17,6 +17,7 @@ complete -c corosync-qnetd-tool -l security -d 'Show how many clients use TLS an
 complete -c corosync-qnetd-tool -l take-over -d 'Replace a server that no longer runs (with -c)'
 complete -c corosync-qnetd-tool -l watch -d 'Show events as they happen'
 complete -c corosync-qnetd-tool -l metrics -d 'Print metrics in OpenMetrics format'
+complete -c corosync-qnetd-tool -l prometheus -d 'Print metrics for node_exporter and promtool'
 complete -c corosync-qnetd-tool -s v -d 'Show more details'
 complete -c corosync-qnetd-tool -l table -d 'Print a table'
 complete -c corosync-qnetd-tool -l json -d 'Print JSON'

@@ -252,6 +252,8 @@ guide_prometheus() {
     machine=server give "$here"/alerts.yml "$here"/../../examples/monitoring/*.yml
     follow examples/monitoring/README.md Prometheus
     check "promtool test rules" runs server 'promtool test rules alerts.yml'
+    check "promtool accepts the server's metrics" on server 'corosync-qnetd-tool --prometheus | grep . | promtool check metrics'
+    check "and a node's" on node1 'corosync-qdevice-tool --prometheus | grep . | promtool check metrics'
     soon "Prometheus sees both nodes connected" has_result 'count(corosync_qdevice_connected==1)' 2
     soon "and the server with one cluster" has_result corosync_qnetd_clusters 1
     check "the server's own metrics unit serves them" on server 'cd /usr/share/doc/corosync-qnetd/examples/monitoring &&

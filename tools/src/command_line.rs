@@ -41,6 +41,8 @@ pub(super) enum Task {
     /// Waits until every node has the vote of its device.
     Wait(Duration),
     Metrics,
+    /// Prints the metrics in the text format of Prometheus.
+    Prometheus,
     /// Finds problems of this host.
     Doctor,
     /// Serves metrics over HTTP.
@@ -163,6 +165,7 @@ impl Tool {
             Task::Explain
                 | Task::WhatIf(..)
                 | Task::Metrics
+                | Task::Prometheus
                 | Task::MetricsListen(_)
                 | Task::Doctor
                 | Task::Forecast
@@ -256,6 +259,10 @@ impl Tool {
             .next_help_heading("Monitoring")
             .arg(word(WATCH, "Show events as they happen"))
             .arg(word(METRICS, "Print metrics in OpenMetrics format"))
+            .arg(word(
+                PROMETHEUS,
+                "Print metrics for node_exporter and promtool",
+            ))
             .arg(valued_word(
                 METRICS_LISTEN,
                 "address",
@@ -329,6 +336,7 @@ fn task_of(letter: char, long: &str, value: OsString) -> Result<Option<Task>, Us
         (_, FORECAST) => Task::Forecast,
         (_, WAIT) => Task::Wait(seconds(&value.to_string_lossy())?),
         (_, METRICS) => Task::Metrics,
+        (_, PROMETHEUS) => Task::Prometheus,
         (_, METRICS_LISTEN) => Task::MetricsListen(loopback(&value.to_string_lossy())?),
         _ => return Ok(None),
     }))
@@ -350,6 +358,7 @@ const FORECAST: &str = "forecast";
 const WAIT: &str = "wait";
 const TABLE: &str = "table";
 const METRICS: &str = "metrics";
+const PROMETHEUS: &str = "prometheus";
 const METRICS_LISTEN: &str = "metrics-listen";
 
 #[cfg(test)]

@@ -175,6 +175,7 @@ impl Tool {
             (Task::Help, _) => print(&help(&self.options())),
             (Task::Doctor, _) => self.examine(invocation),
             (Task::Metrics, _) => self.show_metrics(invocation),
+            (Task::Prometheus, _) => print(&metrics::as_prometheus(&self.metrics(invocation))),
             (Task::Watch, _) => self.watch(invocation),
             (Task::Quorum, form) => self.show_quorum(form),
             (Task::Forecast, _) => self.show_forecast(invocation),
@@ -278,6 +279,7 @@ impl Tool {
                 Task::Plain(_)
                 | Task::Doctor
                 | Task::Metrics
+                | Task::Prometheus
                 | Task::MetricsListen(_)
                 | Task::Quorum
                 | Task::Forecast

@@ -8,7 +8,7 @@ mod page;
 mod server;
 
 pub(super) use device::{Node, of_node};
-pub(super) use page::MEDIA_TYPE;
+pub(super) use page::{MEDIA_TYPE, as_prometheus};
 pub(super) use server::{Arbiter, of_arbiter};
 
 use super::Side;

@@ -1,4 +1,4 @@
-use libqdevice::report::Moment;
+use libqdevice::report::{ClusterReport, Moment};
 use std::fmt::{self, Display, Write as _};
 
 /// Text in the `OpenMetrics` format. Each metric family appears once, with all its samples.
@@ -48,6 +48,21 @@ impl Page {
 }
 
 impl Family<'_> {
+    /// Adds a sample of a cluster. Names that are not UTF-8 can have the same text, so they get a second label.
+    pub(super) fn add_of(
+        &mut self,
+        cluster: &ClusterReport,
+        labels: &[(&str, &dyn Display)],
+        value: impl Display,
+    ) {
+        let mut all: Vec<(&str, &dyn Display)> = vec![("cluster", &cluster.name)];
+        if let Some(digits) = &cluster.name_hex {
+            all.push(("cluster_hex", digits));
+        }
+        all.extend(labels);
+        self.add(&all, value);
+    }
+
     /// Adds a sample.
     pub(super) fn add(&mut self, labels: &[(&str, &dyn Display)], value: impl Display) {
         let text = &mut self.page.text;
@@ -104,6 +119,29 @@ impl Display for Seconds {
     }
 }
 
+/// Converts a page to the text format of Prometheus, in which the family of a counter has the suffix `_total`, too.
+///
+/// No text fits both formats. The samples are the same.
+pub(crate) fn as_prometheus(page: &str) -> String {
+    let mut text = String::new();
+    let mut suffix = "";
+    for line in page.lines() {
+        let _ = match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
+            ["#", "TYPE", name, kind] => {
+                suffix = if kind == "counter" { "_total" } else { "" };
+                writeln!(text, "# TYPE {name}{suffix} {kind}")
+            }
+            ["#", "HELP", name, help] => {
+                let help = help.replace("\\\"", "\"");
+                writeln!(text, "# HELP {name}{suffix} {help}")
+            }
+            ["#", ..] => Ok(()),
+            _ => writeln!(text, "{line}"),
+        };
+    }
+    text
+}
+
 /// Content type of the page.
 pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -117,8 +155,15 @@ mod tests {
         let mut gauge = page.gauge("corosync_x_seconds", "So \"long\".");
         gauge.add(&[("name", &"a\\b\"c\nd"), ("id", &3)], Seconds(1_020));
         page.counter("corosync_y", "How often.").add(&[], 7);
+        let page = page.finish();
         assert_eq!(
-            page.finish(),
+            as_prometheus(&page),
+            "# TYPE corosync_x_seconds gauge\n# HELP corosync_x_seconds So \"long\".\n\
+             corosync_x_seconds{name=\"a\\\\b\\\"c\\nd\",id=\"3\"} 1.020\n\
+             # TYPE corosync_y_total counter\n# HELP corosync_y_total How often.\ncorosync_y_total 7\n"
+        );
+        assert_eq!(
+            page,
             "# TYPE corosync_x_seconds gauge\n# UNIT corosync_x_seconds seconds\n\
              # HELP corosync_x_seconds So \\\"long\\\".\n\
              corosync_x_seconds{name=\"a\\\\b\\\"c\\nd\",id=\"3\"} 1.020\n\

@@ -82,7 +82,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     for cluster in clusters {
         let votes = cluster.counts.votes_sent;
         for (vote, number) in [("ack", votes.ack), ("nack", votes.nack)] {
-            sent.add(&[("cluster", &cluster.name), ("vote", &vote)], number);
+            sent.add_of(cluster, &[("vote", &vote)], number);
         }
     }
     let mut ended = page.counter(
@@ -91,7 +91,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     );
     for cluster in clusters {
         for (reason, number) in &cluster.counts.disconnects {
-            ended.add(&[("cluster", &cluster.name), ("reason", reason)], number);
+            ended.add_of(cluster, &[("reason", reason)], number);
         }
     }
     let mut holders = page.gauge(
@@ -100,7 +100,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     );
     for cluster in clusters {
         let holding = cluster.nodes.iter().filter(|node| has_vote(cluster, node));
-        holders.add(&[("cluster", &cluster.name)], holding.count());
+        holders.add_of(cluster, &[], holding.count());
     }
     let mut configured = page.gauge(
         "corosync_qnetd_cluster_configured_nodes",
@@ -108,7 +108,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     );
     for cluster in clusters {
         let most = cluster.nodes.iter().map(|node| node.configured.len()).max();
-        configured.add(&[("cluster", &cluster.name)], most.unwrap_or_default());
+        configured.add_of(cluster, &[], most.unwrap_or_default());
     }
 }
 
@@ -119,9 +119,9 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     };
     let mut info = page.gauge("corosync_qnetd_client_info", "A connected node.");
     for (cluster, node) in all() {
-        info.add(
+        info.add_of(
+            cluster,
             &[
-                ("cluster", &cluster.name),
                 ("node_id", &node.id),
                 ("address", &node.address),
                 ("algorithm", &cluster.algorithm.word()),
@@ -133,12 +133,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     if named().next().is_some() {
         let mut family = page.gauge("corosync_qnetd_client_name", "Name of a connected node.");
         for (cluster, node, name) in named() {
-            let labels: [(&str, &dyn std::fmt::Display); 3] = [
-                ("cluster", &cluster.name),
-                ("node_id", &node.id),
-                ("name", name),
-            ];
-            family.add(&labels, 1);
+            family.add_of(cluster, &[("node_id", &node.id), ("name", name)], 1);
         }
     }
     let mut votes = page.gauge(
@@ -147,33 +142,26 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     );
     for (cluster, node) in all() {
         let vote = last_vote(node);
-        votes.add(
-            &[
-                ("cluster", &cluster.name),
-                ("node_id", &node.id),
-                ("vote", &vote),
-            ],
-            1,
-        );
+        votes.add_of(cluster, &[("node_id", &node.id), ("vote", &vote)], 1);
     }
     let mut has = page.gauge(
         "corosync_qnetd_client_has_vote",
         "Whether a node may cast the vote.",
     );
     for (cluster, node) in all() {
-        let labels: [(&str, &dyn std::fmt::Display); 2] =
-            [("cluster", &cluster.name), ("node_id", &node.id)];
-        has.add(&labels, u8::from(has_vote(cluster, node)));
+        has.add_of(
+            cluster,
+            &[("node_id", &node.id)],
+            u8::from(has_vote(cluster, node)),
+        );
     }
     let mut quorate = page.gauge(
         "corosync_qnetd_client_quorate",
         "Whether the partition of a node has quorum.",
     );
     for (cluster, node) in all() {
-        let labels: [(&str, &dyn std::fmt::Display); 2] =
-            [("cluster", &cluster.name), ("node_id", &node.id)];
         if let Some(is_quorate) = node.quorate {
-            quorate.add(&labels, u8::from(is_quorate));
+            quorate.add_of(cluster, &[("node_id", &node.id)], u8::from(is_quorate));
         }
     }
     let mut heard = page.gauge(
@@ -182,7 +170,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     );
     for (cluster, node) in all() {
         let ago = Seconds::between(node.last_heard_at_ms, list.heading.at_ms);
-        heard.add(&[("cluster", &cluster.name), ("node_id", &node.id)], ago);
+        heard.add_of(cluster, &[("node_id", &node.id)], ago);
     }
 }
 
@@ -197,5 +185,29 @@ fn last_vote(node: &NodeReport) -> &'static str {
     match node.last_vote() {
         None | Some(Vote::NoChange) => "none",
         Some(vote) => vote.word(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+
+    #[test]
+    fn similar_names_that_are_not_utf8_stay_apart() {
+        let mut list = fixture::list();
+        list.clusters = ["42fc726f", "42f6726f"]
+            .map(|digits| ClusterReport {
+                name: "B\u{fffd}ro".to_owned(),
+                name_hex: Some(digits.to_owned()),
+                ..list.clusters[0].clone()
+            })
+            .into();
+        let status = fixture::server();
+        let page = of_arbiter(&Arbiter { status, list });
+        let samples = test_support::openmetrics::read(&page).unwrap();
+        let holders =
+            "corosync_qnetd_cluster_vote_holders{cluster=\"B\u{fffd}ro\",cluster_hex=\"42fc726f\"}";
+        assert!(samples.contains_key(holders), "{page}");
     }
 }
