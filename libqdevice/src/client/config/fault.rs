@@ -26,6 +26,11 @@ pub enum ConfigFault {
     },
     #[error("{0} value is not valid.")]
     NotValid(&'static str),
+    #[error(
+        "With more_hosts, set quorum.device.net.force_ip_version to any, ipv4 or ipv6. That stops daemons which would use \
+         only the first server."
+    )]
+    NoIpVersionWord,
     #[error("No configured nodes found - configuration without node list is not supported")]
     NoNodes,
     #[error(
@@ -88,6 +93,7 @@ impl ConfigFault {
             | Self::NoIdForAddress { .. }
             | Self::NoHost
             | Self::BadServerList
+            | Self::NoIpVersionWord
             | Self::NoClusterName
             | Self::UnknownAlgorithm(_)
             | Self::TestAlgorithmNotEnabled

@@ -433,10 +433,7 @@ fn addresses(cmap: &CmapSnapshot) -> Result<AddressFamily, ConfigFault> {
             Some("any") => Ok(AddressFamily::Any),
             Some("ipv4") => Ok(AddressFamily::V4),
             Some("ipv6") => Ok(AddressFamily::V6),
-            Some(_) | None => Err(ConfigFault::NotValid(
-                "With more_hosts, set quorum.device.net.force_ip_version to any, ipv4 or ipv6. That stops daemons which \
-                 would use only the first server. The current",
-            )),
+            Some(_) | None => Err(ConfigFault::NoIpVersionWord),
         };
     }
     match text.map_or(Some(0), |text| number(&text, 10)) {
