@@ -83,14 +83,14 @@ from_repository() {
         adds_repository "$name"
     done
     since=$(date +%s)
-    documented server 'apt install corosync-qnetd' $upgrade
-    soon "both nodes have the vote" votes 2
     for name in node1 node2; do
         documented $name 'apt install corosync-qdevice' $upgrade
         soon "$name is connected" is_connected_to_server $name
         soon "both nodes have the vote" votes 2
         check "it runs our program" on $name '/proc/$(pidof corosync-qdevice)/exe --help'
     done
+    documented server 'apt install corosync-qnetd' $upgrade
+    soon "both nodes have the vote" votes 2
     check "so has the server" on server 'corosync-qnetd -v | grep "version .4\."'
     check "node1 never lost quorum" kept_quorum node1
     check "node2 never lost quorum" kept_quorum node2
