@@ -140,6 +140,8 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
     };
     let conf = Conf::of_nodes(2, device);
     stage.with_cluster(conf.clone(), |cluster, _| {
+        // With the normal heartbeat, the wait for the server would hide a wait for the command.
+        cluster.set_qdevice_options(&["-f", "-d", "-S", "net_adaptive_heartbeat_interval=2000"]);
         cluster.boot()?;
         let finding = "WARNING  Heuristics command c1 did not end in time: /bin/sleep.";
         interrupt::until("finding about the command", EVENT_TIMEOUT, || {
