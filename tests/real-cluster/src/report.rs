@@ -39,6 +39,7 @@ impl Report {
         let mut tally = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let took = took.as_secs_f64();
         match result {
+            Ok(outcome) if outcome == Outcome::LEFT_OUT => {}
             Ok(outcome) => {
                 tally.passed += 1;
                 self.note(scenario, pairing, &outcome);
@@ -128,6 +129,7 @@ mod tests {
     fn tally_counts_all_results() {
         let report = Report::default();
         ended(&report, Ok(Outcome::default()));
+        ended(&report, Ok(Outcome::LEFT_OUT));
         ended(&report, Err(anyhow!("late").context("logs")));
         report.skipped(3, "c-c", &["no corosync-qnetd".into()]);
         assert_eq!(report.tally().to_string(), "1 passed, 1 failed, 3 skipped");

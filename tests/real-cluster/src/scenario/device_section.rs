@@ -23,7 +23,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
     if stage.pairing.qdevice == Side::C {
         // The C program does not wait for its section. It exits with an error in both cases.
-        return Ok(Outcome::default());
+        return Ok(Outcome::LEFT_OUT);
     }
     let conf = Conf::of_nodes(2, Device::default());
     let without_device = conf.to_string().replace(&conf.device.to_string(), "");

@@ -48,7 +48,7 @@ fn every_failure(
 ) -> Result<Outcome> {
     if stage.pairing.qdevice == Side::C {
         // The C qdevice has no forecast.
-        return Ok(Outcome::default());
+        return Ok(Outcome::LEFT_OUT);
     }
     let device = Device {
         host: Arbiters::host_names(count),

@@ -83,7 +83,10 @@ pub struct RandomRun {
 
 /// Times measured by a scenario, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Outcome(Vec<(String, Duration)>);
+pub struct Outcome {
+    measures: Vec<(String, Duration)>,
+    is_left_out: bool,
+}
 
 /// Returns all scenarios, in the order in which they are listed and started.
 #[must_use]
@@ -119,13 +122,13 @@ pub fn all() -> Vec<Scenario> {
     groups.into_iter().flatten().collect()
 }
 
-/// Skips a scenario with C programs, because nodes hear of each other only through our qnetd.
+/// Leaves out a scenario with C programs, because nodes hear of each other only through our qnetd.
 fn only_ours(
     play: fn(&Stage<'_>) -> Result<Outcome>,
 ) -> impl Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync {
     move |stage| match (stage.pairing.qdevice, stage.pairing.qnetd) {
         (Side::Ours, Side::Ours) => play(stage),
-        _ => Ok(Outcome::default()),
+        _ => Ok(Outcome::LEFT_OUT),
     }
 }
 
@@ -251,20 +254,26 @@ impl fmt::Display for Logs {
 }
 
 impl Outcome {
+    /// Outcome of a scenario that makes no sense with these programs. It is not counted.
+    pub const LEFT_OUT: Self = Self {
+        measures: Vec::new(),
+        is_left_out: true,
+    };
+
     /// Returns the measured times, in order.
     pub fn measures(&self) -> impl Iterator<Item = &(String, Duration)> {
-        self.0.iter()
+        self.measures.iter()
     }
 
     fn add(&mut self, what: impl Into<String>, length: Duration) {
-        self.0.push((what.into(), length));
+        self.measures.push((what.into(), length));
     }
 }
 
 /// Formats the measured times, such as `node 1 out 8.1 s, node 2 in 6.2 s`.
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, (what, length)) in self.0.iter().enumerate() {
+        for (at, (what, length)) in self.measures.iter().enumerate() {
             let comma = if at == 0 { "" } else { ", " };
             write!(f, "{comma}{what} {:.1} s", length.as_secs_f64())?;
         }

@@ -31,7 +31,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 fn signals(stage: &Stage<'_>) -> Result<Outcome> {
     if [stage.pairing.qdevice, stage.pairing.qnetd] == [Side::C, Side::C] {
         // The C daemons send no signals.
-        return Ok(Outcome::default());
+        return Ok(Outcome::LEFT_OUT);
     }
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, outcome| {
         let server = Bus::start(cluster.qnetd_host())?;
