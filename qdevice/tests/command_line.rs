@@ -178,7 +178,7 @@ fn starts_with_extreme_settings() {
         unshare.args(["--net", "--", program]).args(args);
         unshare.output()
     };
-    if test_support::skip::without_namespaces() {
+    if test_support::skip::without_namespaces() || test_support::skip::without(&["corosync"]) {
         return;
     }
     for end in [0, 1] {

@@ -80,6 +80,9 @@ impl Drop for KillOnDrop<'_> {
 
 #[test]
 fn parent_exits_when_daemon_is_ready() {
+    if test_support::skip::without(&["ps", "kill"]) {
+        return;
+    }
     let env = TestEnv::new();
     let _kill_on_drop = KillOnDrop(&env);
     let parent = output(env.command());

@@ -93,12 +93,10 @@ impl Daemon {
     ///
     /// The daemon has exited.
     pub fn signal(&self, name: &str) {
-        let pid = self.child.id().to_string();
-        let status = Command::new("kill").args(["-s", name, &pid]).status();
-        assert!(
-            status.is_ok_and(|status| status.success()),
-            "kill -s {name}"
-        );
+        // The shell has its own kill. The program may not be installed.
+        let kill = format!("kill -s {name} {}", self.child.id());
+        let status = Command::new("sh").args(["-c", &kill]).status();
+        assert!(status.is_ok_and(|status| status.success()), "{kill}");
     }
 
     /// Waits until the daemon exits. Returns its exit code and log.

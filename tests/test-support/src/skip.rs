@@ -9,6 +9,8 @@
 //! `cargo test` has no result "skipped" and prints `ok`. So a skip prints the line `skip  TEST: REASON`, and
 //! `cargo xtask test` counts that test as skipped. Call these functions in the test's own thread, which has its name.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -18,14 +20,20 @@ use std::{env, thread};
 
 const MARK: &str = "skip  ";
 
+thread_local! {
+    static PRINTED: RefCell<BTreeSet<String>> = RefCell::default();
+}
+
 /// Reports the current test as skipped.
 pub fn because(reason: impl Display) {
     let reason = reason.to_string();
     let reason = reason.trim().replace('\n', " ");
     let thread = thread::current();
     let line = format!("{MARK}{}: {reason}\n", thread.name().unwrap_or("a test"));
-    // `eprintln!` would be captured.
-    let _ = io::stderr().write_all(line.as_bytes());
+    if PRINTED.with_borrow_mut(|lines| lines.insert(line.clone())) {
+        // `eprintln!` would be captured.
+        let _ = io::stderr().write_all(line.as_bytes());
+    }
 }
 
 /// Skips the test if one of these programs or absolute paths is missing. Returns whether it is skipped.

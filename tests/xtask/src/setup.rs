@@ -65,6 +65,7 @@ pub(crate) const NEEDS: &[Need] = &[
     program("corosync-qdevice", "corosync-qdevice"),
     program("certutil", "libnss3-tools"),
     program("openssl", "openssl"),
+    program("ps", "procps"),
     program("nft", "nftables"),
     program("dbus-daemon", "dbus-daemon"),
     program("dbus-send", "dbus-bin"),

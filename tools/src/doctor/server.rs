@@ -378,6 +378,9 @@ mod tests {
 
     #[test]
     fn proposed_command_finds_program_on_the_port() {
+        if test_support::skip::without(&["ss"]) {
+            return;
+        }
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
