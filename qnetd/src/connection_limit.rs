@@ -86,7 +86,7 @@ impl ConnectionLimit {
             repeats: Repeats::Counted,
             ..Facts::default()
         };
-        let text = format_args!(
+        let text = format!(
             "Closing connection from {address}: {reason} (limit {limit}, derived from the \
              limit of open files)"
         );

@@ -27,7 +27,7 @@ impl AcceptBackoff {
             repeats: Repeats::Counted,
             ..Facts::default()
         };
-        let text = format_args!("Can't accept {kind} {}", Numbered(error));
+        let text = format!("Can't accept {kind} {}", Numbered(error));
         tell_of(Level::Error, &facts, &text);
         self.end = Some(Instant::now() + DELAY);
     }

@@ -14,7 +14,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
     let mut check = Command::new("nice");
     // Real nodes may run at the same time, and their reaction times are checked.
     check.current_dir(root).args(toolchain(&folder)?);
-    check.args(["cargo", "check", "--quiet", "--locked"]);
+    check.args(["cargo", "check", "--quiet", "--locked", "--keep-going"]);
     check.args(["--workspace", "--all-targets", "--all-features"]);
     check.arg("--target-dir").arg(folder);
     // The cargo that started this program names its own toolchain in these variables.
