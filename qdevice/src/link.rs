@@ -291,7 +291,7 @@ fn time_share(end: Time, left: usize) -> Duration {
 async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     if let Err(error) = tune(&stream) {
-        let text = format_args!("Can't set TCP options for {address}: {error}");
+        let text = format!("Can't set TCP options for {address}: {error}");
         tell_debug(&address, &text);
     }
     Ok(stream)
@@ -299,8 +299,9 @@ async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// Logs a debug line about one address of the server.
 fn tell_debug(address: &SocketAddr, text: &impl Display) {
+    let address = address.to_string();
     let facts = Facts {
-        peer: Some(&address.to_string()),
+        peer: Some(&address),
         ..Facts::default()
     };
     tell_of(Level::Debug, &facts, text);

@@ -238,7 +238,7 @@ impl Connection {
                     peer: Some(&address),
                     ..Facts::default()
                 };
-                let text = format_args!("Client {address} closed connection");
+                let text = format!("Client {address} closed connection");
                 return tell_of(Level::Debug, &facts, &text);
             }
             LinkError::Read(error) => ("read-failed", "reading from", error),

@@ -143,7 +143,7 @@ fn write_node(out: &mut Vec<u8>, node: &NodeReport, verbosity: Verbosity) -> io:
         let latest = heuristics.latest.as_str();
         let membership = heuristics.membership.as_str();
         let regular = heuristics.regular.as_str();
-        let all = format_args!("{latest} (membership: {membership}, regular: {regular})");
+        let all = format!("{latest} (membership: {membership}, regular: {regular})");
         add("Heuristics:\t\t", &all)?;
         add("TLS active:\t\t", &tls_active(node.protection))?;
     } else if heuristics.latest != Heuristics::Undefined {
@@ -151,7 +151,7 @@ fn write_node(out: &mut Vec<u8>, node: &NodeReport, verbosity: Verbosity) -> io:
     }
     match (node.vote, node.ruling) {
         (Some(vote), Some(ruling)) => {
-            let votes = format_args!("{} ({})", vote.as_str(), ruling.as_str());
+            let votes = format!("{} ({})", vote.as_str(), ruling.as_str());
             add("Vote:\t\t\t", &votes)
         }
         (Some(vote), None) => add("Vote:\t\t\t", &vote.as_str()),
