@@ -329,10 +329,10 @@ mod tests {
             let own = load(dir).unwrap().own.unwrap();
             assert!(own.key.public_eq(&credential.key));
         };
-        if !as_nobody(read) {
-            test_support::skip::because("needs root");
+        if test_support::skip::without_root() {
             return;
         }
+        assert!(as_nobody(read));
         mode("key4.db", 0o400);
         as_nobody(|| {
             let error = load(dir).unwrap_err().to_string();
