@@ -152,7 +152,7 @@ pub(crate) fn read(
 pub(crate) fn has_lost_required_tls(args: &[OsString]) -> bool {
     let last_mode = |args: &[OsString]| {
         let given = parse(&command(), args.to_vec()).into_iter().flatten();
-        given.filter(|option| option.letter == 's').last()
+        given.rev().find(|option| option.letter == 's')
     };
     if std::env::var_os("COROSYNC_QNETD_OPTIONS").is_none() || last_mode(args).is_some() {
         return false;

@@ -52,7 +52,11 @@ fn node_can_use_several_arbiters() {
     let addresses = [&first, &second].map(|arbiter| arbiter.address.to_string());
     node.run_ok(OURS.node, &["--configure", &addresses[0], &addresses[1]]);
     let conf = fs::read_to_string(node.path("corosync.conf")).unwrap();
-    let hosts = format!("host: {}, {}\n", first.address.ip(), second.address.ip());
+    let hosts = format!(
+        "host: {}\n   more_hosts: {}\n",
+        first.address.ip(),
+        second.address.ip()
+    );
     assert!(conf.contains(&hosts), "{conf}");
 }
 
