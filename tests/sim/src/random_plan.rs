@@ -6,7 +6,10 @@ use libqdevice::base::{Algorithm, NodeId, TieBreaker};
 
 /// Longest time for which a short fault may interrupt the service, in milliseconds. Covers a membership change and the
 /// lease of the lost nodes.
-const OUTAGE: u64 = 6_000;
+const OUTAGE: u64 = 15_000;
+/// [`OUTAGE`] with [`SHORT_HEARTBEAT`], whose lease is 9 s shorter.
+const SHORT_OUTAGE: u64 = 6_000;
+const SHORT_HEARTBEAT: &str = "net_adaptive_heartbeat_interval=2000";
 
 impl Plan {
     /// Returns the plan of a seed.
@@ -31,7 +34,7 @@ impl Plan {
         };
         let mut plan = Self::quiet(seed, algorithm, nodes);
         if seed % 3 == 0 {
-            plan.settings = "net_adaptive_heartbeat_interval=2000".into();
+            plan.settings = SHORT_HEARTBEAT.into();
         }
         plan.tie_breaker = match rng.below(4) {
             0 => TieBreaker::Highest,
@@ -175,6 +178,9 @@ impl Plan {
         plan.wait_for_all = rng.chance(50);
         plan.latency = (1, rng.between(1, 60));
         plan.longest_outage = OUTAGE;
+        if seed % 3 == 0 {
+            (plan.settings, plan.longest_outage) = (SHORT_HEARTBEAT.into(), SHORT_OUTAGE);
+        }
         plan.faults_end = 60_000;
         let lost_at = rng.between(8_000, 25_000);
         let node = rng.index(nodes / 2);

@@ -168,7 +168,7 @@ impl ClientConfig {
             keep_active_partition: keep_active_partition(cmap)?,
             device_votes: cmap.u32("quorum.device.votes"),
             heartbeat,
-            short_heartbeat: short_heartbeat(cmap, timeouts.sync, settings)
+            short_heartbeat: short_heartbeat(cmap, timeouts, settings)
                 .filter(|short| *short < heartbeat),
             cast_interval: timeouts.cast_interval(),
             min_request_size: settings.net_min_msg_send_size,
@@ -273,7 +273,7 @@ impl ClusterConfig {
             about: about_node(cmap),
             timeouts,
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
-            short_heartbeat: short_heartbeat(cmap, sync, settings),
+            short_heartbeat: short_heartbeat(cmap, PollTimeouts { normal, sync }, settings),
             heuristics,
             start_keys: StartKeys::from_cmap(cmap),
             notices,
@@ -332,7 +332,7 @@ fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Noti
 /// what the C programs do. But the server must give up a dead node before votequorum stops waiting for the survivor's poll.
 fn short_heartbeat(
     cmap: &CmapSnapshot,
-    sync_timeout: Millis,
+    timeouts: PollTimeouts,
     settings: &QdeviceSettings,
 ) -> Option<Millis> {
     let totem = |name| {
@@ -340,7 +340,10 @@ fn short_heartbeat(
             .unwrap_or(0)
     };
     let ring = totem("token").saturating_add(totem("consensus"));
-    let longest = vote_times::heartbeat_within(Millis(ring.saturating_add(sync_timeout.0)));
+    let longest = vote_times::heartbeat_within(
+        Millis(ring.saturating_add(timeouts.sync.0)),
+        timeouts.normal,
+    );
     let short = settings.net_adaptive_heartbeat_interval.unwrap_or(longest);
     (settings.net_adaptive_heartbeat).then_some(short.max(settings.net_heartbeat_interval_min))
 }
@@ -735,8 +738,10 @@ pub(super) mod tests {
             reloaded.short_heartbeat
         };
         assert_eq!(short(30_000), None);
-        // The server gives up a dead node after 10.6 s, votequorum the survivor after 11.6 s.
-        assert_eq!(short(5_000), Some(Millis(7_066)));
+        // The server gives up a dead node after 9.6 s, votequorum the survivor after 10.6 s.
+        assert_eq!(short(4_000), Some(Millis(6_400)));
+        // The lease of 7,200 ms would leave 80 ms for an echo and a poll.
+        assert_eq!(short(5_200), Some(Millis(7_000)));
     }
 
     #[test]
