@@ -107,7 +107,10 @@ pub(crate) fn check_policy(
 pub(crate) fn policy_fault(certificate: &X509) -> Option<String> {
     let mut context = SslContextBuilder::new(SslMethod::tls()).ok()?;
     let refused = context.set_certificate(certificate).err()?;
-    let reason = refused.errors().first().and_then(|error| error.reason());
+    let reason = refused
+        .errors()
+        .first()
+        .and_then(openssl::error::Error::reason);
     let description = Description::of(certificate).ok()?;
     Some(format!(
         "The crypto policy of this system refuses the certificate {} ({}, {} bits): {}",

@@ -201,8 +201,9 @@ mod tests {
     #[test]
     fn refusal_is_rate_limited_with_details() {
         let notice = Notice::Refused(client(None), Refusal::DuplicateNodeId);
+        let cluster = "K".into();
         let expected = Facts {
-            cluster: Some(&"K".into()),
+            cluster: Some(&cluster),
             peer: Some("192.0.2.1:40000"),
             reason: Some("duplicate-node-id"),
             repeats: Repeats::Counted,

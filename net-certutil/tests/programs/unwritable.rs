@@ -1,7 +1,9 @@
 //! Tests that nothing is issued if its text cannot be written, for example on a full disk.
 
 use crate::host::{Host, OURS, RunResult};
-use std::{fs, io};
+use std::fs;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 
 /// Creates a server.
 fn server() -> Option<Host> {
@@ -30,11 +32,11 @@ fn unwritten_token_is_not_created() {
         let ended = server.run_ok(OURS.server, &["--revoke-tokens", "-n", "c"]);
         assert!(ended.ends_with("used: 0\n"), "{ended}");
     }
-    // The reader of a pipe has ended.
-    let (reader, writer) = io::pipe().unwrap();
+    // The reader has ended.
+    let (reader, writer) = UnixStream::pair().unwrap();
     drop(reader);
     let mut command = server.command(OURS.server, &["--token", "-n", "c", "--host", "h"]);
-    let output = command.stdout(writer).output().unwrap();
+    let output = command.stdout(OwnedFd::from(writer)).output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
 }
 

@@ -162,8 +162,9 @@ mod tests {
 
     #[test]
     fn facts_become_structured_fields() {
+        let cluster = "K".into();
         let facts = Facts {
-            cluster: Some(&"K".into()),
+            cluster: Some(&cluster),
             node: Some(NodeId(1)),
             vote: Some("ack"),
             repeats: Repeats::Counted,
