@@ -26,7 +26,7 @@ use crate::vote::{StrategyFault, VoteFacts};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Node {
     local: Local,
-    /// What the last process has left. Used for the first membership.
+    /// Vote of the last process. Used for the first membership.
     start: StartFacts,
     heuristics: Runs,
     servers: Servers,

@@ -1,4 +1,4 @@
-//! What can be shown about a node: its history, and a view of its parts. No decision depends on this file.
+//! History of a node, and a read-only view of its parts. No decision depends on this file.
 
 use super::arbiters::{Agreeing, Quorum, Servers};
 use super::config::{ClientConfig, StartKeys};

@@ -95,7 +95,7 @@ impl ServerSet {
     ///
     /// # Panics
     ///
-    /// There is no client.
+    /// `clients` is empty.
     pub fn new(clients: Vec<Client>) -> Self {
         let hosts: Vec<&str> = clients.iter().map(|one| one.config.host.as_str()).collect();
         let config = ClientConfig {

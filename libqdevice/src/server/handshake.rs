@@ -707,7 +707,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_of_one_name_do_not_replace_each_other() {
+    fn same_name_behind_nat_replaces_nothing() {
         let node = |run, ring, name: &str| {
             let init = Init {
                 run,

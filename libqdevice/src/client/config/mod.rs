@@ -1,4 +1,4 @@
-//! What a node reads: corosync.conf through cmap, and the advanced settings.
+//! Configuration of a node: corosync.conf through cmap, and the advanced settings.
 
 mod cmap;
 mod command;
@@ -719,7 +719,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn heartbeat_is_short_only_for_short_sync_timeout() {
+    fn short_sync_timeout_shortens_heartbeat() {
         let short = |sync_timeout| {
             let keys = [
                 ("runtime.config.totem.token", 3_000),

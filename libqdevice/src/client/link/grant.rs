@@ -50,7 +50,7 @@ impl Backing {
 pub(super) struct Grant {
     state: State,
     progress: Progress,
-    /// Reason to log if the vote changes while there is no connection.
+    /// Reason to log if the vote changes without a connection.
     reason_without_server: Diagnostic<VoteReason>,
 }
 

@@ -281,7 +281,7 @@ impl ServerLink {
         }
     }
 
-    /// Sends the reports that have waited for the heuristics. After the first membership, connects instead.
+    /// Sends the reports that need a result of the heuristics. After the first membership, connects instead.
     pub(super) fn on_heuristics(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
         let (result, is_running) = (outcome.result, self.is_running());
         if outcome.of_membership {

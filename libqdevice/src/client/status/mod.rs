@@ -1,4 +1,4 @@
-//! What is shown about a node: texts and JSON reports.
+//! Status of a node: texts and JSON reports.
 
 mod report;
 mod run_report;

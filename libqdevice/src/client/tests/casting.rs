@@ -296,7 +296,7 @@ fn busy_votequorum_is_polled_again_soon() {
 }
 
 #[test]
-fn failed_withdrawal_is_repeated_while_server_decides() {
+fn failed_withdrawal_is_always_repeated() {
     let mut bench = Bench::running();
     bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
     bench.wait(7_000);
