@@ -200,7 +200,8 @@ impl Plan {
             (lost_at - rng.below(1_000), rng.between(1_000, 2_000))
         } else {
             (
-                rng.between(lost_at + 5_000, 55_000),
+                // The failover is complete by then.
+                rng.between(lost_at + plan.longest_outage - 1_000, 55_000),
                 rng.between(100, 2_000),
             )
         };

@@ -18,16 +18,20 @@ fn longest_outage(scenario: &str) -> u64 {
 
 #[test]
 fn one_half_serves_in_solved_scenarios() {
-    let mut failing = Vec::new();
-    for one in scenarios() {
-        let outcome = World::new(&one.plan, Flaw::None).measuring().run();
-        let times = outcome.times;
-        if times.two_serve > 0
-            || times.nobody_serves > longest_outage(one.name)
-            || outcome.violation.is_some()
-        {
-            failing.push(one.name);
+    // In most scenarios a node dies first. With the normal heartbeat, that failover alone takes 12 s.
+    for (settings, failover) in [("net_adaptive_heartbeat_interval=2000", 0), ("", 12_000)] {
+        let mut failing = Vec::new();
+        for mut one in scenarios() {
+            one.plan.settings = format!("{settings} {}", one.plan.settings);
+            let outcome = World::new(&one.plan, Flaw::None).measuring().run();
+            let times = outcome.times;
+            if times.two_serve > 0
+                || times.nobody_serves > longest_outage(one.name) + failover
+                || outcome.violation.is_some()
+            {
+                failing.push(one.name);
+            }
         }
+        assert_eq!(failing, OPEN, "remove solved scenarios from OPEN");
     }
-    assert_eq!(failing, OPEN, "remove solved scenarios from OPEN");
 }
