@@ -48,7 +48,7 @@ fn check(text: &str) -> Result<(), String> {
         |output| String::from_utf8_lossy(&output.stderr).into_owned(),
     );
     if error.contains("No module") {
-        eprintln!("metrics not checked: python3-prometheus-client is not installed");
+        crate::skip::because("python3-prometheus-client is not installed");
         return Ok(());
     }
     error

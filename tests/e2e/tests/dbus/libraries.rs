@@ -12,7 +12,11 @@ use test_support::follower::Follower;
 #[test]
 fn glib_follows_connect_split_and_disconnect() {
     let name = "libraries::glib_follows_connect_split_and_disconnect";
-    if !is_inside_with(name, &[], &["/usr/lib/python3/dist-packages/gi"]) {
+    if !is_inside_with(
+        name,
+        &[],
+        &["/usr/lib/python3/dist-packages/gi/__init__.py"],
+    ) {
         return;
     }
     let _bus = start_bus();
@@ -52,7 +56,11 @@ fn glib_follows_connect_split_and_disconnect() {
 #[test]
 fn dbus_python_needs_no_interface_names() {
     let name = "libraries::dbus_python_needs_no_interface_names";
-    if !is_inside_with(name, &[], &["/usr/lib/python3/dist-packages/dbus"]) {
+    if !is_inside_with(
+        name,
+        &[],
+        &["/usr/lib/python3/dist-packages/dbus/__init__.py"],
+    ) {
         return;
     }
     let _bus = start_bus();
