@@ -36,7 +36,7 @@ words! {
     /// The text: output of `corosync-qnetd-tool` and `corosync-qdevice-tool`.
     #[derive(Default)]
     pub enum Heuristics {
-        /// The heuristics have not run or are disabled.
+        /// The heuristics have not run or are disabled, or the node is passive.
         #[default]
         Undefined = "undefined", "Undefined";
         /// All commands succeeded.
