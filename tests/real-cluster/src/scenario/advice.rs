@@ -19,7 +19,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             if stage.pairing == OURS {
                 play(stage)
             } else {
-                Ok(Outcome::default())
+                Ok(Outcome::LEFT_OUT)
             }
         })
     };

@@ -36,7 +36,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| match stage.pairing.qdevice {
                 Side::Ours => list_grows(stage),
                 // The C qdevice knows only one arbiter.
-                Side::C => Ok(Outcome::default()),
+                Side::C => Ok(Outcome::LEFT_OUT),
             },
         )
         .against_c()

@@ -23,7 +23,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| match stage.pairing.qdevice {
                 Side::Ours => stalls(stage, 2),
                 // The C qdevice may lose its vote in such a stall. `twenty-stalls` measures for how long.
-                Side::C => Ok(Outcome::default()),
+                Side::C => Ok(Outcome::LEFT_OUT),
             },
         ),
         Scenario::new(

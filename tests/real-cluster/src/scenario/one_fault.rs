@@ -37,7 +37,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| match stage.pairing.qdevice {
                 Side::Ours => holder_dies(stage, &["-f", "-S", SHORT_HEARTBEAT], None),
                 // The C qdevice accepts a heartbeat that is too short for the timeout.
-                Side::C => Ok(Outcome::default()),
+                Side::C => Ok(Outcome::LEFT_OUT),
             },
         )
         .by_name_only(),

@@ -39,7 +39,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| match stage.pairing.qnetd {
                 Side::Ours => made_anew(stage),
                 // The C qnetd stores only certificates, so this would be `last-node-restart`.
-                Side::C => Ok(Outcome::default()),
+                Side::C => Ok(Outcome::LEFT_OUT),
             },
         ),
         Scenario::new(

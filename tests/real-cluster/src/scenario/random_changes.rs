@@ -31,7 +31,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 qnetd: Side::Ours,
             } => arbiters_change(stage),
             // A C node knows one arbiter, and a C arbiter does not wait for a vote of another one.
-            _ => Ok(Outcome::default()),
+            _ => Ok(Outcome::LEFT_OUT),
         },
     )]
 }
