@@ -1,6 +1,6 @@
 //! The demo. Installs and builds only what it runs.
 
-use crate::run::{Outcome, beside_xtask, cargo, status_of};
+use crate::run::{Outcome, beside_xtask, cargo_command, status_of};
 use crate::{machine, setup};
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +20,10 @@ pub(crate) fn run(root: &Path) -> Outcome {
         build.extend(["-p", "real-cluster"]);
         ("real corosync".to_owned(), "real-cluster", &["demo"][..])
     };
-    cargo(root, &build)?;
+    let mut cargo = cargo_command(root, &build);
+    // The cache for later builds slows the first one, and a demo is built once.
+    cargo.env("CARGO_INCREMENTAL", "0");
+    status_of(cargo, "cargo build")?;
     println!("\nThis demo uses {choice}.\n");
     let mut demo = Command::new(beside_xtask(program)?);
     demo.args(args).env("PATH", machine::path());
