@@ -263,19 +263,19 @@ impl Cluster {
         corosync.kill()?;
         qdevice.kill()?;
         // The watcher may wait a second for a reply of the killed corosync.
-        let gone = Moment::now();
-        self.votes.record(Entry {
-            at: gone,
-            confirmed: gone,
-            node: NodeId(id),
-            quorum_status: None,
-        });
+        self.record_gone(id);
         Ok(killed)
     }
 
     /// Kills every process of a node's host, for good.
     pub fn destroy_node(&mut self, id: u32) -> Result<()> {
         self.node_mut(id)?.destroy();
+        self.record_gone(id);
+        Ok(())
+    }
+
+    /// Records that a node has no quorum status from now on.
+    fn record_gone(&mut self, id: u32) {
         let gone = Moment::now();
         self.votes.record(Entry {
             at: gone,
@@ -283,7 +283,6 @@ impl Cluster {
             node: NodeId(id),
             quorum_status: None,
         });
-        Ok(())
     }
 
     /// Saves processor time: the watchers report notifications at once, but other changes up to a second late.
