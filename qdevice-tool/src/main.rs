@@ -1,13 +1,8 @@
-//! `corosync-qdevice-tool`: shows the state of the local daemon and of votequorum.
-//! [C: corosync-qdevice-tool.c]
+//! The program `corosync-qdevice-tool`.
 
+use corosync_qdevice_tool::Votequorum;
 use std::process::ExitCode;
-use tools::{QDEVICE_TOOL, Tool};
 
 fn main() -> ExitCode {
-    let tool = Tool {
-        quorum: Some(corosync_qdevice::quorum_view),
-        ..QDEVICE_TOOL
-    };
-    tool.run(std::env::args_os())
+    corosync_qdevice_tool::run(std::env::args_os(), Votequorum::Local)
 }

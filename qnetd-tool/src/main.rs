@@ -1,7 +1,7 @@
-//! `corosync-qnetd-tool`: shows the clusters and votes of the local daemon. [C: corosync-qnetd-tool.c]
+//! The program `corosync-qnetd-tool`.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    tools::QNETD_TOOL.run(std::env::args_os())
+    corosync_qnetd_tool::run(std::env::args_os())
 }

@@ -188,18 +188,17 @@ fn settings<S: Settings + Default>() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tools::QNETD_TOOL;
 
     #[test]
     fn rejects_text_for_unknown_option() {
-        let program = QNETD_TOOL.options();
+        let program = corosync_qnetd_tool::options();
         let error = options(&program, &["@--gone@", "More."]).unwrap_err();
         assert_eq!(error, "there is no option --gone");
     }
 
     #[test]
     fn adds_text_to_option_help() {
-        let program = QNETD_TOOL.options();
+        let program = corosync_qnetd_tool::options();
         let text = options(&program, &["@-H@", "More."]).unwrap();
         assert!(
             text.contains("\\fB\\-H\\fR\nShut the daemon down.\nMore.\n"),

@@ -1,7 +1,6 @@
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, Command, ValueHint};
 use libqdevice::certs::KeyKind;
-use tools::{QDEVICE_TOOL, QNETD_TOOL};
 
 /// Placeholder for the cluster names that the running daemon knows.
 pub const CLUSTERS: &str = "@CLUSTERS@";
@@ -12,8 +11,8 @@ pub fn programs() -> Vec<Command> {
     vec![
         qnetd::command(),
         corosync_qdevice::cli::command(),
-        QNETD_TOOL.options(),
-        QDEVICE_TOOL.options(),
+        corosync_qnetd_tool::options(),
+        corosync_qdevice_tool::options(),
         corosync_net_certutil::server_command(),
         corosync_net_certutil::node_command(),
     ]

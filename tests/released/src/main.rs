@@ -12,8 +12,10 @@ fn main() -> ExitCode {
     let words: Vec<&str> = args.iter().filter_map(|word| word.to_str()).collect();
     match words.first() {
         Some(&"qnetd") => return qnetd::main(args),
-        Some(&"qnetd-tool") => return tools::QNETD_TOOL.run(args),
-        Some(&"qdevice-tool") => return tools::QDEVICE_TOOL.run(args),
+        Some(&"qnetd-tool") => return corosync_qnetd_tool::run(args),
+        Some(&"qdevice-tool") => {
+            return corosync_qdevice_tool::run(args, corosync_qdevice_tool::Votequorum::Absent);
+        }
         Some(&"node") => return e2e::node::main(args),
         Some(_) | None => {}
     }

@@ -8,7 +8,15 @@ use crate::sizes::rust_files;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-const CRATES: [&str; 5] = ["libqdevice", "qnetd", "qdevice", "tools", "net-certutil"];
+const CRATES: [&str; 7] = [
+    "libqdevice",
+    "qnetd",
+    "qdevice",
+    "qnetd-tool",
+    "qdevice-tool",
+    "tool-common",
+    "net-certutil",
+];
 
 /// Fails with one line per circular dependency.
 pub(crate) fn check(root: &Path) -> Outcome {

@@ -18,7 +18,8 @@ pub(crate) struct Crate {
 /// Returns the crates that the programs contain. `vendor` also has those for tests and other systems.
 pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, String> {
     let words = "tree --locked -e normal --prefix none --no-dedupe \
-                 -p corosync-qnetd -p corosync-qdevice -p corosync-tools -p corosync-net-certutil";
+                 -p corosync-qnetd -p corosync-qdevice -p corosync-qnetd-tool \
+                 -p corosync-qdevice-tool -p corosync-net-certutil";
     let words: Vec<&str> = words.split_whitespace().collect();
     let used = output(root, env!("CARGO"), &words)?;
     let mut crates = Vec::new();

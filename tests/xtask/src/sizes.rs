@@ -15,7 +15,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
         "qdevice",
         "qnetd-tool",
         "qdevice-tool",
-        "tools",
+        "tool-common",
         "net-certutil",
         "tests",
     ] {

@@ -19,8 +19,11 @@ fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     match args.get(1).and_then(|part| part.to_str()) {
         Some("qnetd") => qnetd::main(args.into_iter().skip(1)),
-        Some("qnetd-tool") => tools::QNETD_TOOL.run(args.into_iter().skip(1)),
-        Some("qdevice-tool") => tools::QDEVICE_TOOL.run(args.into_iter().skip(1)),
+        Some("qnetd-tool") => corosync_qnetd_tool::run(args.into_iter().skip(1)),
+        Some("qdevice-tool") => corosync_qdevice_tool::run(
+            args.into_iter().skip(1),
+            corosync_qdevice_tool::Votequorum::Absent,
+        ),
         Some("node") => e2e::node::main(args.into_iter().skip(1)),
         _ => match show() {
             Ok(()) => ExitCode::SUCCESS,

@@ -1,0 +1,153 @@
+use super::conf::Edit;
+use libqdevice::client::{ClientConfig, HeuristicsMode, HeuristicsPlan, split_command};
+use libqdevice::report::checks::Finding;
+use libqdevice::report::{CommandEnd, HeuristicsRun};
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+/// Checks that the heuristics commands can be executed, and that they ended in the last run.
+///
+/// `use_path` is the setting `heuristics_use_execvp`.
+pub(crate) fn check(
+    config: &ClientConfig,
+    use_path: bool,
+    last_run: Option<&HeuristicsRun>,
+    edit: Edit,
+) -> Vec<Finding> {
+    let plan = &config.heuristics;
+    if plan.mode == HeuristicsMode::Off {
+        return vec![Finding::ok("Heuristics are off")];
+    }
+    if plan.commands.is_empty() {
+        return vec![Finding::warning(
+            "Heuristics are on, but no command is configured",
+            edit.remedy("set quorum.device.heuristics.exec_NAME or mode: off"),
+        )];
+    }
+    let check = |(name, command): (&String, &Vec<u8>)| {
+        let words = split_command(command);
+        let program = words.first().map(Vec::as_slice).unwrap_or_default();
+        let path = Path::new(OsStr::from_bytes(program));
+        let shown = path.display();
+        match fault(path, use_path) {
+            None if last_run.is_some_and(|run| is_endless(name, run, plan)) => {
+                let command = String::from_utf8_lossy(command);
+                let command = command.escape_debug();
+                let cost = if plan.mode == HeuristicsMode::On {
+                    "In a split, a half whose nodes pass goes on instead of this one".to_owned()
+                } else {
+                    let limit = plan.sync_timeout.0.div_ceil(1000);
+                    format!(
+                        "After each failure, the cluster stands still for up to {limit} s until this command is killed"
+                    )
+                };
+                Finding::warning(
+                    format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
+                    edit.remedy(&match edit {
+                        Edit::EachNode => format!(
+                            "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
+                        ),
+                        // Proxmox cannot read a value with a blank.
+                        Edit::Proxmox => format!(
+                            "correct the command, or put \"/usr/bin/timeout 2 {command}\" into a script on every node and \
+                             name that in exec_{name}"
+                        ),
+                    }),
+                )
+            }
+            None => Finding::ok(format!("Heuristics command {name} is executable: {shown}")),
+            Some(why) => Finding::error(
+                format!("Heuristics command {name} always fails: {shown} {why}"),
+                edit.remedy(&format!(
+                    "set quorum.device.heuristics.exec_{name} to the absolute path of an executable"
+                )),
+            ),
+        }
+    };
+    plan.commands.iter().map(check).collect()
+}
+
+/// Whether a command was still running when the time limit of the last run ended.
+fn is_endless(name: &str, run: &HeuristicsRun, plan: &HeuristicsPlan) -> bool {
+    // The last run had one of these limits. A command also remains unfinished when another one fails.
+    let limit = u64::from(plan.timeout.min(plan.sync_timeout).0);
+    let mut commands = run.commands.iter();
+    commands.any(|command| {
+        command.name == name
+            && command.end == CommandEnd::Unfinished
+            && command.took_ms >= limit / 10 * 9
+    })
+}
+
+fn fault(path: &Path, use_path: bool) -> Option<&'static str> {
+    if use_path && path.components().count() == 1 {
+        let dirs = std::env::var_os("PATH").unwrap_or_default();
+        let mut places = std::env::split_paths(&dirs).map(|dir| dir.join(path));
+        let is_found = places.any(|place| fault(&place, false).is_none());
+        return (!is_found).then_some("is in no directory of PATH");
+    }
+    if !path.is_absolute() {
+        return Some("is not an absolute path");
+    }
+    match fs::metadata(path) {
+        Err(_) => Some("does not exist"),
+        Ok(program) if !program.is_file() => Some("is not a file"),
+        Ok(program) if program.permissions().mode() & 0o111 == 0 => Some("is not executable"),
+        Ok(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::cmap_of;
+    use libqdevice::client::QdeviceSettings;
+    use libqdevice::corosync_conf::CorosyncConf;
+    use libqdevice::report::checks;
+
+    #[test]
+    fn warns_about_command_that_never_ends() {
+        let heuristics =
+            "heuristics {\n mode: on\n exec_disk: /bin/true\n exec_ping: /bin/cat x\n }\n net {";
+        let conf = include_str!("example.conf").replacen("net {", heuristics, 1);
+        let cmap = cmap_of(&CorosyncConf::parse(conf.as_bytes()));
+        let mut config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
+        let mut run = crate::fixture::run();
+        let found = |config: &ClientConfig, run: &HeuristicsRun| {
+            checks::text(&check(config, false, Some(run), Edit::EachNode), "Fix")
+        };
+        let text = found(&config, &run);
+        assert!(!text.contains("WARNING"), "{text}");
+        (run.commands[1].end, run.commands[1].took_ms) = (CommandEnd::Unfinished, 5_001);
+        let text = found(&config, &run);
+        assert!(
+            text.contains("WARNING  Heuristics command ping did not end in time"),
+            "{text}"
+        );
+        assert!(text.contains("a half whose nodes pass"), "{text}");
+        assert!(
+            text.contains("exec_ping: /usr/bin/timeout 2 /bin/cat x"),
+            "{text}"
+        );
+        let text = checks::text(&check(&config, false, Some(&run), Edit::Proxmox), "Fix");
+        assert!(text.contains("/bin/cat x\" into a script"), "{text}");
+        config.heuristics.mode = HeuristicsMode::Sync;
+        let text = found(&config, &run);
+        assert!(text.contains("for up to 15 s"), "{text}");
+    }
+
+    #[test]
+    fn command_must_be_absolute_and_executable() {
+        let fault = |path, use_path| fault(Path::new(path), use_path);
+        assert_eq!(fault("/bin/sh", false), None);
+        assert_eq!(fault("sh", false), Some("is not an absolute path"));
+        assert_eq!(fault("sh", true), None);
+        assert_eq!(fault("no-such", true), Some("is in no directory of PATH"));
+        assert_eq!(fault("/no/such", true), Some("does not exist"));
+        assert_eq!(fault("/etc", false), Some("is not a file"));
+        assert_eq!(fault("/etc/passwd", false), Some("is not executable"));
+    }
+}

@@ -1,0 +1,74 @@
+use super::conf::Edit;
+use libqdevice::base::shell_word;
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::notify::hooks;
+use libqdevice::report::checks::Finding;
+use std::path::Path;
+
+/// Finds the lines of `corosync.conf` that Proxmox cannot read.
+pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
+    let lines = conf.lines_unfit_for_proxmox().into_iter();
+    let lines: Vec<String> = lines
+        .map(|(number, reason)| format!("line {number}: {reason}"))
+        .collect();
+    (!lines.is_empty()).then(|| {
+        Finding::warning(
+            format!(
+                "Proxmox VE cannot read corosync.conf, which it needs to add a node, to remove the device and for its \
+                 firewall: {}",
+                lines.join("; ")
+            ),
+            Edit::Proxmox.remedy(
+                "put each command with arguments into a script, and write these lines as \"KEY: WORD\" or \"NAME {\"",
+            ),
+        )
+    })
+}
+
+/// Finds hooks that `pvecm qdevice remove` would delete.
+pub(super) fn check_hooks(directory: &Path) -> Option<Finding> {
+    let lasting = hooks::lasting_directory(directory)?;
+    let mut found = hooks::installed(directory).hooks;
+    found.retain(|hook| hook.starts_with(directory));
+    let word = |path: &Path| shell_word(&path.to_string_lossy());
+    let found: Vec<String> = found.iter().map(|hook| word(hook)).collect();
+    (!found.is_empty()).then(|| {
+        let lasting = word(&lasting);
+        Finding::warning(
+            format!(
+                "pvecm qdevice remove would delete the hooks in {}",
+                directory.display()
+            ),
+            format!(
+                "run install -d -m 755 {lasting} && mv {} {lasting}",
+                found.join(" ")
+            ),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use test_support::script::apply;
+
+    #[test]
+    fn proposed_command_saves_hooks_from_pvecm() {
+        // Root must own the hooks.
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("with blank");
+        let old = root.join("qdevice/hooks.d");
+        fs::create_dir_all(&old).unwrap();
+        test_support::script::install(&old.join("mail"), 0o755, "#!/bin/sh\n");
+        apply(check_hooks(&old).unwrap().remedy.as_deref());
+        let again = check_hooks(&old);
+        fs::remove_dir_all(root.join("qdevice")).unwrap();
+        let left = hooks::installed(&old).hooks;
+        assert_eq!(again, None);
+        assert_eq!(left, [root.join("qdevice-hooks.d/mail")]);
+    }
+}

@@ -1,0 +1,263 @@
+use super::conf::Edit;
+use libqdevice::base::{Millis, TlsSupport};
+use libqdevice::client::{AddressFamily, ClientConfig, CmapSnapshot};
+use libqdevice::io::clock;
+use libqdevice::io::os_error::Plain;
+use libqdevice::report::checks::{Finding, Severity};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+use tool_common::doctor::check_certificates;
+
+/// Checks everything that needs the network: name servers, arbiters and certificates.
+///
+/// All look-ups and connections run at the same time, because each may take seconds if it fails.
+pub(crate) fn network(
+    config: &ClientConfig,
+    cmap: &CmapSnapshot,
+    certificate_program: &Path,
+    database: &str,
+    edit: Edit,
+) -> Vec<Finding> {
+    thread::scope(|scope| {
+        let certificates = scope.spawn(|| certificates(config, certificate_program, database));
+        let servers = config.each_server();
+        let names = servers.iter().map(|server| server.host.clone());
+        let addresses = resolve(names.chain(node_names(config, cmap)).collect());
+        let mut findings = at_once(&servers, |one| server(one, &addresses, edit));
+        let is_lost = |finding: &Finding| finding.severity == Severity::Error;
+        let mut certificates = certificates.join().unwrap_or_default();
+        if findings.iter().any(is_lost) {
+            // The certificate program has found the same.
+            certificates
+                .retain(|finding| !finding.text.starts_with("Cannot connect to the server"));
+        }
+        for finding in &mut certificates {
+            if finding.text.contains("TLS stalls") {
+                finding.remedy = Some(STALL_REMEDY.to_owned());
+            }
+        }
+        findings.extend(hosts(config, cmap, &addresses));
+        findings.extend(certificates);
+        findings
+    })
+}
+
+/// Runs a function for all items at the same time. Returns the results in the order of the items.
+fn at_once<T: Sync, R: Send>(items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let run = &run;
+    thread::scope(|scope| {
+        let threads = items.iter().map(|item| scope.spawn(move || run(item)));
+        let threads: Vec<_> = threads.collect();
+        let results = threads.into_iter();
+        results.filter_map(|thread| thread.join().ok()).collect()
+    })
+}
+
+/// Results of the look-ups. Names without a reply in time are missing.
+type Addresses = BTreeMap<String, io::Result<Vec<IpAddr>>>;
+
+/// Resolves all names at the same time.
+fn resolve(names: BTreeSet<String>) -> Addresses {
+    let (sender, replies) = mpsc::channel();
+    let mut missing = names.len();
+    for name in names {
+        let sender = sender.clone();
+        // Not a scoped thread: a look-up cannot be cancelled.
+        thread::spawn(move || {
+            let found = (name.as_str(), 0).to_socket_addrs();
+            let found = found.map(|found| found.map(|address| address.ip()).collect());
+            // After a timeout nobody receives it.
+            let _ = sender.send((name, found));
+        });
+    }
+    let end = clock::now().after(RESOLVE_TIMEOUT);
+    let mut addresses = Addresses::new();
+    while missing > 0 {
+        let left = Duration::from_millis(end.since(clock::now()));
+        let Ok((name, found)) = replies.recv_timeout(left) else {
+            break;
+        };
+        addresses.insert(name, found);
+        missing -= 1;
+    }
+    addresses
+}
+
+/// Connects to all addresses of a server.
+fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
+    let shown = config.host.escape_debug();
+    let is_allowed = |address: &&IpAddr| match config.addresses {
+        AddressFamily::Any => true,
+        AddressFamily::V4 => address.is_ipv4(),
+        AddressFamily::V6 => address.is_ipv6(),
+    };
+    let addresses: Vec<SocketAddr> = match addresses.get(&config.host) {
+        None => {
+            return Finding::error(
+                format!(
+                    "Cannot resolve the server name {shown}: no reply within {} s",
+                    RESOLVE_TIMEOUT.0 / 1000
+                ),
+                "check the name servers in /etc/resolv.conf; an entry in /etc/hosts also works when the network fails",
+            );
+        }
+        Some(Ok(found)) => {
+            let allowed = found.iter().filter(is_allowed);
+            allowed
+                .map(|address| (*address, config.port).into())
+                .collect()
+        }
+        Some(Err(error)) => {
+            return Finding::error(
+                format!("Cannot resolve the server name {shown}: {}", Plain(error)),
+                "correct quorum.device.net.host or the DNS settings of this node; an entry in /etc/hosts also \
+                 works when the network fails",
+            );
+        }
+    };
+    if addresses.is_empty() {
+        return Finding::error(
+            format!("The server {shown} has no address of the family set by force_ip_version"),
+            edit.remedy("remove quorum.device.net.force_ip_version"),
+        );
+    }
+    let mut reasons = Vec::new();
+    let connect = |address: &SocketAddr| TcpStream::connect_timeout(address, CONNECT_TIMEOUT);
+    for (address, connected) in addresses.iter().zip(at_once(&addresses, connect)) {
+        match connected {
+            Ok(_) => {
+                return Finding::ok(format!(
+                    "The server {shown} accepts connections at {address}"
+                ));
+            }
+            Err(error) => reasons.push(format!("{address}: {}", Plain(&error))),
+        }
+    }
+    Finding::error(
+        format!("Cannot connect to the server: {}", reasons.join("; ")),
+        "on the server, run systemctl start corosync-qnetd, and open the port in its firewall (corosync-qnetd-tool \
+         --doctor shows how)",
+    )
+}
+
+/// Returns the names and addresses of the cluster's nodes.
+fn node_names(config: &ClientConfig, cmap: &CmapSnapshot) -> Vec<String> {
+    let links = (0..config.nodes.len()).flat_map(|node| (0..8).map(move |link| (node, link)));
+    links
+        .filter_map(|(node, link)| cmap.text(&format!("nodelist.node.{node}.ring{link}_addr")))
+        .map(std::borrow::Cow::into_owned)
+        .collect()
+}
+
+/// Checks that the failure of one machine cannot take two servers, or a server and a node.
+fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> Vec<Finding> {
+    let addresses = |name: &String| match addresses.get(name) {
+        Some(Ok(found)) => found.as_slice(),
+        Some(Err(_)) | None => &[],
+    };
+    let names = node_names(config, cmap);
+    let nodes: Vec<&IpAddr> = names.iter().flat_map(addresses).collect();
+    let mut findings = Vec::new();
+    let servers = config.each_server();
+    for (index, server) in servers.iter().enumerate() {
+        let own = addresses(&server.host);
+        let shown = server.host.escape_debug();
+        if own.iter().any(|address| nodes.contains(&address)) {
+            findings.push(Finding::warning(
+                format!("The server {shown} is a node of this cluster: if it fails, two votes are lost at once"),
+                "run the server on another machine",
+            ));
+        }
+        let is_same = |other: &&ClientConfig| {
+            let other = addresses(&other.host);
+            own.iter().any(|one| other.contains(one))
+        };
+        if let Some(other) = servers[..index].iter().find(is_same) {
+            let other = other.host.escape_debug();
+            findings.push(Finding::warning(
+                format!(
+                    "The servers {other} and {shown} are the same machine, so they fail together"
+                ),
+                "run each server on a machine of its own",
+            ));
+        }
+    }
+    findings
+}
+
+/// Checks the certificates of this node. Returns a warning if TLS is off.
+fn certificates(config: &ClientConfig, program: &Path, database: &str) -> Vec<Finding> {
+    if config.tls == TlsSupport::Unsupported {
+        return vec![Finding::warning(
+            "corosync.conf says tls: off: anybody on the network path can change votes",
+            "run corosync-qdevice-net-certutil -Q --replace -n CLUSTER SERVER NODE..., then set tls: required in corosync.conf",
+        )];
+    }
+    check_certificates(program, database)
+}
+
+/// Fix for a TLS handshake that times out. The certificate program proposes only to check certificates.
+const STALL_REMEDY: &str = "lower the MTU on this node and on the server to that of the path, or let the routers \
+     between them clamp the MSS of TCP";
+
+/// Time limit for connecting to one address.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time limit for all look-ups. Each may ask several name servers several times.
+const RESOLVE_TIMEOUT: Millis = Millis(10_000);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::net::UdpSocket;
+    use std::process::Command;
+    use test_support::namespaces::IsolatedTest;
+
+    /// The name server replies when it has all questions. One look-up after the other would time out.
+    #[test]
+    fn resolves_all_names_at_once() {
+        let isolated = IsolatedTest {
+            options: &["--net"],
+            programs: &["ip", "mount"],
+        };
+        if !isolated.is_inside("doctor::reach::tests::resolves_all_names_at_once") {
+            return;
+        }
+        let file = std::env::temp_dir().join("resolv.conf");
+        fs::write(&file, "nameserver 127.0.0.1\noptions timeout:30\n").unwrap();
+        let set_up = format!(
+            "ip link set lo up && mount --bind {} /etc/resolv.conf",
+            file.display()
+        );
+        let status = Command::new("sh").args(["-c", &set_up]).status();
+        assert!(status.unwrap().success());
+        let names = ["one.test", "two.test", "three.test"].map(str::to_owned);
+        let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
+        thread::spawn(move || {
+            let mut buffer = [0; 512];
+            let (mut replies, mut asked) = (Vec::new(), BTreeSet::new());
+            loop {
+                let (length, client) = socket.recv_from(&mut buffer).unwrap();
+                // The start of the name follows the header.
+                asked.insert(buffer[12..16].to_vec());
+                // "No such name"
+                buffer[2..4].copy_from_slice(&[0x81, 0x83]);
+                replies.push((buffer[..length].to_vec(), client));
+                if asked.len() == 3 {
+                    for (reply, client) in replies.drain(..) {
+                        socket.send_to(&reply, client).unwrap();
+                    }
+                }
+            }
+        });
+        let addresses = resolve(names.into());
+        assert!(addresses.values().all(Result::is_err), "{addresses:?}");
+        assert_eq!(addresses.len(), 3);
+    }
+}

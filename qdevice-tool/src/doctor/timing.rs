@@ -1,0 +1,229 @@
+use super::conf::Edit;
+use libqdevice::base::{Millis, vote_times};
+use libqdevice::client::{ClientConfig, HeuristicsMode};
+use libqdevice::report::DeviceReport;
+use libqdevice::report::checks::Finding;
+use std::path::Path;
+use tool_common::words;
+
+/// Compares the timeouts with each other.
+pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
+    let ClientConfig {
+        timeout,
+        sync_timeout,
+        connect_timeout,
+        heuristics,
+        ..
+    } = config;
+    let has_heuristics = heuristics.mode != HeuristicsMode::Off;
+    let rules = [
+        (
+            sync_timeout < timeout,
+            "quorum.device.sync_timeout",
+            sync_timeout,
+            "shorter than quorum.device.timeout",
+            timeout,
+            "when a node dies, corosync may stop waiting for the vote too early, and the other nodes lose quorum",
+        ),
+        (
+            connect_timeout > timeout,
+            "quorum.device.net.connect_timeout",
+            connect_timeout,
+            "longer than quorum.device.timeout",
+            timeout,
+            "one unreachable address of the server costs the vote before the next one is tried",
+        ),
+        (
+            has_heuristics && heuristics.timeout >= *timeout,
+            "quorum.device.heuristics.timeout",
+            &heuristics.timeout,
+            "not shorter than quorum.device.timeout",
+            timeout,
+            "a slow command is detected only after the vote was due",
+        ),
+        (
+            has_heuristics && heuristics.sync_timeout >= *sync_timeout,
+            "quorum.device.heuristics.sync_timeout",
+            &heuristics.sync_timeout,
+            "not shorter than quorum.device.sync_timeout",
+            sync_timeout,
+            "a slow command costs the vote while a membership forms",
+        ),
+    ];
+    let mut findings: Vec<Finding> = rules
+        .into_iter()
+        .filter(|rule| rule.0)
+        .map(|(_, key, value, relation, other, harm)| {
+            Finding::warning(
+                format!(
+                    "{key} ({} ms) is {relation} ({} ms): {harm}",
+                    value.0, other.0
+                ),
+                edit.remedy(&format!("remove or correct {key}")),
+            )
+        })
+        .collect();
+    if findings.is_empty() {
+        findings.push(Finding::ok(format!(
+            "Timeouts are consistent: timeout {} ms, sync_timeout {} ms, connect_timeout {} ms",
+            timeout.0, sync_timeout.0, connect_timeout.0
+        )));
+    }
+    findings
+}
+
+/// Checks that corosync waits for the vote until our server has given up a dead node that runs the C program.
+///
+/// `ring_ms` is the time until corosync has formed a membership without it.
+pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> Option<Finding> {
+    let heartbeat = Millis(u32::try_from(status.server.heartbeat_ms).ok()?);
+    let server = u64::from(vote_times::running_c(heartbeat).0);
+    let corosync = ring_ms + status.sync_timeout_ms;
+    if status.other_programs.is_empty() || corosync > server {
+        return None;
+    }
+    let nodes = words::nodes(&status.names(), &status.other_programs);
+    Some(Finding::warning(
+        format!(
+            "Another version of corosync-qdevice runs on {nodes}. If that is the C program and its node dies, the server waits \
+             up to {server} ms, but corosync only {corosync} ms: the other nodes may lose quorum"
+        ),
+        format!(
+            "install this version there. Or {}",
+            edit.remedy(&format!(
+                "set quorum.device.sync_timeout to {}",
+                status.timeout_ms * 2
+            ))
+        ),
+    ))
+}
+
+/// Checks that the watchdog does not reset the node while corosync waits for the device.
+///
+/// Diskless SBD lets the watchdog expire if corosync does not respond. [sbd(8), ClusterLabs/sbd#76]
+pub(crate) fn check_watchdog(text: &str, file: &Path, sync_timeout: Millis) -> Finding {
+    if value_of(text, "SBD_DEVICE").is_some_and(|device| !device.is_empty()) {
+        return Finding::ok(
+            "SBD uses a disk, so its watchdog does not depend on the quorum device",
+        );
+    }
+    let watchdog = value_of(text, "SBD_WATCHDOG_TIMEOUT");
+    let seconds = match &watchdog {
+        None => SBD_DEFAULT,
+        Some(text) => match text.parse::<u64>() {
+            Ok(seconds) => seconds,
+            Err(_) => {
+                return Finding::error(
+                    format!(
+                        "{}: SBD_WATCHDOG_TIMEOUT is \"{}\"",
+                        file.display(),
+                        text.escape_debug()
+                    ),
+                    "set it to a number of seconds on every node",
+                );
+            }
+        },
+    };
+    let sync = u64::from(sync_timeout.0);
+    if seconds.saturating_mul(1000) > sync {
+        return Finding::ok(format!(
+            "The SBD watchdog timeout ({seconds} s) is longer than quorum.device.sync_timeout ({sync} ms)"
+        ));
+    }
+    Finding::warning(
+        format!(
+            "The SBD watchdog timeout ({seconds} s) is not longer than quorum.device.sync_timeout ({sync} ms): \
+             a node may be reset while it waits for the quorum device"
+        ),
+        format!(
+            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node. Or \
+             reduce sync_timeout in corosync.conf, and timeout to half of it; shorter network stalls then cost the vote",
+            sync.div_ceil(1000) + MARGIN,
+            file.display()
+        ),
+    )
+}
+
+/// Returns the value of a variable in a systemd `EnvironmentFile`.
+fn value_of(text: &str, name: &str) -> Option<String> {
+    let mut values = text.lines().filter_map(|line| {
+        let (found, value) = line.trim().split_once('=')?;
+        (found.trim() == name).then(|| value.trim().trim_matches(['"', '\'']).to_owned())
+    });
+    values.next_back()
+}
+
+/// Default watchdog timeout of SBD, in seconds.
+const SBD_DEFAULT: u64 = 5;
+
+/// Safety margin that the SBD and Pacemaker documentation recommends, in seconds.
+const MARGIN: u64 = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::conf::cmap_of;
+    use libqdevice::base::NodeId;
+    use libqdevice::client::QdeviceSettings;
+    use libqdevice::corosync_conf::CorosyncConf;
+    use libqdevice::report::checks::{Severity, text, worst};
+
+    /// Returns the findings for a configuration whose device section begins with this text.
+    fn findings(section: &str) -> String {
+        let conf = include_str!("example.conf")
+            .replace("  device {\n", &format!("  device {{\n{section}\n"));
+        let config = ClientConfig::from_cmap(
+            &cmap_of(&CorosyncConf::parse(conf.as_bytes())),
+            &QdeviceSettings::default(),
+        )
+        .unwrap();
+        text(&check(&config, Edit::EachNode), "Fix")
+    }
+
+    #[test]
+    fn warns_about_inconsistent_timeouts() {
+        assert!(findings("").starts_with("ok"));
+        assert!(findings("sync_timeout: 5000").contains("sync_timeout (5000 ms) is shorter than"));
+        let slow = findings("heuristics {\nmode: on\nexec_a: /bin/true\ntimeout: 20000\n}");
+        assert!(
+            slow.contains("heuristics.timeout (20000 ms) is not shorter"),
+            "{slow}"
+        );
+        let off = findings("heuristics {\nmode: off\ntimeout: 20000\n}");
+        assert!(off.starts_with("ok"), "{off}");
+        assert!(
+            findings("net {\nconnect_timeout: 11000\n}")
+                .contains("connect_timeout (11000 ms) is longer")
+        );
+    }
+
+    #[test]
+    fn short_sync_timeout_needs_our_nodes() {
+        let warns = |sync_timeout, other_programs: &[u32]| {
+            let mut status = crate::fixture::device();
+            (status.server.heartbeat_ms, status.sync_timeout_ms) = (8_000, sync_timeout);
+            status.other_programs = other_programs.iter().copied().map(NodeId).collect();
+            check_c_nodes(&status, 6_600, Edit::EachNode).is_some()
+        };
+        assert!(warns(5_000, &[2]));
+        assert!(warns(10_000, &[2]));
+        assert!(!warns(20_000, &[2]));
+        assert!(!warns(5_000, &[]));
+    }
+
+    #[test]
+    fn watchdog_must_exceed_sync_timeout() {
+        let severity = |text: &str| {
+            let finding = check_watchdog(text, Path::new("/etc/default/sbd"), Millis(30_000));
+            worst(&[finding])
+        };
+        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=5"), Severity::Warning);
+        assert_eq!(severity("#SBD_WATCHDOG_TIMEOUT=60"), Severity::Warning);
+        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=\"35\""), Severity::Ok);
+        assert_eq!(
+            severity("SBD_DEVICE=/dev/sdb\nSBD_WATCHDOG_TIMEOUT=5"),
+            Severity::Ok
+        );
+        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=soon"), Severity::Error);
+    }
+}

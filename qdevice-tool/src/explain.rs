@@ -1,0 +1,92 @@
+//! Explains in sentences whether this node has the vote, and why.
+
+use libqdevice::base::Vote;
+use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange};
+use tool_common::words;
+
+/// Explains what vote a node casts and why.
+pub(super) fn device(report: &DeviceReport) -> String {
+    let names = &report.names();
+    let server = format!("{}:{}", report.server.host, report.server.port);
+    let link = match report.link.state {
+        ConnectionState::Connected => format!("is connected to {server}"),
+        ConnectionState::Connecting => format!("is connecting to {server}"),
+        ConnectionState::ConnectFailed => format!("cannot reach {server} and will try again"),
+        ConnectionState::Disconnected => format!("is not connected to {server} and will try again"),
+    };
+    let cast = match (report.cast.vote, report.cast.active) {
+        (Vote::Ack, _) => "It casts the device's vote for its partition",
+        (_, true) => "It withholds the device's vote from its partition",
+        (_, false) => "It casts no vote yet",
+    };
+    let ring = report.ring.map_or_else(
+        || "corosync has not reported a membership yet".to_owned(),
+        |ring| {
+            let members = names.list(&report.membership);
+            format!("it is in ring {ring} with nodes {members}")
+        },
+    );
+    let quorate = if report.quorate {
+        "quorate"
+    } else {
+        "not quorate"
+    };
+    let why = report.history.last().map(|last| {
+        format!(
+            " since {}, because {}",
+            words::local(last.at_ms),
+            words::why(last)
+        )
+    });
+    let failure = report.link.last_failure.as_ref();
+    let failure = failure.map(|failure| words::failure(failure, report.heading.at_ms) + ".\n");
+    let mut text = format!(
+        "{} of cluster \"{}\" {link}; {ring}.\n{}{cast}{}.\nThis partition is {quorate}, with {} \
+         expected votes.\n",
+        words::sentence(&names.phrase(report.node)),
+        report.cluster,
+        failure.unwrap_or_default(),
+        why.unwrap_or_default(),
+        report.expected_votes
+    );
+    text.extend(report.servers.iter().map(backing_server));
+    let shown = report.history.len().saturating_sub(LAST);
+    text.push_str("Latest changes:\n");
+    text.push_str(&history(&report.history[shown..]));
+    text
+}
+
+/// Describes one of several servers.
+fn backing_server(server: &BackingServer) -> String {
+    let state = match (server.link.state, server.vote) {
+        (ConnectionState::Connected, Vote::Ack) => "connected, gives this node its vote",
+        (ConnectionState::Connected, _) => "connected, does not give this node its vote",
+        (_, Vote::Ack) => "not connected, its last vote is still valid",
+        (_, _) => "not connected",
+    };
+    format!("    Server {}: {state}\n", server.host)
+}
+
+/// Lists the changes of a node's vote.
+pub(super) fn history(changes: &[VoteChange]) -> String {
+    if changes.is_empty() {
+        return "The vote has not changed yet.\n".to_owned();
+    }
+    let line = |change: &VoteChange| {
+        let state = match change.new {
+            Vote::Ack => "has the vote",
+            Vote::Nack => "does not have the vote",
+            Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "waits for the vote",
+        };
+        format!(
+            "{} #{}: this node {state}, because {}\n",
+            words::local(change.at_ms),
+            change.sequence,
+            words::why(change)
+        )
+    };
+    changes.iter().map(line).collect()
+}
+
+/// Number of latest changes that are shown.
+const LAST: usize = 5;

@@ -1,0 +1,301 @@
+//! Implements `--forecast`: shows the effect of every single failure.
+
+use crate::doctor;
+use crate::quorum::Votequorum;
+use libqdevice::base::{NodeId, NodeNames};
+use libqdevice::forecast::forecast;
+use libqdevice::io::clock;
+use libqdevice::ipc::QdeviceJson;
+use libqdevice::report::checks;
+use libqdevice::report::{DeviceReport, Forecast, Prediction, SingleFailure};
+use tool_common::answer::{Failed, Source};
+use tool_common::command_line::Form;
+use tool_common::tool::{Exit, Tool, print};
+use tool_common::words;
+
+/// Runs `--forecast`.
+pub(super) fn run(tool: Tool, daemon: Source<'_>, votequorum: Votequorum, form: Form) -> Exit {
+    let (forecast, names) = match read(daemon, votequorum) {
+        Ok(answer) => answer,
+        Err(fault) => return tool.failed(&fault),
+    };
+    match (form, serde_json::to_string(&forecast)) {
+        (Form::Text | Form::Table, _) => print(&text(&names, &forecast)),
+        (Form::Json, Ok(line)) => print(&(line + "\n")),
+        (Form::Json, Err(_)) => Exit::Internal,
+    }
+}
+
+fn read(daemon: Source<'_>, votequorum: Votequorum) -> Result<(Forecast, NodeNames), Failed> {
+    let status: DeviceReport = daemon.read(&QdeviceJson::Status.line())?;
+    let heuristics = daemon.read(&QdeviceJson::Heuristics.line())?;
+    let quorum = votequorum.view().map_err(Failed::Quorum)?;
+    let heading = clock::heading("qdevice-forecast");
+    let mut forecast = forecast(&status, &quorum, &heuristics, heading);
+    forecast.findings = doctor::risky_settings(&doctor::Places::default());
+    let names = status.names();
+    forecast.sentences = sentences(&names, &forecast);
+    Ok((forecast, names))
+}
+
+/// Formats a forecast as text.
+fn text(names: &NodeNames, forecast: &Forecast) -> String {
+    let failures = forecast.predictions.iter();
+    let labels: Vec<String> = failures
+        .map(|prediction| label(names, forecast, &prediction.failure))
+        .collect();
+    let width = labels
+        .iter()
+        .map(|label| label.chars().count())
+        .max()
+        .unwrap_or_default();
+    let rows = labels.iter().zip(&forecast.predictions);
+    let rows =
+        rows.map(|(label, prediction)| format!("{label:width$}  {}\n", effect(names, prediction)));
+    let rows: String = rows.collect();
+    let assumption = match (forecast.quorate, &forecast.absent[..]) {
+        (false, _) => "",
+        (true, []) => {
+            "Assumes that the other nodes have the settings and connections of this one.\n"
+        }
+        (true, _) => {
+            "Assumes that the missing nodes are down, and that the others have the settings and connections of this one.\n"
+        }
+    };
+    let findings = checks::text(&forecast.findings, "Fix");
+    let now: String = now(names, forecast)
+        .into_iter()
+        .map(|line| line + "\n")
+        .collect();
+    now + &rows + assumption + &findings
+}
+
+/// Returns the same without a table.
+fn sentences(names: &NodeNames, forecast: &Forecast) -> Vec<String> {
+    let sentence = |one: &Prediction| {
+        let label = label(names, forecast, &one.failure);
+        format!("{label}: {}", effect(names, one))
+    };
+    let predictions = forecast.predictions.iter().map(sentence);
+    now(names, forecast)
+        .into_iter()
+        .chain(predictions)
+        .collect()
+}
+
+/// Describes what does not work already, and the failures that must not follow. `None` if everything works.
+fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
+    if !forecast.quorate {
+        let text =
+            "Now: this node has no quorum. corosync-qdevice-tool --doctor shows what to repair";
+        return Some(text.to_owned());
+    }
+    let (absent, unreachable) = (&forecast.absent, forecast.unreachable.join(" and "));
+    let mut faults = Vec::new();
+    let mut fixes = Vec::new();
+    if !absent.is_empty() {
+        let nodes = words::nodes(names, absent);
+        faults.push(format!(
+            "{nodes} {} down or cut off",
+            words::verb(absent, "is", "are")
+        ));
+        fixes.push(format!(
+            "start {nodes}, or repair {} network",
+            words::verb(absent, "its", "their")
+        ));
+    }
+    if !unreachable.is_empty() {
+        let is_server = |one: &Prediction| matches!(one.failure, SingleFailure::Server { .. });
+        let is_only =
+            forecast.unreachable.len() == 1 && !forecast.predictions.iter().any(is_server);
+        faults.push(if is_only {
+            "this node does not reach the arbiter".to_owned()
+        } else {
+            format!("this node does not reach arbiter {unreachable}")
+        });
+        fixes.push("run corosync-qdevice-tool --doctor".to_owned());
+    } else if !forecast.has_vote {
+        faults.push("this node does not have the vote of the arbiter".to_owned());
+        fixes.push("run corosync-qdevice-tool --doctor".to_owned());
+    }
+    if faults.is_empty() {
+        return None;
+    }
+    let fatal = forecast.predictions.iter();
+    let fatal = fatal.filter(|one| one.go_on.is_empty() && !one.stop.is_empty());
+    let fatal: Vec<String> = fatal
+        .filter_map(|one| subject(names, forecast, &one.failure))
+        .collect();
+    let fatal = match &fatal[..] {
+        [] => String::new(),
+        [one] => format!(" If {one} fails, everything stops."),
+        [some @ .., last] => {
+            format!(" If {} or {last} fails, everything stops.", some.join(", "))
+        }
+    };
+    let (faults, fixes) = (faults.join(", and "), fixes.join(", and "));
+    Some(format!("Now: {faults}.{fatal} Fix: {fixes}"))
+}
+
+/// Describes a failure, such as `If node 1 fails`.
+fn label(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> String {
+    match (subject(names, forecast, failure), failure) {
+        (Some(subject), _) => format!("If {subject} fails"),
+        (None, SingleFailure::Split { parts }) if parts.concat().len() > 2 => {
+            let parts: Vec<String> = parts.iter().map(|part| words::nodes(names, part)).collect();
+            format!("If {}", parts.join(" lose sight of "))
+        }
+        (None, _) => "If the nodes lose sight".to_owned(),
+    }
+}
+
+/// Names the node or the arbiter that fails.
+fn subject(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> Option<String> {
+    match failure {
+        SingleFailure::Node { node } => Some(names.phrase(*node)),
+        SingleFailure::Server { host } => {
+            let is_server = |one: &&Prediction| matches!(one.failure, SingleFailure::Server { .. });
+            let servers = forecast.predictions.iter().filter(is_server).count();
+            Some(if servers + forecast.unreachable.len() == 1 {
+                "the arbiter".to_owned()
+            } else {
+                format!("arbiter {}", host.escape_debug())
+            })
+        }
+        SingleFailure::Split { .. } => None,
+    }
+}
+
+/// Describes the effect of a failure, such as `node 1 goes on after about 2 s, node 2 stops`.
+fn effect(names: &NodeNames, prediction: &Prediction) -> String {
+    let seconds = |millis: u64| (millis + 500) / 1000;
+    let after = |millis: Option<u64>| match millis.map(seconds) {
+        None | Some(0) => String::new(),
+        Some(seconds) => format!(" after about {seconds} s"),
+    };
+    let go_on = |nodes: &[NodeId]| words::verb(nodes, "goes on", "go on");
+    let stop = |nodes: &[NodeId]| words::verb(nodes, "stops", "stop");
+    match (&prediction.go_on[..], &prediction.stop[..]) {
+        ([], []) => "no node is left".to_owned(),
+        ([], all) => format!(
+            "{} {}{}",
+            together(names, all),
+            stop(all),
+            after(prediction.stop_ms)
+        ),
+        (all, []) if prediction.resume_ms == Some(0) => {
+            let next = if prediction.next_stops_all {
+                "; the next failure stops the cluster"
+            } else {
+                ""
+            };
+            format!("{} {}{next}", together(names, all), go_on(all))
+        }
+        (some, others) => {
+            let time = match prediction.resume_range_ms.map(|range| range.map(seconds)) {
+                Some([first, last]) if first < last => format!(" after {first} to {last} s"),
+                Some(_) | None => after(prediction.resume_ms),
+            };
+            if prediction.depends_on_heuristics {
+                let nodes = words::nodes(names, some);
+                return format!(
+                    "depends on the heuristics: the better half goes on{time}; with equal results, {nodes}"
+                );
+            }
+            let some = format!("{} {}{time}", words::nodes(names, some), go_on(some));
+            if others.is_empty() {
+                some
+            } else {
+                format!("{some}, {} {}", words::nodes(names, others), stop(others))
+            }
+        }
+    }
+}
+
+/// Names nodes that have the same fate.
+fn together(names: &NodeNames, nodes: &[NodeId]) -> String {
+    match nodes {
+        [_] => words::nodes(names, nodes),
+        [_, _] => "both".to_owned(),
+        _ => "all nodes".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::base::NodeName;
+    use serde_json::{Value, json};
+
+    fn shown(absent: &Value, predictions: &Value) -> String {
+        let forecast = json!({"schema": 1, "report": "qdevice-forecast", "version": "1", "at_ms": 1, "node": 1,
+            "cluster": "K", "quorate": true, "has_vote": true, "absent": absent, "unreachable": [],
+            "predictions": predictions, "sentences": [], "findings": []});
+        // Node 3 has the name of node 4.
+        let names = [(1, "db1"), (3, "db3"), (4, "db3")];
+        let names = names.map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
+        text(
+            &NodeNames::from_iter(names),
+            &serde_json::from_value(forecast).unwrap(),
+        )
+    }
+
+    fn prediction(failure: &Value, go_on: &[u32], resume: u64, stop: &[u32], end: u64) -> Value {
+        json!({"failure": failure, "go_on": go_on, "resume_ms": (!go_on.is_empty()).then_some(resume), "stop": stop,
+            "stop_ms": (!stop.is_empty()).then_some(end), "next_stops_all": true})
+    }
+
+    #[test]
+    fn says_who_goes_on_and_when() {
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let text = shown(
+            &json!([]),
+            &json!([
+                prediction(&json!({"kind": "node", "node": 1}), &[2], 2500, &[], 0),
+                prediction(&json!({"kind": "server", "host": "a"}), &[1, 2], 0, &[], 0),
+                prediction(&split, &[1], 2200, &[2], 2200),
+            ]),
+        );
+        assert_eq!(
+            text,
+            "If db1 fails             node 2 goes on after about 3 s\n\
+             If the arbiter fails     both go on; the next failure stops the cluster\n\
+             If the nodes lose sight  db1 goes on after about 2 s, node 2 stops\n\
+             Assumes that the other nodes have the settings and connections of this one.\n"
+        );
+    }
+
+    #[test]
+    fn says_what_this_node_cannot_know() {
+        let mut node = prediction(&json!({"kind": "node", "node": 2}), &[1], 14_400, &[], 0);
+        node["resume_range_ms"] = json!([10_400, 18_400]);
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let mut split = prediction(&split, &[1], 6600, &[2], 6600);
+        split["depends_on_heuristics"] = json!(true);
+        let text = shown(&json!([]), &json!([node, split]));
+        assert!(text.contains("  db1 goes on after 10 to 18 s\n"), "{text}");
+        let depends = "  depends on the heuristics: the better half goes on after about 7 s; with equal results, db1\n";
+        assert!(text.contains(depends), "{text}");
+    }
+
+    #[test]
+    fn begins_with_what_has_failed_already() {
+        let text = shown(
+            &json!([3]),
+            &json!([
+                prediction(&json!({"kind": "node", "node": 1}), &[], 0, &[2], 2200),
+                prediction(&json!({"kind": "node", "node": 2}), &[], 0, &[1], 2200),
+                prediction(
+                    &json!({"kind": "server", "host": "a"}),
+                    &[],
+                    0,
+                    &[1, 2],
+                    10700
+                ),
+            ]),
+        );
+        let now = "Now: node 3 is down or cut off. If db1, node 2 or the arbiter fails, everything stops. Fix: start node 3, or repair its network\n";
+        assert!(text.starts_with(now), "{text}");
+        assert!(text.contains("both stop after about 11 s"), "{text}");
+    }
+}

@@ -1,0 +1,159 @@
+//! Formats the reports of the daemon as metrics.
+
+use libqdevice::base::{Heuristics, Vote};
+use libqdevice::report::{ConnectionState, DeviceReport, HeuristicsRun, Moment};
+use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
+
+/// Reports of a node.
+#[derive(Debug)]
+pub(crate) struct Reports {
+    pub(crate) status: DeviceReport,
+    pub(crate) run: HeuristicsRun,
+}
+
+/// Formats the metrics of a node.
+pub(crate) fn page(node: &Reports) -> String {
+    let mut page = Page::default();
+    let status = &node.status;
+    page.gauge("corosync_qdevice_up", UP).add(&[], 1);
+    page.gauge("corosync_qdevice_build_info", VERSION)
+        .add(&[("version", &status.heading.version)], 1);
+    link(&mut page, status);
+    servers(&mut page, status);
+    vote(&mut page, status);
+    heuristics(&mut page, node);
+    let mut ends = page.gauge("corosync_qdevice_certificate_not_after_seconds", NOT_AFTER);
+    for certificate in &status.certificates {
+        let end = Seconds::from(certificate.not_after_ms);
+        ends.add(&[("subject", &certificate.subject)], end);
+    }
+    page.finish()
+}
+
+fn link(page: &mut Page, status: &DeviceReport) {
+    let link = &status.link;
+    let is = |state| u8::from(link.state == state);
+    page.gauge(
+        "corosync_qdevice_connected",
+        "Whether the node is connected to the server and accepted by it.",
+    )
+    .add(&[], is(ConnectionState::Connected));
+    let mut family = page.gauge(
+        "corosync_qdevice_state",
+        "State of the connection to the server.",
+    );
+    for state in [
+        ConnectionState::Connected,
+        ConnectionState::Connecting,
+        ConnectionState::ConnectFailed,
+        ConnectionState::Disconnected,
+    ] {
+        family.add(&[("state", &state.word())], is(state));
+    }
+    page.counter(
+        "corosync_qdevice_reconnects",
+        "Number of reconnects to the server.",
+    )
+    .add(&[], link.connects.saturating_sub(1));
+    timestamp(
+        page,
+        "corosync_qdevice_echo_reply_timestamp_seconds",
+        "Time of the last echo reply from the server, in seconds since 1970.",
+        link.echo_reply_at_ms,
+    );
+}
+
+/// Adds the state of each of several servers.
+fn servers(page: &mut Page, status: &DeviceReport) {
+    if status.servers.is_empty() {
+        return;
+    }
+    let mut connected = page.gauge(
+        "corosync_qdevice_server_connected",
+        "Whether the node is connected to this one of several servers.",
+    );
+    for server in &status.servers {
+        let is_connected = server.link.state == ConnectionState::Connected;
+        connected.add(&[("server", &server.host)], u8::from(is_connected));
+    }
+    let mut backs = page.gauge(
+        "corosync_qdevice_server_backs_vote",
+        "Whether this one of several servers gives the node its vote.",
+    );
+    for server in &status.servers {
+        backs.add(
+            &[("server", &server.host)],
+            u8::from(server.vote == Vote::Ack),
+        );
+    }
+}
+
+fn vote(page: &mut Page, status: &DeviceReport) {
+    let casts = status.cast.active && status.cast.vote == Vote::Ack;
+    page.gauge(
+        "corosync_qdevice_vote_cast",
+        "Whether the device's vote is cast for the partition of this node.",
+    )
+    .add(&[], u8::from(casts));
+    page.counter("corosync_qdevice_vote_changes", "Number of vote changes.")
+        .add(&[], status.history.last().map_or(0, |last| last.sequence));
+    timestamp(
+        page,
+        "corosync_qdevice_last_poll_timestamp_seconds",
+        "Time when votequorum was last polled, in seconds since 1970.",
+        status.cast.last_poll_at_ms,
+    );
+    page.gauge(
+        "corosync_qdevice_quorate",
+        "Whether the partition of this node is quorate.",
+    )
+    .add(&[], u8::from(status.quorate));
+    page.gauge(
+        "corosync_qdevice_expected_votes",
+        "Expected votes of votequorum.",
+    )
+    .add(&[], status.expected_votes);
+}
+
+fn heuristics(page: &mut Page, node: &Reports) {
+    let results = &node.status.heuristics;
+    let mut pass = page.gauge(
+        "corosync_qdevice_heuristics_pass",
+        "Whether the heuristics passed; absent without a result.",
+    );
+    for (kind, result) in [
+        ("latest", results.latest),
+        ("regular", results.regular),
+        ("membership", results.membership),
+        ("connect", results.connect),
+    ] {
+        let passed = match result {
+            Heuristics::Pass => 1,
+            Heuristics::Fail => 0,
+            Heuristics::Undefined => continue,
+        };
+        pass.add(&[("kind", &kind)], passed);
+    }
+    let mut took = page.gauge(
+        "corosync_qdevice_heuristics_exec_seconds",
+        "Duration of a heuristics command in the last run.",
+    );
+    for command in &node.run.commands {
+        took.add(&[("name", &command.name)], Seconds(command.took_ms));
+    }
+    let mut passed = page.gauge(
+        "corosync_qdevice_heuristics_exec_pass",
+        "Whether a heuristics command passed in the last run.",
+    );
+    for command in &node.run.commands {
+        passed.add(&[("name", &command.name)], u8::from(command.pass));
+    }
+}
+
+/// Adds a gauge whose value is the time `at`. With `None`, the gauge has no sample.
+fn timestamp(page: &mut Page, name: &'static str, help: &'static str, at: Option<Moment>) {
+    let mut family = page.gauge(name, help);
+    if let Some(at) = at {
+        family.add(&[], Seconds::from(at));
+    }
+}

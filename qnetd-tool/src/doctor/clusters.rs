@@ -1,0 +1,295 @@
+use super::cluster_names::{self, RENAME, ip};
+use libqdevice::base::NodeId;
+use libqdevice::report::checks::Finding;
+use libqdevice::report::{ClusterReport, Failure, Moment, ServerReport};
+use std::collections::BTreeMap;
+use tool_common::words;
+
+/// Finds split clusters, missing nodes, wrong cluster names, nodes that keep reconnecting, and clients that cannot connect.
+pub(crate) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Finding> {
+    let nodes: usize = clusters.iter().map(|cluster| cluster.nodes.len()).sum();
+    let mut findings = vec![Finding::ok(format!(
+        "Connected clusters: {}, nodes: {nodes}",
+        clusters.len()
+    ))];
+    let uptime = server
+        .heading
+        .at_ms
+        .0
+        .saturating_sub(server.started_at_ms.0);
+    findings.extend(cluster_names::check(clusters));
+    for cluster in clusters {
+        findings.extend(split(cluster));
+        findings.extend(earlier_server(cluster).or_else(|| missing_nodes(cluster)));
+        findings.extend(reconnects(cluster, uptime));
+    }
+    let failures = server.failures.iter();
+    let current = failures.filter(|failure| is_current(failure, server.heading.at_ms, clusters));
+    findings.extend(current.map(rejected));
+    findings
+}
+
+/// Finds a cluster whose nodes do not all see each other.
+fn split(cluster: &ClusterReport) -> Option<Finding> {
+    let mut parts: BTreeMap<&[NodeId], Vec<NodeId>> = BTreeMap::new();
+    for node in cluster
+        .nodes
+        .iter()
+        .filter(|node| !node.membership.is_empty())
+    {
+        parts.entry(&node.membership).or_default().push(node.id);
+    }
+    if parts.len() < 2 {
+        return None;
+    }
+    let parts: Vec<String> = parts
+        .values()
+        .map(|part| words::nodes(&cluster.names(), part))
+        .collect();
+    let voters = cluster.nodes.iter().filter(|node| node.may_cast);
+    let voters: Vec<NodeId> = voters.map(|node| node.id).collect();
+    Some(Finding::error(
+        format!(
+            "Cluster \"{}\" is split into {}: {} {} the vote",
+            cluster.name.escape_debug(),
+            parts.join(" | "),
+            words::nodes(&cluster.names(), &voters),
+            words::verb(
+                &voters,
+                "has",
+                if voters.is_empty() { "has" } else { "have" }
+            )
+        ),
+        "repair the network between these nodes: corosync-cfgtool -s shows the links of a node",
+    ))
+}
+
+/// Finds configured nodes that are not connected.
+fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
+    let missing = words::missing(cluster);
+    let nodes = words::nodes(&cluster.names(), &missing);
+    let text = format!(
+        "{} of cluster \"{}\" {} not connected",
+        words::sentence(&nodes),
+        cluster.name.escape_debug(),
+        words::verb(&missing, "is", "are")
+    );
+    let mut seen = cluster.nodes.iter().flat_map(|node| &node.membership);
+    if missing.is_empty() {
+        None
+    } else if seen.any(|node| missing.contains(node)) {
+        Some(Finding::error(
+            format!(
+                "{text}, but other nodes see {}: corosync-qdevice does not run there, or names another cluster or server",
+                words::verb(&missing, "it", "them")
+            ),
+            format!("run corosync-qdevice-tool --doctor on {nodes}"),
+        ))
+    } else {
+        let remedy = format!("start {nodes}, or run corosync-qdevice-tool --doctor there");
+        Some(Finding::warning(text, remedy))
+    }
+}
+
+/// Finds a cluster that had another server before, and gets no vote while some nodes are missing.
+fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
+    cluster.awaits_nodes.then(|| {
+        Finding::error(
+            format!(
+                "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
+                cluster.name.escape_debug()
+            ),
+            words::take_over(cluster),
+        )
+    })
+}
+
+/// Finds a cluster whose nodes keep losing the connection.
+fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
+    let ends = cluster.counts.disconnects.iter();
+    let ends: Vec<_> = ends.filter(|(reason, _)| *reason != "asked").collect();
+    let total: u64 = ends.iter().map(|(_, count)| **count).sum();
+    if total < MIN_RECONNECTS || uptime_ms / total > RECONNECT_INTERVAL_MS {
+        return None;
+    }
+    let ends: Vec<String> = ends
+        .iter()
+        .map(|(reason, count)| format!("{reason}: {count}"))
+        .collect();
+    Some(Finding::warning(
+        format!(
+            "The nodes of cluster \"{}\" keep reconnecting: {total} connections ended in {} minutes ({})",
+            cluster.name.escape_debug(),
+            uptime_ms / 60_000,
+            ends.join(", ")
+        ),
+        "run corosync-qdevice-tool --explain on its nodes: it shows why they lost the server",
+    ))
+}
+
+/// Whether a client failed recently and has not connected since.
+fn is_current(failure: &Failure, now: Moment, clusters: &[ClusterReport]) -> bool {
+    // A node that joins with a token has not named its cluster yet.
+    let is_its = |cluster: &&ClusterReport| {
+        let name = failure.cluster.as_ref();
+        name.is_none_or(|name| *name == cluster.name)
+    };
+    let mut nodes = clusters
+        .iter()
+        .filter(is_its)
+        .flat_map(|cluster| &cluster.nodes);
+    let is_connected = nodes.any(|node| {
+        ip(node) == words::address(&failure.address) && node.connected_at_ms > failure.at_ms
+    });
+    !is_connected && now.0.saturating_sub(failure.at_ms.0) < RECENT_MS
+}
+
+fn rejected(failure: &Failure) -> Finding {
+    let cluster = failure.cluster.as_ref();
+    let cluster = cluster.map(|name| format!(" of cluster \"{}\"", name.escape_debug()));
+    let text = format!(
+        "{}{} failed at {}: {}",
+        words::address(&failure.address),
+        cluster.unwrap_or_default(),
+        words::local(failure.at_ms),
+        failure.text
+    );
+    let remedy = match failure.reason.as_str() {
+        "duplicate-node-id" => RENAME,
+        "tie-breaker-differs" | "algorithm-differs" => {
+            "make quorum.device.net the same in corosync.conf on every node, then run corosync-cfgtool -R"
+        }
+        "other-protocol" => {
+            "if you do not expect this client, close the port for it in the firewall"
+        }
+        "too-many-clients" => {
+            "raise the limit -m in COROSYNC_QNETD_OPTIONS, then run systemctl restart corosync-qnetd"
+        }
+        _ => "run corosync-qdevice-tool --doctor on that node",
+    };
+    Finding::warning(text, remedy)
+}
+
+/// Minimum number of lost connections of a cluster that keeps reconnecting.
+const MIN_RECONNECTS: u64 = 10;
+
+/// Maximum average time between two lost connections of a cluster that keeps reconnecting, in
+/// milliseconds.
+const RECONNECT_INTERVAL_MS: u64 = 30 * 60 * 1000;
+
+/// Maximum age of a connection failure that `--doctor` still reports, in milliseconds.
+const RECENT_MS: u64 = 60 * 60 * 1000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+    use libqdevice::base::NodeId;
+    use libqdevice::report::checks::text;
+
+    fn failure(cluster: &str, address: &str, reason: &str) -> Failure {
+        Failure {
+            at_ms: fixture::server().heading.at_ms,
+            cluster: Some(cluster.to_owned()),
+            node: None,
+            address: address.to_owned(),
+            reason: reason.to_owned(),
+            text: "TLS handshake failed".to_owned(),
+        }
+    }
+
+    fn found(change: impl FnOnce(&mut ServerReport, &mut Vec<ClusterReport>)) -> String {
+        let (mut server, mut clusters) = (fixture::server(), fixture::list().clusters);
+        change(&mut server, &mut clusters);
+        text(&check(&server, &clusters), "Fix")
+    }
+
+    /// Keeps one cluster, whose nodes all see each other.
+    fn heal(clusters: &mut Vec<ClusterReport>) {
+        clusters.truncate(1);
+        for node in &mut clusters[0].nodes {
+            node.membership = node.configured.iter().map(|node| node.id).collect();
+        }
+    }
+
+    #[test]
+    fn healthy_clusters_have_no_findings() {
+        assert_eq!(
+            found(|_, clusters| heal(clusters)),
+            "ok       Connected clusters: 1, nodes: 4\n"
+        );
+    }
+
+    #[test]
+    fn finds_split_and_missing_nodes() {
+        let text = found(|_, _| ());
+        let split = "ERROR    Cluster \"hospital-east\" is split into east1 and east2 | east3 and east4: east1 and east2 have the vote\n";
+        assert!(text.contains(split), "{text}");
+        let missing = "ERROR    Nodes 2, 3 and 4 of cluster \"a b\" are not connected, but other nodes see them: ";
+        assert!(text.contains(missing), "{text}");
+        let text = found(|_, clusters| clusters[1].nodes[0].membership = vec![NodeId(1)]);
+        let missing = "WARNING  Nodes 2, 3 and 4 of cluster \"a b\" are not connected\n         Fix: start nodes 2, 3 and 4,";
+        assert!(text.contains(missing), "{text}");
+    }
+
+    #[test]
+    fn proposes_to_take_cluster_over() {
+        let text = found(|_, clusters| {
+            clusters[0].awaits_nodes = true;
+            clusters[0].nodes.pop();
+        });
+        let command = "corosync-qnetd-tool --take-over -c hospital-east";
+        assert!(text.contains(command), "{text}");
+        assert!(text.contains("Connect east4"), "{text}");
+    }
+
+    #[test]
+    fn finds_nodes_that_keep_reconnecting() {
+        let lose = |count: u64| {
+            found(|_, clusters| {
+                clusters[0]
+                    .counts
+                    .disconnects
+                    .insert("silent".to_owned(), count);
+            })
+        };
+        assert!(!lose(9).contains("keep reconnecting"));
+        // The server has run for 20 hours.
+        assert!(!lose(30).contains("keep reconnecting"));
+        let text = lose(50);
+        assert!(
+            text.contains("50 connections ended in 1203 minutes (silent: 50)"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn shows_recent_failure_until_client_connects() {
+        let text = found(|server, _| {
+            server.failures = vec![failure("hospital-east", "192.0.2.9", "tls-failed")];
+        });
+        assert!(
+            text.contains("192.0.2.9 of cluster \"hospital-east\" failed at"),
+            "{text}"
+        );
+        let text = found(|server, clusters| {
+            server.failures = vec![failure("hospital-east", "192.0.2.1", "tls-failed")];
+            clusters[0].nodes[0].connected_at_ms = Moment(server.heading.at_ms.0 + 1);
+        });
+        assert!(!text.contains("failed at"), "{text}");
+        let text = found(|server, clusters| {
+            let join = failure("", "192.0.2.1", "join-refused");
+            server.failures = vec![Failure {
+                cluster: None,
+                ..join
+            }];
+            clusters[0].nodes[0].connected_at_ms = Moment(server.heading.at_ms.0 + 1);
+        });
+        assert!(!text.contains("failed at"), "{text}");
+        let text = found(|server, _| {
+            server.failures = vec![failure("hospital-east", "192.0.2.9", "tls-failed")];
+            server.heading.at_ms = Moment(server.heading.at_ms.0 + RECENT_MS);
+        });
+        assert!(!text.contains("failed at"), "{text}");
+    }
+}

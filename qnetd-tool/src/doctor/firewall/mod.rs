@@ -1,0 +1,368 @@
+//! Checks that the firewall of this host accepts connections of nodes.
+
+mod iptables;
+mod nft;
+mod rules;
+
+use libqdevice::report::checks::Finding;
+use rules::{Chain, Outcome, outcome};
+use std::fs;
+use std::process::Command;
+
+/// Checks the rules of `nft` and `iptables`, which firewalld and ufw use, too.
+///
+/// `has_nodes` says whether nodes of other hosts are connected. Returns `None` if the rules cannot be read.
+pub(crate) fn check(port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
+    Firewall::read(port)?.judge(port, has_nodes)
+}
+
+struct Firewall {
+    chains: Vec<Chain>,
+    /// Whether `chains` has all rules, and not only those of `iptables`.
+    is_complete: bool,
+    /// Whether firewalld runs. It replaces rules that others have added.
+    has_firewalld: bool,
+}
+
+impl Firewall {
+    fn read(port: u16) -> Option<Self> {
+        let json = output("nft", &["--json", "list", "ruleset"]);
+        let by_nft = json.and_then(|json| nft::chains(json.as_bytes(), port));
+        let is_complete = by_nft.is_some();
+        let mut chains = by_nft.unwrap_or_default();
+        // This command misreads tables of the same name that iptables has not made, and says so.
+        let text = output("iptables-nft-save", &[]);
+        if let Some(text) = text.filter(|text| !text.contains("incompatible")) {
+            let mut own = iptables::chains(&text, "ip", port);
+            let is_needed = |chain: &Chain| {
+                let mut others = chains.iter().filter(|other| other.table == chain.table);
+                !is_complete || others.any(|other| other.has_hidden_parts)
+            };
+            own.retain(is_needed);
+            chains.retain(|chain| own.iter().all(|other| other.table != chain.table));
+            chains.extend(own);
+        }
+        // Without these tables, the command would create them.
+        if fs::read_to_string("/proc/net/ip_tables_names").is_ok_and(|names| !names.is_empty()) {
+            let text = output("iptables-legacy-save", &[]).or_else(|| output("iptables-save", &[]));
+            chains.extend(iptables::chains(&text?, LEGACY, port));
+        }
+        Some(Self {
+            chains,
+            is_complete,
+            has_firewalld: output("firewall-cmd", &["--state"]).is_some(),
+        })
+    }
+
+    fn judge(&self, port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
+        let chains = self.chains.iter();
+        let results = chains.filter_map(|chain| Some((chain, outcome(&self.chains, chain)?)));
+        let results: Vec<(&Chain, Outcome)> = results.collect();
+        let first = |wanted| results.iter().find(|(_, outcome)| *outcome == wanted);
+        if let Some((Chain { table, name, .. }, _)) = first(Outcome::Blocks) {
+            return Some(Finding::warning(
+                format!(
+                    "The firewall blocks port {port}: chain {name} of table {table} has no rule that accepts it"
+                ),
+                self.fix(table, name, port),
+            ));
+        }
+        let accepts = format!("The firewall of this host does not block port {port}");
+        let finding = match first(Outcome::Unknown) {
+            None => Finding::ok(accepts),
+            Some(_) if has_nodes() => Finding::ok(format!("{accepts}: nodes are connected")),
+            Some((Chain { table, name, .. }, _)) => Finding::warning(
+                format!(
+                    "Unknown whether the firewall blocks port {port}: chain {name} of table {table} has rules that \
+                     this check does not understand"
+                ),
+                "run corosync-qdevice-tool --doctor on a node, which connects to the port",
+            ),
+        };
+        self.is_complete.then_some(finding)
+    }
+
+    fn fix(&self, table: &str, chain: &str, port: u16) -> String {
+        let has_ufw = self
+            .chains
+            .iter()
+            .any(|chain| chain.name.starts_with("ufw-"));
+        let by_iptables = |program| {
+            format!(
+                "run {program} -I {chain} -p tcp --dport {port} -j ACCEPT, and save the rule for the next boot"
+            )
+        };
+        if self.has_firewalld {
+            format!(
+                "run firewall-cmd --add-port={port}/tcp, then firewall-cmd --runtime-to-permanent"
+            )
+        } else if has_ufw {
+            format!("run ufw allow {port}/tcp")
+        } else if let Some(table) = table.strip_prefix(LEGACY) {
+            by_iptables(format!("iptables-legacy -t{table}"))
+        } else if table == "ip filter" {
+            by_iptables("iptables".to_owned())
+        } else {
+            format!(
+                "run nft insert rule {table} {chain} tcp dport {port} accept, and add the rule to /etc/nftables.conf"
+            )
+        }
+    }
+}
+
+/// Prefix of the tables that only `iptables-legacy` shows.
+const LEGACY: &str = "legacy";
+
+/// Returns the output of a program. `None` if the program is missing or fails.
+fn output(program: &str, args: &[&str]) -> Option<String> {
+    let output = Command::new(program).args(args).output();
+    let output = output.ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::report::checks::Severity;
+    use std::process::Stdio;
+    use test_support::namespaces::IsolatedTest;
+    use test_support::script::apply;
+
+    const PORT: u16 = 5403;
+
+    fn run(command: &str) {
+        let mut shell = Command::new("sh");
+        let status = shell
+            .args(["-c", command])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        assert!(status.status().unwrap().success(), "{command}");
+    }
+
+    fn examined() -> Finding {
+        check(PORT, || false).unwrap()
+    }
+
+    /// Whether the finding is "ok", a proposed fix, or unknown.
+    fn result() -> &'static str {
+        let finding = examined();
+        match finding.severity {
+            Severity::Ok => "accepts",
+            Severity::Warning if finding.text.starts_with("The firewall blocks") => "blocks",
+            Severity::Warning | Severity::Error => "unknown",
+        }
+    }
+
+    fn is_isolated(name: &str) -> bool {
+        let isolated = IsolatedTest {
+            options: &["--net"],
+            programs: &["nft", "iptables", "iptables-legacy", "iptables-restore"],
+        };
+        isolated.is_inside(&format!("doctor::firewall::tests::{name}"))
+    }
+
+    #[test]
+    fn understands_rules_of_nft() {
+        if !is_isolated("understands_rules_of_nft") {
+            return;
+        }
+        // iptables has a table of the second name, too.
+        let tables = ["inet own", "ip filter"];
+        let cases = [
+            ("accepts", "tcp dport 5403 accept"),
+            (
+                "accepts",
+                "tcp dport { 22, 5400-5410 } counter accept comment \"a, drop\"",
+            ),
+            ("accepts", "ip saddr 10.0.0.0/8 accept"),
+            ("accepts", "iifname \"eth1\" accept"),
+            ("accepts", "tcp dport @open ct state new accept"),
+            (
+                "accepts",
+                "ct state vmap { established : accept, invalid : drop }; tcp dport vmap { 5403 : accept }",
+            ),
+            (
+                "accepts",
+                "meta l4proto . th dport vmap { tcp . 5403 : accept }",
+            ),
+            ("accepts", "tcp dport vmap @verdicts"),
+            (
+                "accepts",
+                "tcp flags & (fin|syn|rst|ack) == syn tcp dport 5403 log prefix \"x\" accept",
+            ),
+            (
+                "accepts",
+                "tcp dport 5403 ip daddr 10.0.0.1 limit rate 3/second accept",
+            ),
+            (
+                "accepts",
+                "ip saddr 10.6.6.6 drop; ct state invalid drop; tcp dport != 22 jump nodes",
+            ),
+            ("accepts", "accept"),
+            ("blocks", ""),
+            ("blocks", "tcp dport { 22, 80 } accept"),
+            (
+                "blocks",
+                "ct state established,related accept; ct state { established, related } accept",
+            ),
+            ("blocks", "iifname \"lo\" accept; iif lo accept"),
+            (
+                "blocks",
+                "udp dport 5403 accept; meta l4proto { icmp, udp } accept",
+            ),
+            ("blocks", "ip saddr 10.0.0.0/8 udp dport 5403 accept"),
+            ("blocks", "tcp dport 5403 drop; tcp dport 5403 accept"),
+            ("blocks", "tcp dport 5403 reject with tcp reset; accept"),
+            ("unknown", "meta mark 7 accept"),
+            ("unknown", "meta mark 7 drop; accept"),
+            ("unknown", "iifname \"eth0\" tcp dport 5403 drop; accept"),
+        ];
+        for (table, (expected, rules)) in tables
+            .iter()
+            .flat_map(|table| cases.map(|case| (table, case)))
+        {
+            run(&format!(
+                "nft -f - <<'END'
+                 table {table} {{
+                    set open {{ type inet_service; flags interval; elements = {{ 22, 5400-5410 }}; }}
+                    map verdicts {{ type inet_service : verdict; elements = {{ 5403 : accept }}; }}
+                    chain nodes {{ tcp dport 5403 accept; }}
+                    chain first {{ type filter hook input priority 0; policy drop; {rules}; }}
+                 }}\nEND"
+            ));
+            assert_eq!(result(), expected, "{table}: {rules}");
+            run("nft flush ruleset");
+        }
+    }
+
+    #[test]
+    fn understands_rules_of_iptables() {
+        if !is_isolated("understands_rules_of_iptables") {
+            return;
+        }
+        for program in ["iptables", "iptables-legacy"] {
+            assert_eq!(result(), "accepts");
+            for (expected, rule) in [
+                ("accepts", "-p tcp --dport 5403 -j ACCEPT"),
+                (
+                    "accepts",
+                    "-p tcp --syn --dport 5403 -m comment --comment 'a -j DROP' -j ACCEPT",
+                ),
+                (
+                    "accepts",
+                    "-s 10.0.0.0/8 -d 10.0.0.1 -p tcp -m multiport --dports 22,5400:5410 -j ACCEPT",
+                ),
+                (
+                    "accepts",
+                    "-p tcp -m state --state NEW -m limit --limit 9/s --limit-burst 2 -j ACCEPT",
+                ),
+                ("accepts", "-m addrtype --dst-type LOCAL ! -i lo -j ACCEPT"),
+                ("blocks", "-p tcp --dport 22 -j ACCEPT"),
+                (
+                    "blocks",
+                    "-m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT",
+                ),
+                ("blocks", "-i lo -j ACCEPT"),
+                (
+                    "blocks",
+                    "-p tcp --dport 5403 -j LOG --log-prefix 'x -j ACCEPT'",
+                ),
+                ("unknown", "-m length --length 1:100 -j ACCEPT"),
+            ] {
+                run(&format!(
+                    "{program} -P INPUT DROP && {program} -A INPUT {rule}"
+                ));
+                assert_eq!(result(), expected, "{program} {rule}");
+                run(&format!("{program} -P INPUT ACCEPT && {program} -F INPUT"));
+            }
+        }
+    }
+
+    #[test]
+    fn follows_chains_of_ufw() {
+        if !is_isolated("follows_chains_of_ufw") {
+            return;
+        }
+        for (expected, policy, rule) in [
+            ("blocks", "DROP", ""),
+            (
+                "blocks",
+                "DROP",
+                "-A ufw-user-input -p tcp -m tcp --dport 22 -j ACCEPT",
+            ),
+            (
+                "accepts",
+                "DROP",
+                "-A ufw-user-input -p tcp -m tcp --dport 5403 -j ACCEPT",
+            ),
+            (
+                "accepts",
+                "DROP",
+                "-A ufw-user-input -p tcp -m tcp --dport 5403 -j ufw-user-limit-accept",
+            ),
+            // ufw is disabled, but its chains remain.
+            ("accepts", "ACCEPT", ""),
+        ] {
+            run(&format!(
+                "iptables-restore <<'END'\n*filter\n:INPUT {policy} [0:0]\n:ufw-before-input - [0:0]\n\
+                 :ufw-not-local - [0:0]\n:ufw-user-input - [0:0]\n:ufw-user-limit-accept - [0:0]\n\
+                 -A INPUT -j ufw-before-input\n\
+                 -A ufw-before-input -m conntrack --ctstate INVALID -j DROP\n\
+                 -A ufw-before-input -j ufw-not-local\n-A ufw-before-input -j ufw-user-input\n\
+                 -A ufw-not-local -m addrtype --dst-type LOCAL -j RETURN\n\
+                 -A ufw-not-local -m limit --limit 3/min --limit-burst 10 -j LOG\n-A ufw-not-local -j DROP\n\
+                 {rule}\n-A ufw-user-limit-accept -j ACCEPT\nCOMMIT\nEND"
+            ));
+            assert_eq!(result(), expected, "{policy} {rule}");
+        }
+        run("iptables -P INPUT DROP");
+        let fix = examined().remedy;
+        assert_eq!(fix.as_deref(), Some("run ufw allow 5403/tcp"));
+    }
+
+    #[test]
+    fn connected_nodes_answer_what_rules_do_not() {
+        let policy = Some(rules::Decision::Drop);
+        let rule = rules::Rule {
+            scope: rules::Scope::Unknown,
+            verdict: rules::Verdict::Decide(rules::Decision::Accept),
+        };
+        let (table, name) = ("inet own".to_owned(), "first".to_owned());
+        let firewall = Firewall {
+            chains: vec![Chain {
+                table,
+                name,
+                policy,
+                rules: vec![rule],
+                has_hidden_parts: false,
+            }],
+            is_complete: true,
+            has_firewalld: false,
+        };
+        let severity = |has_nodes| firewall.judge(PORT, || has_nodes).unwrap().severity;
+        assert_eq!(severity(true), Severity::Ok);
+        assert_eq!(severity(false), Severity::Warning);
+    }
+
+    /// Each proposed command opens the port of a real firewall.
+    #[test]
+    fn proposed_rule_opens_the_port() {
+        if !is_isolated("proposed_rule_opens_the_port") {
+            return;
+        }
+        for block in [
+            "nft add table inet own && nft add chain inet own first '{ type filter hook input priority 0; policy drop; }'",
+            "nft add table inet own && nft add chain inet own first '{ type filter hook input priority 0; }' && \
+             nft add rule inet own first counter reject",
+            "iptables -P INPUT DROP",
+            "iptables -A INPUT -p tcp --dport 22 -j ACCEPT && iptables -A INPUT -j REJECT",
+            "iptables-legacy -P INPUT DROP",
+        ] {
+            run(block);
+            assert_eq!(result(), "blocks", "{block}");
+            apply(examined().remedy.as_deref());
+            assert_eq!(result(), "accepts", "{block}");
+            run("nft flush ruleset");
+        }
+    }
+}

@@ -1,0 +1,369 @@
+//! Explains in sentences who has the vote and why.
+
+use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeNames, RingId, Vote, VoteReason};
+use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, Trigger, WhatIf};
+use libqdevice::vote::Finding;
+use std::collections::{BTreeMap, BTreeSet};
+use tool_common::words;
+
+/// Explains the vote of a cluster. `None` means that no node of the cluster is connected.
+pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> String {
+    let names = &cluster.map(ClusterReport::names).unwrap_or_default();
+    let Some(cluster) = cluster else {
+        return format!(
+            "No node of cluster \"{}\" is connected to this server.\n{}{}",
+            history.cluster,
+            latest_decisions(names, history),
+            failures(names, history)
+        );
+    };
+    let mut lines = vec![
+        introduction(names, cluster),
+        holders(names, cluster, history),
+    ];
+    let mut newest_first = history.decisions.iter().rev();
+    if let Some(decision) = newest_first.clone().find(|decision| is_judgement(decision)) {
+        lines.push(why(names, cluster, decision));
+    }
+    if let Some(decision) = newest_first.next() {
+        lines.extend(partitions(names, &decision.inputs));
+    }
+    let nodes = cluster.nodes.iter();
+    lines.extend(nodes.filter_map(|node| state(names, cluster, node)));
+    let mut text = lines.join("\n") + "\n";
+    text.push_str(&latest_decisions(names, history));
+    text.push_str(&failures(names, history));
+    text
+}
+
+fn introduction(names: &NodeNames, cluster: &ClusterReport) -> String {
+    let configured = cluster.nodes.iter().map(|node| node.configured.len()).max();
+    let first = if cluster.keep_active_partition {
+        "the partition that already has the vote, then "
+    } else {
+        ""
+    };
+    let tie_breaker = match cluster.algorithm {
+        Algorithm::Test => String::new(),
+        Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => {
+            let winner = words::tie_breaker(names, cluster.tie_breaker);
+            format!(" Tie-breaker: {first}{winner}.")
+        }
+    };
+    format!(
+        "Cluster \"{}\": {} of {} configured nodes connected. Algorithm: {}.{tie_breaker}",
+        cluster.name,
+        cluster.nodes.len(),
+        configured.unwrap_or_default(),
+        words::algorithm(cluster.algorithm)
+    )
+}
+
+/// States which nodes may cast the vote, and when one of them last got ACK.
+fn holders(names: &NodeNames, cluster: &ClusterReport, history: &History) -> String {
+    let holders: Vec<NodeId> = match cluster.algorithm {
+        Algorithm::Test => nodes_where(cluster, |node| node.ruling == Some(Vote::Ack)),
+        Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => {
+            nodes_where(cluster, |node| node.may_cast)
+        }
+    };
+    if holders.is_empty() {
+        return "No node has the vote.".to_owned();
+    }
+    let granted = history.decisions.iter().rev().find(|decision| {
+        let mut sent = decision.told.iter();
+        sent.any(|sent| sent.vote == Vote::Ack && holders.contains(&sent.node))
+    });
+    let last_ack = granted.map(|granted| format!("; last ACK at {}", words::local(granted.at_ms)));
+    format!(
+        "{} {} the vote{}.",
+        words::sentence(&words::nodes(names, &holders)),
+        words::verb(&holders, "has", "have"),
+        last_ack.unwrap_or_default()
+    )
+}
+
+fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> String {
+    match &decision.finding {
+        Finding::NotJudged => "No decision yet.".to_owned(),
+        Finding::Unsettled => format!(
+            "No decision yet, because the reports of the nodes do not match: {}.",
+            disagreement(names, &decision.inputs)
+        ),
+        Finding::Nobody if cluster.awaits_nodes => format!(
+            "No partition gets the vote, because the cluster had another server before. {}",
+            words::take_over(cluster)
+        ),
+        Finding::Nobody => {
+            "No partition can get the vote: each has less than half of the configured nodes, or too \
+             few of them are connected."
+                .to_owned()
+        }
+        Finding::Partition { nodes, reason } => {
+            let nodes: Vec<NodeId> = nodes.iter().copied().collect();
+            let winner = format!(
+                "The partition of {} wins, because {}",
+                words::nodes(names, &nodes),
+                words::because(*reason)
+            );
+            let tie_breaker = if *reason == VoteReason::TieBreaker {
+                format!(" ({})", words::tie_breaker(names, cluster.tie_breaker))
+            } else {
+                String::new()
+            };
+            format!("{winner}{tie_breaker}.")
+        }
+    }
+}
+
+/// Describes a node that waits for the vote, does not get it or has not returned it yet.
+///
+/// Returns `None` for other nodes, and if no partition has won.
+fn state(names: &NodeNames, cluster: &ClusterReport, node: &NodeReport) -> Option<String> {
+    let Finding::Partition { nodes, .. } = &cluster.finding else {
+        return None;
+    };
+    let this = words::sentence(&names.phrase(node.id));
+    if node.may_cast {
+        return (!nodes.contains(&node.id)).then(|| {
+            format!("{this} may still cast the vote: it has not confirmed the NACK yet.")
+        });
+    }
+    if let (Some(waits), true) = (cluster.waits_for, nodes.contains(&node.id)) {
+        return Some(format!(
+            "{this} waits for the vote until {}: disconnected {} may still cast it.",
+            words::local(waits.until_ms),
+            names.phrase(waits.node)
+        ));
+    }
+    if nodes.contains(&node.id) && cluster.algorithm != Algorithm::Test {
+        return Some(format!(
+            "{this} waits for the vote until all other nodes have confirmed their NACK."
+        ));
+    }
+    (node.ruling == Some(Vote::Nack)).then(|| format!("{this} does not get the vote."))
+}
+
+/// Lists the partitions that the nodes report.
+fn partitions(names: &NodeNames, inputs: &[Input]) -> Vec<String> {
+    let mut rings: BTreeMap<(RingId, &[NodeId]), Vec<&Input>> = BTreeMap::new();
+    for input in inputs.iter().filter(|input| !input.membership.is_empty()) {
+        let ring = (input.ring, &*input.membership);
+        rings.entry(ring).or_default().push(input);
+    }
+    let line = |((ring, members), inputs): ((RingId, &[NodeId]), Vec<&Input>)| {
+        let configured = inputs.iter().map(|input| input.configured).max();
+        let connected: Vec<NodeId> = inputs.iter().map(|input| input.node).collect();
+        format!(
+            "    Partition of {} (ring {ring}): {} of {} configured nodes; connected: {}{}",
+            words::nodes(names, members),
+            members.len(),
+            configured.unwrap_or_default(),
+            names.list(&connected),
+            heuristics(names, &inputs)
+        )
+    };
+    rings.into_iter().map(line).collect()
+}
+
+/// Lists the heuristics results of a partition; empty if there are none.
+fn heuristics(names: &NodeNames, inputs: &[&Input]) -> String {
+    let nodes_with = |result| {
+        let nodes = inputs.iter().filter(|input| input.heuristics == result);
+        let nodes: Vec<NodeId> = nodes.map(|input| input.node).collect();
+        (!nodes.is_empty())
+            .then(|| format!("{} on {}", words::heuristics(result), names.list(&nodes)))
+    };
+    let results = [Heuristics::Pass, Heuristics::Fail].into_iter();
+    let results: Vec<String> = results.filter_map(nodes_with).collect();
+    if results.is_empty() {
+        String::new()
+    } else {
+        format!("; {}", results.join(", "))
+    }
+}
+
+/// Describes the first two nodes that report different memberships.
+fn disagreement(names: &NodeNames, inputs: &[Input]) -> String {
+    let connected = |id: &NodeId| inputs.iter().find(|input| input.node == *id);
+    for input in inputs {
+        for other in input.membership.iter().filter_map(connected) {
+            if other.membership.is_empty() {
+                let other = names.phrase(other.node);
+                return format!("{other} has not reported a membership");
+            }
+            if other.ring != input.ring || other.membership != input.membership {
+                return format!(
+                    "{} reports ring {} with nodes {}, {} reports ring {} with nodes {}",
+                    names.phrase(input.node),
+                    input.ring,
+                    names.list(&*input.membership),
+                    names.phrase(other.node),
+                    other.ring,
+                    names.list(&*other.membership)
+                );
+            }
+        }
+    }
+    "their lists of configured nodes differ".to_owned()
+}
+
+/// Lists the latest decisions, one line each.
+fn latest_decisions(names: &NodeNames, history: &History) -> String {
+    let shown = history.decisions.len().saturating_sub(LAST);
+    let lines = history.decisions[shown..].iter().map(|decision| {
+        format!(
+            "    {}  {}; {}\n",
+            words::local(decision.at_ms),
+            words::trigger(names, decision.trigger, decision.node),
+            words::finding(names, &decision.finding)
+        )
+    });
+    let lines: String = lines.collect();
+    if lines.is_empty() {
+        "No decision yet.\n".to_owned()
+    } else {
+        format!("Latest decisions:\n{lines}")
+    }
+}
+
+/// Lists the last failure of each client, one line each. Empty if there are none.
+fn failures(names: &NodeNames, history: &History) -> String {
+    let lines = history.failures.iter().map(|failure| {
+        let node = failure.node.map(|node| names.phrase(node) + ", ");
+        format!(
+            "    {}  {}{}: {}\n",
+            words::local(failure.at_ms),
+            node.unwrap_or_default(),
+            words::address(&failure.address),
+            failure.text
+        )
+    });
+    let lines: String = lines.collect();
+    if lines.is_empty() {
+        lines
+    } else {
+        format!("Last failures:\n{lines}")
+    }
+}
+
+/// Explains the answer to `--what-if`, and asks for nodes of the cluster that the split leaves out.
+pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> String {
+    let names = &cluster.map(ClusterReport::names).unwrap_or_default();
+    let partitions = answer.parts.iter().map(|part| words::nodes(names, part));
+    let partitions: Vec<String> = partitions.collect();
+    let mut lines = vec![format!(
+        "If cluster \"{}\" split into {}{}:",
+        answer.cluster,
+        match partitions.as_slice() {
+            [one] => format!("one partition, {one}"),
+            [some @ .., last] => format!("{} | {last}", some.join(" | ")),
+            [] => "nothing".to_owned(),
+        },
+        if answer.unreachable.is_empty() {
+            String::new()
+        } else {
+            let who = words::nodes(names, &answer.unreachable);
+            format!(", and {who} did not reach this server")
+        }
+    )];
+    let outcome = &answer.outcome;
+    if outcome.ack.is_empty() {
+        lines.push("No node would have the vote.".to_owned());
+    } else {
+        let who = words::sentence(&words::nodes(names, &outcome.ack));
+        lines.push(format!("{who} would have the vote."));
+    }
+    lines.push(match &outcome.finding {
+        Finding::Partition { reason, .. } => format!("Why: {}.", words::because(*reason)),
+        finding @ (Finding::NotJudged | Finding::Unsettled | Finding::Nobody) => {
+            format!("Why: {}.", words::finding(names, finding))
+        }
+    });
+    for (nodes, what) in [
+        (&outcome.nack, "would not get the vote"),
+        (&outcome.waiting, "would have to wait for a decision"),
+    ] {
+        if !nodes.is_empty() {
+            lines.push(format!(
+                "{} {what}.",
+                words::sentence(&words::nodes(names, nodes))
+            ));
+        }
+    }
+    let nodes = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
+    let configured = nodes.flat_map(|node| &node.configured).map(|node| node.id);
+    let left_out: BTreeSet<NodeId> = configured
+        .filter(|id| !answer.parts.iter().flatten().any(|node| node == id))
+        .collect();
+    if !left_out.is_empty() {
+        let left_out: Vec<NodeId> = left_out.into_iter().collect();
+        let mut parts: Vec<String> = answer
+            .parts
+            .iter()
+            .map(|part| operand(names, part))
+            .collect();
+        parts.push(operand(names, &left_out));
+        lines.push(format!(
+            "{} {} down in this simulation. If {} not, add {} to a partition, for example --what-if {}",
+            words::sentence(&words::nodes(names, &left_out)),
+            words::verb(&left_out, "is", "are"),
+            words::verb(&left_out, "it is", "they are"),
+            words::verb(&left_out, "it", "them"),
+            parts.join("/")
+        ));
+    }
+    if !answer.assumed.is_empty() {
+        lines.push(format!(
+            "{} not connected now; assumed to be configured like the others, without heuristics.",
+            words::sentence(&words::nodes(names, &answer.assumed))
+                + words::verb(&answer.assumed, " is", " are")
+        ));
+    }
+    lines.push(
+        "Assumes that heuristics results do not change and that votes of disconnected nodes have expired."
+            .to_owned(),
+    );
+    lines.join("\n") + "\n"
+}
+
+/// Formats the nodes of a partition as on the command line.
+fn operand(names: &NodeNames, nodes: &[NodeId]) -> String {
+    names.list(nodes).replace(' ', "")
+}
+
+fn nodes_where(cluster: &ClusterReport, is: impl Fn(&NodeReport) -> bool) -> Vec<NodeId> {
+    let nodes = cluster.nodes.iter().filter(|node| is(node));
+    nodes.map(|node| node.id).collect()
+}
+
+/// Returns whether this decision compared the partitions. Other decisions only continue an earlier
+/// one.
+fn is_judgement(decision: &Decision) -> bool {
+    decision.trigger != Trigger::Confirmed && decision.finding != Finding::NotJudged
+}
+
+/// Number of latest decisions that are shown.
+const LAST: usize = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn shows_failures_of_nodes_that_never_connected() {
+        let history = json!({
+            "schema": 1, "report": "qnetd-history", "version": "1", "at_ms": 1, "cluster": "K",
+            "connected": false, "decisions": [],
+            "failures": [{"at_ms": 1, "cluster": "K", "node": null, "address": "192.0.2.1",
+                "reason": "tls-failed", "text": "TLS handshake failed: its authority is unknown"}]
+        });
+        let text = cluster(None, &serde_json::from_value(history).unwrap());
+        let end = "  192.0.2.1: TLS handshake failed: its authority is unknown\n";
+        assert!(
+            text.contains("\nLast failures:\n") && text.ends_with(end),
+            "{text}"
+        );
+    }
+}

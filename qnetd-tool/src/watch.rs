@@ -1,0 +1,63 @@
+//! Formats the state that `--watch` shows above the events.
+
+use crate::table;
+use libqdevice::report::{ClusterList, ServerReport};
+
+/// Returns a summary line of the server and the table of its clusters.
+pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> String {
+    let clients = &status.clients;
+    let unverified = clients.plain + clients.encrypted;
+    let unverified = if unverified == 0 {
+        String::new()
+    } else {
+        format!(", {unverified} without a certificate")
+    };
+    format!(
+        "{}  {} clusters, {} clients{unverified}\n\n{}",
+        status.listen,
+        status.clusters,
+        clients.connected,
+        table::clusters(list, width)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+    use std::collections::VecDeque;
+    use tool_common::watch::Frame;
+
+    fn lines(width: u16, height: u16) -> Vec<String> {
+        let state = state(&fixture::server(), &fixture::list(), width);
+        let event = "2026-11-25 12:03:04.125 vote-changed cluster=hospital-east node=3 old=ack \
+                     new=nack reason=tie-breaker ring=3.2c winners=1,2";
+        let events = VecDeque::from([event.to_owned()]);
+        let frame = Frame {
+            state: &state,
+            events: &events,
+            height,
+            width,
+        };
+        frame.lines()
+    }
+
+    #[test]
+    fn frame_fits_the_width() {
+        for (width, captured) in [
+            (80, include_str!("../captured/watch-80.txt")),
+            (200, include_str!("../captured/watch-200.txt")),
+        ] {
+            assert_eq!(lines(width, 24).join("\n") + "\n", captured);
+        }
+    }
+
+    #[test]
+    fn small_terminal_shows_fewer_lines() {
+        let lines = lines(80, 10);
+        assert_eq!(lines.len(), 9);
+        assert_eq!(lines[5], "... and 4 more lines");
+        assert!(lines[7].contains("vote-changed"));
+        assert!(lines[8].ends_with("winners=1,2"), "{lines:?}");
+    }
+}

@@ -1,0 +1,132 @@
+//! Asks a daemon on its local socket.
+
+use libqdevice::base::shell_word;
+use libqdevice::io::ipc_client::{AskError, ask, connect};
+use libqdevice::ipc::{NotSendable, QnetdJson, RequestError, Status};
+use rustix::net::sockopt::socket_peercred;
+use serde::de::DeserializeOwned;
+use std::io::{self, Write};
+use std::path::Path;
+
+/// Socket of a daemon that answers in JSON.
+#[derive(Debug, Clone, Copy)]
+pub struct Source<'a> {
+    socket: &'a Path,
+}
+
+/// Reason why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Failed {
+    #[error("{0}")]
+    Connect(io::Error),
+    #[error("{0}")]
+    Refused(String),
+    #[error("This daemon does not support JSON: it is the C program, or older than this tool")]
+    NoJson,
+    /// The request needs a cluster name, because not exactly one of these clusters is connected.
+    #[error("Cluster name missing. Fix: add -c NAME{}", choice(.0))]
+    NoCluster(Vec<String>),
+    /// The operand of `--what-if` or `--without` is invalid, or names an unknown node.
+    #[error("{0}")]
+    Split(RequestError),
+    #[error("{0}")]
+    Quorum(String),
+    #[error("{0}")]
+    Ask(AskError),
+    /// The request does not fit the protocol.
+    #[error("Can't store command: {0}")]
+    NotSendable(NotSendable),
+    #[error("Can't read the daemon's answer: {0}")]
+    NotRead(serde_json::Error),
+}
+
+/// Lists the connected clusters as the end of a sentence.
+fn choice(names: &[String]) -> String {
+    let shown: Vec<String> = names.iter().take(5).map(|name| shell_word(name)).collect();
+    let more = if names.len() > shown.len() {
+        ", ..."
+    } else {
+        ""
+    };
+    match &shown[..] {
+        [] => " (no cluster is connected now)".to_owned(),
+        shown => format!(" with one of these: {}{more}", shown.join(", ")),
+    }
+}
+
+impl<'a> Source<'a> {
+    pub const fn at(socket: &'a Path) -> Self {
+        Self { socket }
+    }
+
+    pub const fn socket(self) -> &'a Path {
+        self.socket
+    }
+
+    /// Returns the user and group of the daemon. `None` if it does not run.
+    pub fn user(self) -> Option<(u32, u32)> {
+        let daemon = connect(self.socket).ok()?;
+        let user = socket_peercred(&daemon).ok()?;
+        Some((user.uid.as_raw(), user.gid.as_raw()))
+    }
+
+    /// Returns the process id of the daemon. `None` if it does not run.
+    pub fn process(self) -> Option<i32> {
+        let daemon = connect(self.socket).ok()?;
+        let user = socket_peercred(&daemon).ok()?;
+        Some(user.pid.as_raw_nonzero().get())
+    }
+
+    /// Sends a request and copies the reply to `out` as it arrives.
+    pub fn pass_on(self, line: &[u8], out: &mut dyn Write) -> Result<(), Failed> {
+        let daemon = connect(self.socket).map_err(Failed::Connect)?;
+        let mut refused = Vec::new();
+        match ask(daemon, line, out, &mut refused).map_err(Failed::Ask)? {
+            Status::Ok => Ok(()),
+            Status::Error => Err(refusal(&refused)),
+        }
+    }
+
+    /// Sends a request and parses the reply.
+    pub fn read<T: DeserializeOwned>(self, line: &[u8]) -> Result<T, Failed> {
+        let mut text = Vec::new();
+        self.pass_on(line, &mut text)?;
+        serde_json::from_slice(&text).map_err(Failed::NotRead)
+    }
+
+    /// Reads the answer of the server.
+    pub fn ask<T: DeserializeOwned>(self, request: &QnetdJson) -> Result<T, Failed> {
+        self.read(&request.line(LINE_MAX).map_err(Failed::NotSendable)?)
+    }
+}
+
+fn refusal(text: &[u8]) -> Failed {
+    let text = String::from_utf8_lossy(text);
+    let text = text.strip_prefix("Error: ").unwrap_or(&text);
+    if text.starts_with("Unknown command 'json'") {
+        Failed::NoJson
+    } else {
+        Failed::Refused(text.to_owned())
+    }
+}
+
+/// Maximum length of a request in bytes, as in the C tools.
+pub const LINE_MAX: usize = 4095;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recognizes_daemon_without_json() {
+        let refused = |text: &str| refusal(text.as_bytes());
+        assert!(matches!(
+            refused("Error: Unknown command 'json'\n"),
+            Failed::NoJson
+        ));
+        assert!(matches!(
+            refused("Error: No JSON for 'x'\n"),
+            Failed::Refused(text) if text == "No JSON for 'x'\n"
+        ));
+    }
+}

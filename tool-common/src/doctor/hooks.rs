@@ -1,0 +1,49 @@
+use libqdevice::notify::hooks;
+use libqdevice::report::checks::{Finding, Severity};
+use std::path::Path;
+
+/// Lists the hooks in a directory that run, and those that do not.
+pub fn check_hooks(directory: &Path) -> Vec<Finding> {
+    let found = hooks::installed(directory);
+    let refused = found.refused.iter().map(|whole| {
+        let (text, fix) = whole.split_once(" Fix: ").unzip();
+        Finding {
+            severity: Severity::Error,
+            text: text.unwrap_or(whole).trim_end_matches('.').to_owned(),
+            remedy: fix.map(|fix| format!("run {fix}")),
+        }
+    });
+    let runs = found.hooks.iter().map(|hook| {
+        let hook = hook.display();
+        Finding::ok(format!("Hook {hook} runs for every event"))
+    });
+    let skipped = found.skipped.into_iter().map(Finding::ok);
+    refused.chain(runs).chain(skipped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_hooks_that_run_and_others() {
+        // Root must own the hooks.
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
+            test_support::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
+        }
+        let found = check_hooks(dir.path());
+        let texts: Vec<&str> = found.iter().map(|finding| &*finding.text).collect();
+        let [refused, runs, skipped] = texts[..] else {
+            panic!("{texts:?}");
+        };
+        assert!(refused.contains("/open: it must be owned"), "{refused}");
+        assert!(runs.ends_with("/mail runs for every event"), "{runs}");
+        assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
+        let fix = found[0].remedy.as_deref().unwrap();
+        assert!(fix.starts_with("run chown root:root "), "{fix}");
+    }
+}

@@ -1,0 +1,159 @@
+use crate::answer::Source;
+use libqdevice::io::option_files::OptionFiles;
+use libqdevice::io::options::{Given, flag, parse, program, valued};
+use libqdevice::report::checks::Finding;
+use libqdevice::settings::{Settings, split};
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+/// Returns the local socket of a daemon. That is `given`, unless it is the usual one, does not exist, and the daemon is
+/// configured to use another one.
+pub fn socket<S: Settings + Default>(
+    given: &Path,
+    daemon: &'static str,
+    of: fn(S) -> String,
+) -> PathBuf {
+    if given == Path::new(&of(S::default())) && !given.exists() {
+        of(DaemonOptions::in_files(daemon).settings()).into()
+    } else {
+        given.to_owned()
+    }
+}
+
+/// Options of a daemon on this host.
+#[derive(Debug)]
+pub struct DaemonOptions(Vec<Given>);
+
+impl DaemonOptions {
+    /// Returns the options of the running daemon. If it does not run, returns those with which its unit starts it.
+    ///
+    /// Reads the command line of the process, so it also works with older daemons and the C programs.
+    pub fn of(daemon: Source<'_>, name: &'static str) -> Self {
+        let process = daemon.process().and_then(|id| command_line(id, name));
+        process.map_or_else(|| Self::in_files(name), Self::parse)
+    }
+
+    /// Returns the options in the files that the unit reads.
+    fn in_files(name: &'static str) -> Self {
+        Self::of_words(OptionFiles::read(Path::new("/etc"), name).used())
+    }
+
+    /// Parses options without the name of the program.
+    fn of_words(words: &[OsString]) -> Self {
+        Self::parse([&[OsString::new()], words].concat())
+    }
+
+    fn parse(words: Vec<OsString>) -> Self {
+        // The options of both daemons. Their letters have the same meaning.
+        let mut daemon = program("", "");
+        for letter in ["l", "p", "m", "s", "c", "S"] {
+            daemon = daemon.arg(valued(letter, "", ""));
+        }
+        for letter in ["4", "6", "f", "d", "v", "h"] {
+            daemon = daemon.arg(flag(letter, ""));
+        }
+        Self(parse(&daemon, words).into_iter().flatten().collect())
+    }
+
+    /// Returns the value of the last option with this letter.
+    pub fn value(&self, letter: char) -> Option<&OsStr> {
+        let mut options = self.0.iter().rev();
+        let option = options.find(|option| option.letter == letter)?;
+        Some(&option.value)
+    }
+
+    /// Returns the advanced settings. Ignores invalid ones, with which the daemon does not start.
+    pub fn settings<S: Settings + Default>(&self) -> S {
+        let mut settings = S::default();
+        for option in self.0.iter().filter(|option| option.letter == 'S') {
+            for (name, value) in split(&option.value.to_string_lossy()) {
+                let _ = settings.apply(&format!("{name}={value}"));
+            }
+        }
+        settings
+    }
+}
+
+/// Returns the command line of a process. `None` if it is another program.
+fn command_line(process: i32, name: &str) -> Option<Vec<OsString>> {
+    let words = fs::read(format!("/proc/{process}/cmdline")).ok()?;
+    let words = words
+        .strip_suffix(b"\0")
+        .unwrap_or(&words)
+        .split(|byte| *byte == 0);
+    let words: Vec<OsString> = words
+        .map(|word| OsStr::from_bytes(word).to_owned())
+        .collect();
+    let is_daemon = Path::new(words.first()?).file_name() == Some(name.as_ref());
+    is_daemon.then_some(words)
+}
+
+/// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.
+pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
+    let files = OptionFiles::read(etc, name);
+    let used = DaemonOptions::of_words(files.used()).0;
+    let mut lost = DaemonOptions::of_words(files.replaced()).0;
+    lost.retain(|option| !used.contains(option));
+    let shown = |option: &Given| format!("-{} {}", option.letter, option.value.to_string_lossy());
+    let lost: Vec<String> = lost.iter().map(shown).collect();
+    let etc = etc.display();
+    (!lost.is_empty()).then(|| {
+        Finding::warning(
+            format!(
+                "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
+                lost.join(" ").trim_end().escape_debug()
+            ),
+            format!(
+                "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
+            ),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::server::QnetdSettings;
+
+    #[test]
+    fn names_options_that_sysconfig_replaces() {
+        let dir = tempfile::tempdir().unwrap();
+        let etc = dir.path();
+        let write = |dir: &str, value: &str| {
+            fs::create_dir_all(etc.join(dir)).unwrap();
+            let line = format!("COROSYNC_QNETD_OPTIONS=\"{value}\"\n");
+            let text = [b"# B\xfcro\n", line.as_bytes()].concat();
+            fs::write(etc.join(dir).join("corosync-qnetd"), text).unwrap();
+            check_option_files(etc, "corosync-qnetd").map(|finding| finding.text)
+        };
+        let alone = write("default", "-p 7 \\\n -s req");
+        let replaced = write("sysconfig", "-p7");
+        let repeated = write("sysconfig", "-s req -d -p 7");
+        assert_eq!((alone, repeated), (None, None));
+        assert!(replaced.unwrap().ends_with("and lacks: -s req"));
+    }
+
+    #[test]
+    fn ignores_invalid_settings() {
+        let words = ["-d", "-p", "7", "-S", "nss_db_dir=/a,listen_backlog=x"];
+        let given = DaemonOptions::of_words(&words.map(Into::into));
+        assert_eq!(given.value('p'), Some("7".as_ref()));
+        let settings: QnetdSettings = given.settings();
+        assert_eq!(settings.nss_db_dir, "/a");
+        assert_eq!(
+            settings.listen_backlog,
+            QnetdSettings::default().listen_backlog
+        );
+    }
+
+    #[test]
+    fn reads_command_line_of_the_named_program_only() {
+        let process = i32::try_from(std::process::id()).unwrap();
+        let own = std::env::current_exe().unwrap();
+        let own = own.file_name().unwrap().to_str().unwrap();
+        assert!(command_line(process, own).is_some());
+        assert_eq!(command_line(process, "corosync-qnetd"), None);
+    }
+}

@@ -1,0 +1,189 @@
+//! What a tool prints when it fails, and its exit codes.
+
+use crate::answer::{Failed, LINE_MAX, Source};
+use crate::command_line::{Invocation, UsageError};
+use libqdevice::io::help_hint;
+use libqdevice::io::ipc_client::{AskError, ask, connect};
+use libqdevice::io::os_error::Plain;
+use libqdevice::ipc::{Command, Status, command_line};
+use libqdevice::report::checks;
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+/// Properties in which `corosync-qnetd-tool` and `corosync-qdevice-tool` differ.
+#[derive(Debug, Clone, Copy)]
+pub struct Tool {
+    /// Program name.
+    pub name: &'static str,
+    /// Options that the usage line shows.
+    pub usage: &'static str,
+    /// Error message for an unreachable daemon. pcs searches for this text.
+    pub unreachable: &'static str,
+    /// Exit code when the daemon closes the connection without a reply.
+    pub unanswered: u8,
+}
+
+/// Result of a tool. Scripts depend on its exit code. [C: corosync-qnetd-tool.c,
+/// corosync-qdevice-tool.c]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    Done,
+    Usage,
+    Internal,
+    Unreachable,
+    Refused,
+    Unanswered,
+    /// `--wait` timed out.
+    Missing,
+    /// Highest severity that `--doctor` found.
+    Found(checks::Severity),
+}
+
+impl Tool {
+    /// Executes a parsed command line, or shows the usage text.
+    pub fn run<T>(
+        self,
+        parsed: Result<Option<Invocation<T>>, UsageError>,
+        execute: impl FnOnce(Invocation<T>) -> Exit,
+    ) -> ExitCode {
+        let exit = match parsed {
+            Ok(Some(invocation)) => {
+                if let Some(argument) = &invocation.ignored {
+                    self.complain(&format_args!("Warning: {argument}. It is ignored"));
+                }
+                execute(invocation)
+            }
+            Ok(None) => self.show_usage(),
+            Err(error) => {
+                self.complain(&error);
+                self.show_usage()
+            }
+        };
+        self.code(exit)
+    }
+
+    fn code(self, exit: Exit) -> ExitCode {
+        ExitCode::from(match exit {
+            Exit::Done => 0,
+            Exit::Usage | Exit::Missing => 1,
+            Exit::Internal => 2,
+            Exit::Unreachable => 3,
+            Exit::Refused => 4,
+            Exit::Unanswered => self.unanswered,
+            Exit::Found(severity) => severity as u8,
+        })
+    }
+
+    /// Prints the text reply of the daemon, like the C tools.
+    pub fn ask_for_text<T>(self, command: Command, invocation: &Invocation<T>) -> Exit {
+        let daemon = match connect(&invocation.socket) {
+            Ok(daemon) => daemon,
+            Err(error) => return self.cannot_connect(&error),
+        };
+        let cluster = invocation.cluster.as_deref();
+        let line = match command_line(command, invocation.verbosity, cluster, LINE_MAX) {
+            Ok(line) => line,
+            Err(error) => {
+                self.complain(&format_args!("Can't store command: {error}"));
+                return Exit::Internal;
+            }
+        };
+        let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
+        match ask(daemon, &line, out, err) {
+            Ok(Status::Ok) => Exit::Done,
+            Ok(Status::Error) => Exit::Refused,
+            // A reader like `head` closed the pipe.
+            Err(AskError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Done,
+            Err(error) => {
+                let _ = writeln!(err, "{}: {error}", self.name);
+                exit_of(&error)
+            }
+        }
+    }
+
+    /// Prints the JSON reply to a request as it arrives.
+    pub fn print_json(self, daemon: Source<'_>, request: Result<Vec<u8>, Failed>) -> Exit {
+        let printed = request.and_then(|line| daemon.pass_on(&line, &mut io::stdout().lock()));
+        printed.map_or_else(|fault| self.failed(&fault), |()| Exit::Done)
+    }
+
+    /// Prints a text, or the reason why there is none.
+    pub fn show(self, text: Result<String, Failed>) -> Exit {
+        match text {
+            Ok(text) => print(&text),
+            Err(fault) => self.failed(&fault),
+        }
+    }
+
+    fn show_usage(self) -> Exit {
+        let (name, usage) = (self.name, self.usage);
+        print(&format!("usage: {name} {usage}\n{}", help_hint(name)));
+        Exit::Usage
+    }
+
+    fn cannot_connect(self, error: &io::Error) -> Exit {
+        self.complain(&format_args!("{}: {}", self.unreachable, Plain(error)));
+        Exit::Unreachable
+    }
+
+    pub fn failed(self, fault: &Failed) -> Exit {
+        match fault {
+            Failed::Connect(error) => self.cannot_connect(error),
+            Failed::Refused(text) => {
+                let _ = write!(io::stderr(), "Error: {text}");
+                Exit::Refused
+            }
+            Failed::Ask(AskError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+                Exit::Done
+            }
+            Failed::Ask(error) => {
+                self.complain(error);
+                exit_of(error)
+            }
+            Failed::NoJson => {
+                self.complain(fault);
+                Exit::Refused
+            }
+            Failed::NoCluster(_) | Failed::Split(_) => {
+                self.complain(fault);
+                Exit::Usage
+            }
+            Failed::NotSendable(_) | Failed::NotRead(_) | Failed::Quorum(_) => {
+                self.complain(fault);
+                Exit::Internal
+            }
+        }
+    }
+
+    pub fn complain(self, what: &dyn Display) {
+        let _ = writeln!(io::stderr(), "{}: {what}", self.name);
+    }
+}
+
+/// Returns the result of the tool after a failed request.
+///
+/// If the daemon closes the connection without a reply, this is an error. The C tools report
+/// success.
+const fn exit_of(error: &AskError) -> Exit {
+    match error {
+        AskError::NoAnswer => Exit::Unanswered,
+        AskError::UnknownStatus => Exit::Unreachable,
+        AskError::Send(_) | AskError::StatusTooLong | AskError::Read(_) | AskError::Write(_) => {
+            Exit::Internal
+        }
+    }
+}
+
+/// Writes to standard output. A closed pipe is no error.
+pub fn print(text: &str) -> Exit {
+    let mut out = io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Ok(()) => Exit::Done,
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Done,
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "Cannot write the output: {}", Plain(&error));
+            Exit::Internal
+        }
+    }
+}

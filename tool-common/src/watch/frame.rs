@@ -1,0 +1,97 @@
+use std::collections::VecDeque;
+
+/// Content of the terminal.
+#[derive(Debug, Clone, Copy)]
+pub struct Frame<'a> {
+    pub state: &'a str,
+    pub events: &'a VecDeque<String>,
+    pub height: u16,
+    pub width: u16,
+}
+
+impl Frame<'_> {
+    /// Returns the text of the frame, with escape sequences that make it overwrite the previous frame.
+    pub fn drawn(self) -> String {
+        let lines = self.lines().into_iter();
+        let lines: String = lines.map(|line| line + "\x1b[K\r\n").collect();
+        format!("\x1b[H{lines}\x1b[J")
+    }
+
+    /// Returns the lines of the frame: the state, then the latest events.
+    ///
+    /// If there is not enough room, the events get a third of the lines.
+    pub fn lines(self) -> Vec<String> {
+        // The last line is for the cursor.
+        let height = usize::from(self.height.max(10)) - 1;
+        let events = self.latest_events(height / 3);
+        let state: Vec<&str> = self.state.lines().collect();
+        let room = height
+            - if events.is_empty() {
+                0
+            } else {
+                events.len() + 1
+            };
+        let cut = |line: &&str| line.chars().take(self.width.into()).collect();
+        let mut lines: Vec<String> = if state.len() > room {
+            let shown = room - 1;
+            let hidden = format!("... and {} more lines", state.len() - shown);
+            state[..shown].iter().map(cut).chain([hidden]).collect()
+        } else {
+            state.iter().map(cut).collect()
+        };
+        if !events.is_empty() {
+            lines.push(String::new());
+            // More events, if the state leaves room.
+            lines.extend(self.latest_events(height - lines.len()));
+        }
+        lines
+    }
+
+    /// Returns the latest events that fit into `room` lines, oldest first. Long events are wrapped.
+    fn latest_events(&self, room: usize) -> Vec<String> {
+        let mut lines = Vec::new();
+        for event in self.events.iter().rev() {
+            let event = wrapped(event, self.width.into());
+            if !lines.is_empty() && lines.len() + event.len() > room {
+                break;
+            }
+            lines.splice(0..0, event);
+        }
+        lines.truncate(room);
+        lines
+    }
+}
+
+/// Breaks a line between words. Further lines are indented.
+fn wrapped(line: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut rest: Vec<char> = line.chars().collect();
+    while rest.len() > width {
+        // Not in the indentation.
+        let mut blanks = (INDENT.len() + 1..=width).rev();
+        let end = blanks.find(|at| rest[*at] == ' ').unwrap_or(width);
+        lines.push(rest[..end].iter().collect());
+        let next = rest[end..].iter().skip_while(|letter| **letter == ' ');
+        rest = INDENT.chars().chain(next.copied()).collect();
+    }
+    lines.push(rest.into_iter().collect());
+    lines
+}
+
+const INDENT: &str = "    ";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frame_overwrites_the_previous_one() {
+        let frame = Frame {
+            state: "a\n",
+            events: &VecDeque::new(),
+            height: 24,
+            width: 80,
+        };
+        assert_eq!(frame.drawn(), "\x1b[Ha\x1b[K\r\n\x1b[J");
+    }
+}

@@ -1,0 +1,257 @@
+use libqdevice::base::shell_word;
+use libqdevice::base::{
+    Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Vote, VoteReason,
+};
+use libqdevice::report::{ClusterReport, LinkFailure, Moment, Trigger, VoteChange};
+use libqdevice::vote::Finding;
+use std::collections::BTreeSet;
+
+/// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives `no node`.
+pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
+    let [some @ .., last] = ids else {
+        return "no node".to_owned();
+    };
+    if some.is_empty() {
+        return names.phrase(*last);
+    }
+    if ids.iter().all(|id| names.unique(*id).is_none()) {
+        return format!("nodes {} and {last}", names.list(some));
+    }
+    let some: Vec<String> = some.iter().map(|id| names.phrase(*id)).collect();
+    format!("{} and {}", some.join(", "), names.phrase(*last))
+}
+
+/// Formats the cell of a node in a table: `1 db1`. Omits the domain, because tables are narrow.
+pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
+    let host = name.and_then(|name| name.as_str().split('.').next());
+    host.map_or_else(|| id.to_string(), |host| format!("{id} {host}"))
+}
+
+/// Selects the singular or the plural of a verb.
+pub const fn verb<'a>(ids: &[NodeId], one: &'a str, many: &'a str) -> &'a str {
+    if ids.len() == 1 { one } else { many }
+}
+
+/// Begins a sentence with a list of nodes. Names keep their case.
+pub fn sentence(nodes: &str) -> String {
+    match nodes.strip_prefix("no") {
+        Some(rest)
+            if ["", "de", "des"]
+                .map(Some)
+                .contains(&rest.split(' ').next()) =>
+        {
+            format!("No{rest}")
+        }
+        _ => nodes.to_owned(),
+    }
+}
+
+/// Returns the configured nodes of a cluster that are not connected.
+pub fn missing(cluster: &ClusterReport) -> Vec<NodeId> {
+    let is_connected = |id| cluster.nodes.iter().any(|node| node.id == id);
+    let configured = cluster.nodes.iter().flat_map(|node| &node.configured);
+    let missing: BTreeSet<NodeId> = configured
+        .map(|node| node.id)
+        .filter(|id| !is_connected(*id))
+        .collect();
+    missing.into_iter().collect()
+}
+
+/// Proposes how a cluster that had another server before gets the vote from this one.
+pub fn take_over(cluster: &ClusterReport) -> String {
+    format!(
+        "Connect {} to this server, or run corosync-qnetd-tool --take-over -c {} if the other server no longer runs",
+        nodes(&cluster.names(), &missing(cluster)),
+        shell_word(&cluster.name)
+    )
+}
+
+pub const fn algorithm(algorithm: Algorithm) -> &'static str {
+    match algorithm {
+        Algorithm::Test => "test (every partition gets the vote)",
+        Algorithm::FfSplit => "fifty-fifty split",
+        Algorithm::TwoNodeLms => "last man standing for two nodes",
+        Algorithm::Lms => "last man standing",
+    }
+}
+
+pub fn tie_breaker(names: &NodeNames, tie_breaker: TieBreaker) -> String {
+    match tie_breaker {
+        TieBreaker::Lowest => "the lowest node id".to_owned(),
+        TieBreaker::Highest => "the highest node id".to_owned(),
+        TieBreaker::Node(id) => names.phrase(id),
+    }
+}
+
+/// Returns the reason of a vote as a clause, such as `it has more than half of the configured nodes`.
+pub const fn because(reason: VoteReason) -> &'static str {
+    reason.clause()
+}
+
+/// Returns the reason for the vote of a node as a clause.
+pub fn why(change: &VoteChange) -> &'static str {
+    match (change.reason, change.new) {
+        (VoteReason::ServerDecision, Vote::Ack) => {
+            "the arbiter has chosen the partition of this node"
+        }
+        (VoteReason::ServerDecision, _) => "the arbiter has not chosen the partition of this node",
+        (reason, _) => because(reason),
+    }
+}
+
+/// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
+pub fn address(text: &str) -> &str {
+    text.strip_prefix("::ffff:")
+        .filter(|rest| rest.contains('.'))
+        .unwrap_or(text)
+}
+
+pub const fn vote(vote: Vote) -> &'static str {
+    match vote {
+        Vote::Ack => "ACK (has the vote)",
+        Vote::Nack => "NACK (does not get the vote)",
+        Vote::AskLater => "ask later",
+        Vote::WaitForReply => "wait",
+        Vote::NoChange => "no change",
+    }
+}
+
+pub const fn heuristics(heuristics: Heuristics) -> &'static str {
+    match heuristics {
+        Heuristics::Undefined => "no heuristics result",
+        Heuristics::Pass => "heuristics passed",
+        Heuristics::Fail => "heuristics failed",
+    }
+}
+
+/// Describes the event that caused a decision, such as `node 1 reported its membership`.
+pub fn trigger(names: &NodeNames, trigger: Trigger, by: Option<NodeId>) -> String {
+    match by.filter(|_| trigger != Trigger::Time) {
+        Some(by) => format!("{} {}", names.phrase(by), trigger.clause()),
+        None => trigger.clause().to_owned(),
+    }
+}
+
+/// Describes the result of a decision in a few words.
+pub fn finding(names: &NodeNames, finding: &Finding) -> String {
+    match finding {
+        Finding::NotJudged => "nothing to decide".to_owned(),
+        Finding::Unsettled => because(VoteReason::Unsettled).to_owned(),
+        Finding::Nobody => because(VoteReason::Nobody).to_owned(),
+        Finding::Partition { nodes, reason: why } => {
+            format!(
+                "partition {} gets the vote: {}",
+                names.list(nodes),
+                because(*why)
+            )
+        }
+    }
+}
+
+/// Formats a time in the local time zone: `2026-11-25 12:03:04.125`.
+pub fn local(at: Moment) -> String {
+    let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
+    let moment = chrono::DateTime::from_timestamp_millis(millis).unwrap_or_default();
+    let local = moment.with_timezone(&chrono::Local);
+    local.format("%Y-%m-%d %H:%M:%S%.3f").to_string()
+}
+
+/// Formats the time since a moment: `0.4s`, `12s`, `5m`, `3h`, `9d`.
+pub fn ago(then: Moment, now: Moment) -> String {
+    let millis = now.0.saturating_sub(then.0);
+    let seconds = millis / 1000;
+    match seconds {
+        0..10 => format!("{seconds}.{}s", millis % 1000 / 100),
+        10..120 => format!("{seconds}s"),
+        120..7_200 => format!("{}m", seconds / 60),
+        7_200..172_800 => format!("{}h", seconds / 3600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// Describes the last failure of the connection to the server.
+pub fn failure(failure: &LinkFailure, now: Moment) -> String {
+    // The text may come from the server.
+    let text = failure.text.replace(char::is_control, " ");
+    let text = text.trim_end_matches('.');
+    format!("Last failure {} ago: {text}", ago(failure.at_ms, now))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::report::{CommandResult, Decision};
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn reads_words_of_later_releases() {
+        let unnamed = NodeNames::default();
+        let ring = json!({"node": 1, "seq": 8});
+        let change = json!({"sequence": 1, "at_ms": 1, "old": "ack", "new": "nack", "ring": ring, "reason": "later"});
+        let change: VoteChange = from_value(change).unwrap();
+        assert_eq!(
+            because(change.reason),
+            "this version does not know the reason"
+        );
+        let decided = json!({"sequence": 1, "at_ms": 1, "trigger": "later", "node": 1, "inputs": [], "reply": null, "told": [],
+            "finding": {"seen": "partition", "nodes": [1], "reason": "later"}});
+        let decision: Decision = from_value(decided).unwrap();
+        assert_eq!(
+            trigger(&unnamed, decision.trigger, decision.node),
+            "node 1 did something that this version does not know"
+        );
+        assert_eq!(
+            finding(&unnamed, &decision.finding),
+            "partition 1 gets the vote: this version does not know the reason"
+        );
+        let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
+            "took_ms": 1, "stderr": []});
+        assert!(from_value::<CommandResult>(ended).is_ok());
+    }
+
+    #[test]
+    fn joins_nodes_with_and() {
+        let names = NodeNames::from_iter([(NodeId(2), NodeName::new(b"db2"))]);
+        let of = |ids: &[u32]| nodes(&names, &ids.iter().copied().map(NodeId).collect::<Vec<_>>());
+        assert_eq!(of(&[]), "no node");
+        assert_eq!(of(&[7]), "node 7");
+        assert_eq!(of(&[1, 2]), "node 1 and db2");
+        assert_eq!(of(&[1, 2, 3]), "node 1, db2 and node 3");
+        assert_eq!(of(&[1, 3]), "nodes 1 and 3");
+        for (nodes, start) in [
+            ("nodes 1 and 2", "Nodes 1 and 2"),
+            ("no node", "No node"),
+            ("node1 and north", "node1 and north"),
+        ] {
+            assert_eq!(sentence(nodes), start);
+        }
+    }
+
+    #[test]
+    fn mapped_addresses_are_ipv4() {
+        assert_eq!(address("::ffff:10.0.0.1:40001"), "10.0.0.1:40001");
+        for other in ["10.0.0.1", "2001:db8::1", "::ffff:1:2"] {
+            assert_eq!(address(other), other);
+        }
+    }
+
+    #[test]
+    fn formats_ages_with_one_unit() {
+        let shown = |millis: u64| ago(Moment(1_000), Moment(1_000 + millis));
+        let ages = [
+            0,
+            450,
+            9_999,
+            10_000,
+            119_999,
+            120_000,
+            7_200_000,
+            172_800_000,
+        ];
+        assert_eq!(
+            ages.map(shown),
+            ["0.0s", "0.4s", "9.9s", "10s", "119s", "2m", "2h", "2d"]
+        );
+        assert_eq!(ago(Moment(5), Moment(3)), "0.0s");
+    }
+}
