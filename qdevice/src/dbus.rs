@@ -1,4 +1,4 @@
-//! D-Bus service `org.corosync.Qdevice1`, described in docs/dbus.md and dbus/.
+//! D-Bus service `org.corosync.Qdevice1`, described in docs/dbus.md and dist/dbus.
 //!
 //! The service makes no decisions. It reads the report of the daemon when somebody asks and after events. It passes requests
 //! to the hub.
@@ -54,7 +54,7 @@ struct Qdevice {
 impl BusService for Qdevice {
     const NAME: &'static str = "org.corosync.Qdevice1";
     const ROOT: &'static str = ROOT;
-    const DESCRIPTION: &'static str = include_str!("../../dbus/org.corosync.Qdevice1.xml");
+    const DESCRIPTION: &'static str = include_str!("../../dist/dbus/org.corosync.Qdevice1.xml");
 
     /// The main object is the only one.
     type Reports = ();

@@ -1,6 +1,6 @@
 # What the trials share. $work is where roots and packages are; sourced with `set -u`.
 
-here=$(cd "$(dirname "$0")" && pwd)
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=${WORK:?a folder for roots and packages}
 export SB_DIR=$work/boot
 packages=$work/deb

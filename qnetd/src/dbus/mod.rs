@@ -1,4 +1,4 @@
-//! D-Bus service `org.corosync.Qnetd1`, described in docs/dbus.md and dbus/.
+//! D-Bus service `org.corosync.Qnetd1`, described in docs/dbus.md and dist/dbus.
 //!
 //! The service makes no decisions. It reads the reports of the clusters when somebody asks and after events. It passes
 //! requests to the hub.
@@ -64,7 +64,7 @@ impl BusService for Qnetd {
 
     const NAME: &'static str = "org.corosync.Qnetd1";
     const ROOT: &'static str = ROOT;
-    const DESCRIPTION: &'static str = include_str!("../../../dbus/org.corosync.Qnetd1.xml");
+    const DESCRIPTION: &'static str = include_str!("../../../dist/dbus/org.corosync.Qnetd1.xml");
 
     async fn update(
         &self,

@@ -53,7 +53,7 @@ pub fn configuration() -> io::Result<String> {
     // polkitd installs its own policy there.
     let policies = format!(
         "<includedir>{}</includedir><includedir>/usr/share/dbus-1/system.d</includedir></busconfig>",
-        fs::canonicalize(top("dbus"))?.display()
+        fs::canonicalize(top("dist/dbus"))?.display()
     );
     Ok(kept.join("\n").replace("</busconfig>", &policies))
 }
@@ -65,7 +65,7 @@ pub fn configuration() -> io::Result<String> {
 /// A file cannot be read.
 pub fn actions() -> io::Result<Vec<(String, String)>> {
     let mut files = Vec::new();
-    for file in fs::read_dir(top("polkit"))? {
+    for file in fs::read_dir(top("dist/polkit"))? {
         let file = file?;
         let name = file.file_name().to_string_lossy().into_owned();
         files.push((name, fs::read_to_string(file.path())?));

@@ -51,7 +51,7 @@ pub trait BusService: Send + Sync + 'static {
     const NAME: &'static str;
     /// Path of the main object, which emits all signals. The paths of the other objects start with it.
     const ROOT: &'static str;
-    /// Interfaces in XML: the file in `dbus/`.
+    /// Interfaces in XML: the file in `dist/dbus/`.
     const DESCRIPTION: &'static str;
 
     /// State of all objects below the main one.

@@ -88,8 +88,8 @@ impl Described {
     /// Reads the files from which the daemons answer `Introspect`.
     fn read() -> Self {
         let files = [
-            format!("dbus/{QNETD}.xml"),
-            format!("dbus/{QDEVICE}.xml"),
+            format!("dist/dbus/{QNETD}.xml"),
+            format!("dist/dbus/{QDEVICE}.xml"),
             "libqdevice/src/notify/bus/standard.xml".to_owned(),
         ];
         let xml = files.map(|file| fs::read_to_string(top(&file)).unwrap());

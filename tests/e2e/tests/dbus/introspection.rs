@@ -1,4 +1,4 @@
-//! Compares objects with their descriptions, which the daemons take from the files in `dbus/`.
+//! Compares objects with their descriptions, which the daemons take from the files in `dist/dbus/`.
 
 use crate::bus::{busctl, shown};
 use serde_json::Value;

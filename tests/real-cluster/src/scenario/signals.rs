@@ -283,7 +283,7 @@ fn check_interface_at(host: &crate::host::Host, name: &str, paths: &[&str]) -> R
     for path in paths {
         shown.push_str(&busctl(host, &["introspect", name, path])?);
     }
-    let file = top("dbus").join(format!("{name}.xml"));
+    let file = top("dist/dbus").join(format!("{name}.xml"));
     let file = std::fs::read_to_string(file)?;
     let mut count = 0;
     for line in file.lines().map(str::trim_start) {

@@ -2,7 +2,7 @@ use crate::roff::{literal, text, variable};
 
 /// Formats the interfaces of an introspection file with the descriptions of their members.
 ///
-/// Supports only files like those in `dbus/`, which have one element per line.
+/// Supports only files like those in `dist/dbus/`, which have one element per line.
 pub(crate) fn members(xml: &str) -> String {
     let (mut page, mut description) = (String::new(), String::new());
     let mut member: Option<Member> = None;

@@ -5,7 +5,7 @@
 # the Debian packages, which deb.sh has built in the same root.
 set -eu
 tarball=$(readlink -f "$1") bill=$(readlink -f "$2") files=$3
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../tests/packages/lib.sh"
 build=$work/build-root/build
 
 rm -rf "$build" "$files"

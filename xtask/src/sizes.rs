@@ -18,6 +18,9 @@ pub(crate) fn check(root: &Path) -> Outcome {
         "tool-common",
         "net-certutil",
         "tests",
+        "bench",
+        "man",
+        "xtask",
     ] {
         for file in rust_files(&root.join(folder))? {
             let shown = file.strip_prefix(root).unwrap_or(&file);

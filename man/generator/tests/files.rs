@@ -13,8 +13,13 @@ fn top() -> PathBuf {
 
 /// Returns the committed pages.
 fn pages() -> Vec<PathBuf> {
-    let entries = fs::read_dir(top().join("man")).unwrap();
-    entries.map(|entry| entry.unwrap().path()).collect()
+    files_in("man")
+}
+
+fn files_in(dir: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(top().join(dir)).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.is_file()).collect()
 }
 
 /// Returns the warnings of a program about a page; `None` if it is not installed.
@@ -56,8 +61,8 @@ fn no_obsolete_files_remain() {
         "completions/zsh",
         "completions/fish",
     ] {
-        for entry in fs::read_dir(top().join(dir)).unwrap() {
-            let path = Path::new(dir).join(entry.unwrap().file_name());
+        for file in files_in(dir) {
+            let path = Path::new(dir).join(file.file_name().unwrap());
             assert!(
                 known.contains(&path),
                 "{} is not generated anymore",

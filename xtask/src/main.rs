@@ -101,9 +101,8 @@ fn help(command: &str) -> String {
 /// Returns the directory of the top `Cargo.toml`, relative to this package's source.
 fn workspace_root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors()
-        .nth(2)
-        .expect("xtask is two directories below the top")
+    here.parent()
+        .expect("xtask is a directory of the workspace")
         .to_path_buf()
 }
 
@@ -267,7 +266,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
     build.envs([("BUILD_ONLY", "1"), ("ARM", "1")]);
     run::status_of(build, "deb")?;
     let files = root.join("target/release-files");
-    let mut collect = package_script(root, "release")?;
+    let mut collect = script(root, "dist/release.sh")?;
     collect.args([&tarball.path, &bill, &files]);
     run::status_of(collect, "release")?;
     if words.iter().any(|word| word == "--build-only") {
@@ -287,9 +286,14 @@ fn add_names(root: &Path) -> Outcome {
 
 /// Returns the command of a script in `tests/packages`, with its working directory.
 fn package_script(root: &Path, name: &str) -> Result<Command, String> {
+    script(root, &format!("tests/packages/{name}.sh"))
+}
+
+/// Returns the command of a script that works in the build root of the packages.
+fn script(root: &Path, path: &str) -> Result<Command, String> {
     let work = root.join("target/packages");
     std::fs::create_dir_all(&work).map_err(|e| format!("{}: {e}", work.display()))?;
-    let mut script = Command::new(root.join(format!("tests/packages/{name}.sh")));
+    let mut script = Command::new(root.join(path));
     script.env("WORK", work);
     Ok(script)
 }
