@@ -1,6 +1,6 @@
 //! Compares how qdevice and Debian's C program handle every cmap key, with a real corosync.
 //!
-//! The values are in `tests/cmap/keys.txt`.
+//! The values are in `tests/data/cmap/keys.txt`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(
@@ -27,7 +27,7 @@ fn cmap_keys_match_c_program() {
     }
     hide_system_directories();
     let with_c = !test_support::skip::without(&[C_PROGRAM]);
-    let blocks = rows::read(include_str!("../../tests/cmap/keys.txt"));
+    let blocks = rows::read(include_str!("../../tests/data/cmap/keys.txt"));
     let mut differences = Vec::new();
     let usual = configuration(None);
     let mut corosync = Corosync::start(&usual);
@@ -69,7 +69,7 @@ fn cmap_keys_match_c_program() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Sets the cmap keys for a row of `tests/cmap/keys.txt`.
+/// Sets the cmap keys for a row of `tests/data/cmap/keys.txt`.
 fn set_row(block: &Block, row: &Row) {
     for (key, value) in &block.with {
         set(key, value);
@@ -88,7 +88,7 @@ fn reset(block: &Block) {
 const OUR_PROGRAM: &str = env!("CARGO_BIN_EXE_corosync-qdevice");
 const C_PROGRAM: &str = "/usr/sbin/corosync-qdevice";
 
-/// Tests a row of `tests/cmap/keys.txt` with both programs. Returns the differences from the
+/// Tests a row of `tests/data/cmap/keys.txt` with both programs. Returns the differences from the
 /// expected result.
 fn compare_row(block: &Block, row: &Row, with_c: bool) -> Vec<String> {
     let mut differences = Vec::new();

@@ -1,21 +1,13 @@
 //! Compares all options and `-S` settings with Debian's `corosync-qdevice`.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
-#[path = "../../tests/command_line/beside_c.rs"]
-#[expect(
-    dead_code,
-    reason = "some results and kinds of settings are used by the other daemon only"
-)]
-mod beside_c;
-
-use beside_c::Ends::{Accepted, Refused, Usage, UsageAfter};
-use beside_c::Takes::{Group, Switch, SwitchOrModel, Text, Umask};
-use beside_c::{
-    Ends, INT, LLONG, OURS, Programs, Takes, U32, compare_options, compare_settings, from,
-};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::settings::Settings;
 use std::process::Command;
+use test_support::daemon_options::Ends::{Accepted, Refused, Usage, UsageAfter};
+use test_support::daemon_options::Takes::{Group, Switch, SwitchOrModel, Text, Umask};
+use test_support::daemon_options::{
+    Ends, INT, LLONG, OURS, Programs, Takes, U32, compare_options, compare_settings, from,
+};
 
 const PROGRAMS: Programs = Programs {
     name: "corosync-qdevice",
@@ -165,7 +157,11 @@ fn help_shows_all_options() {
 
 #[test]
 fn settings_match_c_program() {
-    compare_settings(&PROGRAMS, SETTINGS, QdeviceSettings::TABLE);
+    let known: Vec<&str> = QdeviceSettings::TABLE
+        .iter()
+        .map(|spec| spec.name)
+        .collect();
+    compare_settings(&PROGRAMS, SETTINGS, &known);
 }
 
 /// Starts the daemon with every number at its minimum or maximum. It must fail only because there

@@ -1,10 +1,8 @@
 //! Tests that the tool fails if the daemon does not reply.
 
-#[path = "../../tests/tools/no_answer.rs"]
-mod no_answer;
-
 #[test]
 fn missing_reply_is_an_error() {
-    let code = no_answer::exit_code(env!("CARGO_BIN_EXE_corosync-qnetd-tool"));
+    let code =
+        test_support::tools::exit_code_without_reply(env!("CARGO_BIN_EXE_corosync-qnetd-tool"));
     assert_eq!(code, Some(2));
 }

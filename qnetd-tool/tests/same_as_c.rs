@@ -1,14 +1,11 @@
 //! Compares the tool with the C tool while no daemon is running. `tests/real-cluster` compares them with running
 //! daemons.
 
-#[path = "../../tests/tools/same_as_c.rs"]
-mod same_as_c;
-
 use std::process::Command;
 
 #[test]
 fn usage_errors_match_the_c_tool() {
-    same_as_c::compare(
+    test_support::tools::compare_with_c(
         env!("CARGO_BIN_EXE_corosync-qnetd-tool"),
         "/usr/bin/corosync-qnetd-tool",
         &[

@@ -1,18 +1,14 @@
 //! Compares all options and `-S` settings with Debian's `corosync-qnetd`.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
-#[path = "../../tests/command_line/beside_c.rs"]
-#[expect(
-    dead_code,
-    reason = "some kinds of settings are used by the other daemon only"
-)]
-mod beside_c;
-
-use beside_c::Ends::{Accepted, AcceptedWith, Refused, Usage, UsageAfter, Version};
-use beside_c::Takes::{Factor, Group, Handover, Switch, Text, Umask};
-use beside_c::{Ends, INT, LLONG, Programs, Takes, U32, compare_options, compare_settings, from};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings;
+use test_support::daemon_options::Ends::{
+    Accepted, AcceptedWith, Refused, Usage, UsageAfter, Version,
+};
+use test_support::daemon_options::Takes::{Factor, Group, Handover, Switch, Text, Umask};
+use test_support::daemon_options::{
+    Ends, INT, LLONG, Programs, Takes, U32, compare_options, compare_settings, from,
+};
 
 const PROGRAMS: Programs = Programs {
     name: "corosync-qnetd",
@@ -239,7 +235,8 @@ fn help_shows_all_options() {
 
 #[test]
 fn settings_match_c_program() {
-    compare_settings(&PROGRAMS, SETTINGS, QnetdSettings::TABLE);
+    let known: Vec<&str> = QnetdSettings::TABLE.iter().map(|spec| spec.name).collect();
+    compare_settings(&PROGRAMS, SETTINGS, &known);
 }
 
 /// The numbers in the comments are those of `tests/differences.md`.

@@ -56,7 +56,7 @@ fn command() -> Command {
         )
         .arg(flag(
             "trace",
-            "Print the messages in the format of tests/vectors",
+            "Print the messages in the format of tests/data/vectors",
         ))
         .arg(flag("list", "List the cases without running them"))
 }

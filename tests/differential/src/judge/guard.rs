@@ -2,7 +2,7 @@
 //!
 //! The reasons are known differences, listed in `tests/differences.md`. Other tests cover them:
 //!
-//! - Q1: `tests/decisions/ffsplit-choice.txt`
+//! - Q1: `tests/data/decisions/ffsplit-choice.txt`
 //! - Q2: unit tests of `libqdevice::server`
 
 use super::{AcceptedState, Member, Tie};

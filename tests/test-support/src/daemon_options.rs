@@ -1,15 +1,19 @@
 //! Compares the command line of a daemon with that of its C version.
 //!
-//! The tests of both daemons include this file. Every command line ends with an invalid option, so
+//! Every command line ends with an invalid option, so
 //! no daemon starts. An error about that option shows that the options before it were accepted.
+#![expect(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "a panic fails the test"
+)]
 
-use libqdevice::settings::Spec;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
 /// Expected result of a command line.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Ends {
+pub enum Ends {
     /// All options are accepted.
     Accepted,
     /// All options are accepted, and this message is printed.
@@ -25,14 +29,15 @@ pub(crate) enum Ends {
 }
 
 /// Our program and the C program of the same name.
-pub(crate) struct Programs {
-    pub(crate) name: &'static str,
-    pub(crate) ours: &'static str,
-    pub(crate) theirs: &'static str,
+#[derive(Debug)]
+pub struct Programs {
+    pub name: &'static str,
+    pub ours: &'static str,
+    pub theirs: &'static str,
     /// Output of `-h`, with `N` instead of the version number.
-    pub(crate) usage: &'static str,
+    pub usage: &'static str,
     /// Output of `-v`, with `N` instead of the version number.
-    pub(crate) version: &'static str,
+    pub version: &'static str,
 }
 
 /// Stdout, stderr, exit code.
@@ -40,7 +45,7 @@ type Output = (String, String, Option<i32>);
 
 impl Programs {
     /// Checks that both programs give the expected result for these arguments.
-    pub(crate) fn both(&self, args: &[&str], ends: Ends) {
+    pub fn both(&self, args: &[&str], ends: Ends) {
         self.ours(args, ends);
         if self.is_c_installed() {
             self.theirs(args, ends);
@@ -48,10 +53,10 @@ impl Programs {
     }
 
     /// Checks that our program gives the expected result for these arguments.
-    pub(crate) fn ours(&self, args: &[&str], ends: Ends) {
+    pub fn ours(&self, args: &[&str], ends: Ends) {
         let (mut stdout, stderr, code) = self.expected(ends);
         if let Ends::Usage | Ends::UsageAfter(_) = ends {
-            stdout += &libqdevice::io::help_hint(self.name);
+            stdout.extend(["Try '", self.name, " --help' for more information.\n"]);
         }
         assert_eq!(
             self.run(self.ours, args, ends),
@@ -61,7 +66,7 @@ impl Programs {
     }
 
     /// Checks that our program prints this text for `--help`. The C program rejects the option.
-    pub(crate) fn help(&self, text: &str) {
+    pub fn help(&self, text: &str) {
         let output = Command::new(self.ours).arg("--help").output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), text);
         assert!(output.status.success() && output.stderr.is_empty());
@@ -71,7 +76,7 @@ impl Programs {
     }
 
     /// Checks that the C program gives the expected result for these arguments.
-    pub(crate) fn theirs(&self, args: &[&str], ends: Ends) {
+    pub fn theirs(&self, args: &[&str], ends: Ends) {
         assert_eq!(
             self.run(self.theirs, args, ends),
             self.expected(ends),
@@ -79,12 +84,12 @@ impl Programs {
         );
     }
 
-    pub(crate) fn is_c_installed(&self) -> bool {
-        !test_support::skip::without(&[self.theirs])
+    pub fn is_c_installed(&self) -> bool {
+        !crate::skip::without(&[self.theirs])
     }
 
     /// Whether the C program supports a setting.
-    pub(crate) fn c_supports(&self, setting: &str) -> bool {
+    pub fn c_supports(&self, setting: &str) -> bool {
         let args = ["-S", setting, "-S", "stop"];
         self.is_c_installed()
             && self.run(self.theirs, &args, Ends::Usage).1 == self.message("Unknown option 'stop'")
@@ -132,7 +137,7 @@ fn with_number_masked(version: &str) -> String {
 
 /// Type of the value of a `-S` setting.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Takes {
+pub enum Takes {
     /// Integer. The fields are the minimum minus 1, the minimum, the maximum, and the maximum plus 1.
     Number(&'static str, &'static str, &'static str, &'static str),
     /// Number from 1 to 1000 with decimals.
@@ -152,14 +157,14 @@ pub(crate) enum Takes {
 }
 
 /// Maximum of the C type `int`, and the maximum plus 1.
-pub(crate) const INT: (&str, &str) = ("2147483647", "2147483648");
-pub(crate) const U32: (&str, &str) = ("4294967295", "4294967296");
-pub(crate) const LLONG: (&str, &str) = ("9223372036854775807", "9223372036854775808");
+pub const INT: (&str, &str) = ("2147483647", "2147483648");
+pub const U32: (&str, &str) = ("4294967295", "4294967296");
+pub const LLONG: (&str, &str) = ("9223372036854775807", "9223372036854775808");
 
 /// Returns [`Takes::Number`] for a range of integers. `below` is the minimum minus 1.
 ///
 /// The last argument contains the maximum and the maximum plus 1, such as [`INT`].
-pub(crate) const fn from(
+pub const fn from(
     below: &'static str,
     least: &'static str,
     (most, above): (&'static str, &'static str),
@@ -211,7 +216,7 @@ impl Takes {
     }
 
     /// Returns the minimum and maximum of a numeric setting. `None` for other types.
-    pub(crate) const fn range(self) -> Option<[&'static str; 2]> {
+    pub const fn range(self) -> Option<[&'static str; 2]> {
         match self {
             Self::Number(_, least, most, _) => Some([least, most]),
             Self::Factor => Some(["1", "1000"]),
@@ -230,7 +235,7 @@ impl Takes {
 }
 
 /// A command line and its expected result.
-pub(crate) type Row = (&'static [&'static str], Ends);
+pub type Row = (&'static [&'static str], Ends);
 
 /// Command lines with lists of settings. Both daemons handle them in the same way.
 const LISTS: &[Row] = &[
@@ -255,7 +260,7 @@ const LISTS: &[Row] = &[
 const UNKNOWN: Ends = Ends::Refused("Unknown option 'unknown'");
 
 /// Checks both programs with the command lines in `options` and `LISTS`.
-pub(crate) fn compare_options(programs: &Programs, options: &[Row]) {
+pub fn compare_options(programs: &Programs, options: &[Row]) {
     for &(args, ends) in options.iter().chain(LISTS) {
         programs.both(args, ends);
     }
@@ -263,7 +268,7 @@ pub(crate) fn compare_options(programs: &Programs, options: &[Row]) {
 }
 
 /// Settings that the C programs do not have.
-pub(crate) const OURS: &[&str] = &[
+pub const OURS: &[&str] = &[
     "max_cluster_requests",
     "max_address_requests",
     "max_buffered_size",
@@ -278,13 +283,8 @@ pub(crate) const OURS: &[&str] = &[
     "event_hook_timeout",
 ];
 
-/// Checks valid and invalid values of every setting in the daemon's table.
-pub(crate) fn compare_settings<S: 'static>(
-    programs: &Programs,
-    settings: &[(&str, Takes)],
-    table: &[Spec<S>],
-) {
-    let known: Vec<&str> = table.iter().map(|spec| spec.name).collect();
+/// Checks valid and invalid values of every setting. `known` has the names in the daemon's table.
+pub fn compare_settings(programs: &Programs, settings: &[(&str, Takes)], known: &[&str]) {
     let tested: Vec<&str> = settings.iter().map(|&(name, _)| name).collect();
     let (listed, others): (Vec<&str>, Vec<&str>) = known
         .iter()
