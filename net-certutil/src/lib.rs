@@ -8,48 +8,21 @@
 //! [`Env`] holds everything that the programs work on, so tests can use their own directories. [C:
 //! corosync-qnetd-certutil.sh, corosync-qdevice-net-certutil.sh]
 
-mod answer_join;
-mod arbiter_file;
-mod archive;
-mod bundle;
-mod check;
-mod command_line;
-mod conf_file;
-mod configure;
-mod env;
-mod failure;
-mod files;
-mod findings;
-mod inventory;
-mod join;
-mod join_link;
-mod joined;
-mod listing;
-mod new_database;
 mod node;
-mod node_check;
-mod node_identity;
-mod option_values;
-mod options;
-mod probe;
-mod quick_start;
-mod renewal;
-mod revocation;
 mod server;
-mod server_check;
-mod tokens;
-mod usage;
+mod shared;
 
-pub use env::Env;
-pub use options::{node_command, server_command};
+pub use shared::env::Env;
+pub use shared::options::{node_command, server_command};
 
 use chrono::Utc;
-use command_line::{
+use libqdevice::certs::Side;
+use shared::command_line::{
     Format, Invocation, NodeCall, NodeOperation, ServerCall, ServerOperation, cluster_name,
 };
-use failure::Failure;
-use findings::Findings;
-use libqdevice::certs::Side;
+use shared::failure::Failure;
+use shared::findings::Findings;
+use shared::{listing, usage};
 use std::ffi::OsString;
 use std::io::ErrorKind;
 
@@ -58,7 +31,7 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
     // Only corosync-qnetd uses this option.
     if let [option, database] = args {
         if option == "--answer-join" {
-            return answer_join::run(database);
+            return server::answer_join::run(database);
         }
     }
     let outcome = match ServerCall::parse(usage::server(&env.program), args) {
@@ -70,18 +43,18 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
             env.database = call.database.clone().map(|dir| (Side::Server, dir));
             warn_of_ignored(env, call.ignored.as_deref());
             match call.operation {
-                ServerOperation::Bundle => bundle::print(env, &call),
-                ServerOperation::Backup => arbiter_file::backup(env, &call),
-                ServerOperation::Restore => arbiter_file::restore(env, &call),
-                ServerOperation::Move => arbiter_file::relocate(env, &call),
-                ServerOperation::Token => tokens::create(env, &call),
-                ServerOperation::RevokeTokens => tokens::revoke(env, &call),
-                ServerOperation::Init => server::init(env, &call),
-                ServerOperation::Sign => server::sign(env, &call),
+                ServerOperation::Bundle => server::bundle::print(env, &call),
+                ServerOperation::Backup => server::arbiter_file::backup(env, &call),
+                ServerOperation::Restore => server::arbiter_file::restore(env, &call),
+                ServerOperation::Move => server::arbiter_file::relocate(env, &call),
+                ServerOperation::Token => server::tokens::create(env, &call),
+                ServerOperation::RevokeTokens => server::tokens::revoke(env, &call),
+                ServerOperation::Init => server::ca::init(env, &call),
+                ServerOperation::Sign => server::ca::sign(env, &call),
                 ServerOperation::List => listing::list(env, Side::Server, call.format),
                 ServerOperation::Check => return check(env, Side::Server, call.format),
-                ServerOperation::Renew => renewal::on_server(env, &call),
-                ServerOperation::Revoke => revocation::revoke(env, &call),
+                ServerOperation::Renew => server::renewal::run(env, &call),
+                ServerOperation::Revoke => server::revocation::revoke(env, &call),
             }
         }
         Err(error) => Err(with_check_status(error, args)),
@@ -100,20 +73,21 @@ pub fn qdevice_net_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
             env.database = call.database.clone().map(|dir| (Side::Node, dir));
             warn_of_ignored(env, call.ignored.as_deref());
             match call.operation {
-                NodeOperation::Join => join::run(env, &call),
+                NodeOperation::Join => node::join::run(env, &call),
                 NodeOperation::Configure | NodeOperation::Renew if !call.token.is_empty() => {
-                    join::run(env, &call)
+                    node::join::run(env, &call)
                 }
-                NodeOperation::Configure => configure::run(env, &call),
-                NodeOperation::Init => node::init(env, &call),
-                NodeOperation::Request => cluster_name(&call.name)
-                    .and_then(|name| node::request(env, &name, call.key_kind.unwrap_or_default())),
-                NodeOperation::ImportSigned => node::import_signed(env, &call.file),
-                NodeOperation::ImportBundle => node::import_bundle(env, &call.file),
-                NodeOperation::QuickStart => quick_start::run(env, call),
+                NodeOperation::Configure => node::configure::run(env, &call),
+                NodeOperation::Init => node::database::init(env, &call),
+                NodeOperation::Request => cluster_name(&call.name).and_then(|name| {
+                    node::database::request(env, &name, call.key_kind.unwrap_or_default())
+                }),
+                NodeOperation::ImportSigned => node::database::import_signed(env, &call.file),
+                NodeOperation::ImportBundle => node::database::import_bundle(env, &call.file),
+                NodeOperation::QuickStart => node::quick_start::run(env, call),
                 NodeOperation::List => listing::list(env, Side::Node, call.format),
                 NodeOperation::Check => return check(env, Side::Node, call.format),
-                NodeOperation::Renew => renewal::on_node(env, &call),
+                NodeOperation::Renew => node::renewal::run(env, &call),
             }
         }
         Err(error) => Err(with_check_status(error, args)),
@@ -132,8 +106,8 @@ fn check(env: &mut Env<'_>, side: Side, format: Format) -> u8 {
     let mut findings = Findings::of(side);
     let now = Utc::now();
     match side {
-        Side::Server => server_check::check(env, now, &mut findings),
-        Side::Node => node_check::check(env, now, &mut findings),
+        Side::Server => server::check::check(env, now, &mut findings),
+        Side::Node => node::check::check(env, now, &mut findings),
     }
     let result = findings.show(env, format);
     // The results use 1 and 2.

@@ -1,12 +1,12 @@
 //! `--configure`: adds the quorum device to `corosync.conf`.
 
-use crate::command_line::NodeCall;
-use crate::conf_file::NewFile;
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::node_check::NodeConf;
-use crate::option_values;
-use crate::probe::{self, Outcome, Target, probe};
+use crate::node::check::NodeConf;
+use crate::node::conf_file::NewFile;
+use crate::node::probe::{self, Outcome, Target, probe};
+use crate::shared::command_line::NodeCall;
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::option_values;
 use chrono::Utc;
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{

@@ -1,6 +1,6 @@
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock, open_unlinked};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock, open_unlinked};
 use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
 use rustix::fs::OFlags;
 use std::fmt::Write as _;

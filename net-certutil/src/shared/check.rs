@@ -1,8 +1,8 @@
 //! `--check`: parts common to server and node.
 
-use crate::findings::{Findings, capitalized};
-use crate::inventory::{Entry, Location, Status, date};
-use crate::listing::renewal;
+use crate::shared::findings::{Findings, capitalized};
+use crate::shared::inventory::{Entry, Location, Status, date};
+use crate::shared::listing::renewal;
 use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     Access, AnchorSource, CertError, Credential, Database, Description, Identity, Phase, Role,

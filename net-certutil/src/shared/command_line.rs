@@ -1,9 +1,9 @@
-use crate::failure::Failure;
-use crate::option_values::{
+use crate::shared::failure::Failure;
+use crate::shared::option_values::{
     DEFAULT_TTL, DEFAULT_USES, days, directory, fingerprint, host, key_kind, only, ttl, uses,
 };
-pub(crate) use crate::option_values::{Existing, cluster_name};
-use crate::options::{node_command, server_command};
+pub(crate) use crate::shared::option_values::{Existing, cluster_name};
+use crate::shared::options::{node_command, server_command};
 use chrono::{Days, TimeDelta};
 use clap::Command;
 use libqdevice::base::Fingerprint;

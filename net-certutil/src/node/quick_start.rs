@@ -6,9 +6,9 @@
 //! Copied files have unique names and are in directories that only root can write to. All names are
 //! quoted for the shell.
 
-use crate::command_line::{Existing, NodeCall, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
+use crate::shared::command_line::{Existing, NodeCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
 use libqdevice::certs::{CertifiedName, Side, random, shell_word};
 use std::ffi::{OsStr, OsString};
 use std::fs;

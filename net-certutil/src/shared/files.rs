@@ -1,4 +1,4 @@
-use crate::failure::Failure;
+use crate::shared::failure::Failure;
 use libqdevice::certs::{CertError, FileOwner, LockedDir};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{geteuid, umask};

@@ -1,8 +1,8 @@
-use crate::command_line::{Existing, NodeCall};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::new_database::NewDatabase;
+use crate::shared::command_line::{Existing, NodeCall};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
+use crate::shared::new_database::NewDatabase;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, Database,
     KeyKind, LockedDir, Request, Side, generate_key, issued_by, parse_authority, parse_certificate,

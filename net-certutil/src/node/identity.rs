@@ -1,10 +1,10 @@
 //! Stores the certificates that a node has received from the server.
 
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock};
-use crate::new_database::{NewDatabase, StagedFile};
-use crate::node::BUNDLE_FILE;
+use crate::node::database::BUNDLE_FILE;
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock};
+use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, Credential, Database, Side,

@@ -1,17 +1,16 @@
-//! `--renew`: replaces a certificate or key. The old one is used until the new one is imported.
+//! `--renew`: replaces a certificate. The old one is used until the new one is imported.
 
-use crate::command_line::{NodeCall, ServerCall, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock, must_exist, read_as};
-use crate::inventory::{Status, certificates, date, must_not_be_revoked, names};
-use crate::node;
-use crate::server::{SignedFile, existing_authority};
-use crate::tokens;
+use crate::server::ca::{SignedFile, existing_authority};
+use crate::server::tokens;
+use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock, must_exist, read_as};
+use crate::shared::inventory::{Status, certificates, date, must_not_be_revoked, names, newest};
 use chrono::Utc;
 use libqdevice::certs::{
-    Access, CLUSTER_NICKNAME, CertError, CertifiedName, Database, Description, Identity, Profile,
-    SERVER_NICKNAME, Side, certified_names, fingerprint, parse_certificate, shell_word,
+    CertError, CertifiedName, Description, Profile, SERVER_NICKNAME, Side, certified_names,
+    parse_certificate, shell_word,
 };
 use openssl::x509::X509;
 use std::collections::BTreeSet;
@@ -21,7 +20,7 @@ use std::path::Path;
 /// key stays the same.
 ///
 /// If each node has its own certificate, prints a command with which the nodes get new ones.
-pub(crate) fn on_server(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+pub(crate) fn run(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
     if call.name.is_empty() {
         return server(env, &dir, call);
@@ -127,57 +126,4 @@ fn server(env: &mut Env<'_>, dir: &Path, call: &ServerCall) -> Result<(), Failur
         date(Description::of(&certificate)?.end)
     ));
     Ok(())
-}
-
-/// On a node: creates a new key and a request with the same cluster name.
-pub(crate) fn on_node(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    let dir = env.existing_database(Side::Node)?;
-    let old = newest(&dir, CLUSTER_NICKNAME).or_else(|missing| {
-        // A bundle of another program may have another nickname.
-        let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
-        identity.own.map(|own| own.certificate).map_err(|_| missing)
-    })?;
-    let name = certified_names(&old).into_iter().next();
-    let name = cluster_name(std::os::unix::ffi::OsStrExt::from_bytes(
-        name.unwrap_or_default().as_slice(),
-    ))?;
-    if !call.name.is_empty() && call.name.as_encoded_bytes() != name.as_str().as_bytes() {
-        return Err(CertError::NicknameTaken {
-            dir,
-            nickname: CLUSTER_NICKNAME.to_owned(),
-            name: name.to_string(),
-        }
-        .into());
-    }
-    node::request(env, &name, call.key_kind.unwrap_or_default())?;
-    let fingerprint = fingerprint(&old)?;
-    let (program, word) = (&env.program, shell_word(name.as_str()));
-    let file = shell_word(&format!("cluster-{name}.crt"));
-    let lines = format!(
-        "\nThe current certificate stays valid and in use. Next steps:\n\
-         - Copy the request to the server and run there:\n    \
-         corosync-qnetd-certutil -s -c qdevice-net-node.crq -n {word}\n\
-         - Copy {file} from there to this node and run here:\n    \
-         {program} -M -c {file}\n\
-         - Copy qdevice-net-node.p12 to every other node and run there:\n    \
-         {program} -m -c qdevice-net-node.p12\n\
-         - If the old key may have been stolen: wait until {program} --check reports no problem on any \
-         node, then run on the server:\n    \
-         corosync-qnetd-certutil --revoke --fingerprint {fingerprint}"
-    );
-    env.print(env.with_database(&lines));
-    Ok(())
-}
-
-/// Returns the newest certificate with this nickname, even if its key is missing.
-fn newest(dir: &Path, nickname: &str) -> Result<X509, CertError> {
-    let mut named = Database::open(dir, Access::Read)?.named(nickname)?;
-    named.sort_by(|a, b| {
-        let order = a.not_before().compare(b.not_before());
-        order.unwrap_or(std::cmp::Ordering::Equal)
-    });
-    named.pop().ok_or_else(|| CertError::NoCertificate {
-        dir: dir.to_owned(),
-        nickname: nickname.to_owned(),
-    })
 }

@@ -1,11 +1,11 @@
 //! `--revoke`: adds certificates to the list that the server rejects.
 
-use crate::command_line::{ServerCall, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock, must_exist, read_as};
-use crate::inventory::{self, Entry, Location, Status, date};
-use crate::tokens::end_tokens;
+use crate::server::tokens::end_tokens;
+use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock, must_exist, read_as};
+use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{

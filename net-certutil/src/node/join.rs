@@ -2,14 +2,14 @@
 //!
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
-use crate::command_line::{Existing, NodeCall};
-use crate::configure::{Change, print_section};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::join_link::{Link, SignMe, Signed, Welcome};
-use crate::node_check::NodeConf;
-use crate::node_identity::NewIdentity;
-use crate::probe::{Outcome, Target, probe};
+use crate::node::check::NodeConf;
+use crate::node::configure::{Change, print_section};
+use crate::node::identity::NewIdentity;
+use crate::node::probe::{Outcome, Target, probe};
+use crate::shared::command_line::{Existing, NodeCall};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
 use chrono::Utc;
 use libqdevice::base::{ClusterName, Millis, StoredFault, unhex};
 use libqdevice::certs::{

@@ -1,13 +1,13 @@
 //! `--bundle`: prints a shell script that enrols nodes. The script also works with
 //! the C package.
 
-use crate::command_line::{ServerCall, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock};
-use crate::inventory::from_files;
-use crate::joined::JoinedDir;
-use crate::server::existing_authority;
+use crate::server::ca::existing_authority;
+use crate::server::joined::JoinedDir;
+use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock};
+use crate::shared::inventory::from_files;
 use chrono::Utc;
 use libqdevice::certs::{
     Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, KeyKind, Request, Side, generate_key,

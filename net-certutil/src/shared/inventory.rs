@@ -1,7 +1,7 @@
 //! Lists the certificates of this host: those in its database and in files beside it.
 
-use crate::failure::Failure;
-use crate::files;
+use crate::shared::failure::Failure;
+use crate::shared::files;
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{
@@ -310,3 +310,16 @@ pub(crate) const JOINED_NODE: &str = "Node: ";
 
 /// Prefix of the files that keep replaced certificates.
 pub(crate) const REPLACED: &str = "replaced-";
+
+/// Returns the newest certificate with this nickname, even if its key is missing.
+pub(crate) fn newest(dir: &Path, nickname: &str) -> Result<X509, CertError> {
+    let mut named = Database::open(dir, Access::Read)?.named(nickname)?;
+    named.sort_by(|a, b| {
+        let order = a.not_before().compare(b.not_before());
+        order.unwrap_or(std::cmp::Ordering::Equal)
+    });
+    named.pop().ok_or_else(|| CertError::NoCertificate {
+        dir: dir.to_owned(),
+        nickname: nickname.to_owned(),
+    })
+}

@@ -1,4 +1,4 @@
-use crate::env::Env;
+use crate::shared::env::Env;
 use libqdevice::certs::Side;
 
 /// Usage text of the server's script. [C: corosync-qnetd-certutil.sh, `usage`]

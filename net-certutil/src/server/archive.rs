@@ -2,7 +2,7 @@
 //!
 //! Backups of releases 018da59 and d4d93e5 have no checksums.
 
-use crate::failure::Failure;
+use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, check_version, text_version};
 use libqdevice::certs::CertError;

@@ -3,15 +3,15 @@
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
 //! the certificates of all clusters and nodes. It does not contain the tokens.
 
-use crate::archive::{self, Files};
-use crate::command_line::ServerCall;
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock, open_unlinked};
-use crate::inventory::from_files;
-use crate::joined::{JoinedDir, make_for};
-use crate::revocation::warn_of_invalid_list;
-use crate::server::AUTHORITY_FILE;
+use crate::server::archive::{self, Files};
+use crate::server::ca::AUTHORITY_FILE;
+use crate::server::joined::{JoinedDir, make_for};
+use crate::server::revocation::warn_of_invalid_list;
+use crate::shared::command_line::ServerCall;
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock, open_unlinked};
+use crate::shared::inventory::from_files;
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, Database, DenyList, FileOwner, Identity, LockedDir, SERVER_NICKNAME, Side,
@@ -176,7 +176,7 @@ fn read_files(dir: &Path) -> Result<Files, CertError> {
 /// Fails if a file that a server needs is missing or damaged.
 fn check_usable(dir: &Path) -> Result<(), CertError> {
     Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
-    crate::server::existing_authority(dir).map(drop)
+    crate::server::ca::existing_authority(dir).map(drop)
 }
 
 /// Returns the names of the files to back up.
@@ -266,7 +266,7 @@ fn give(path: &Path, file_owner: FileOwner) -> io::Result<()> {
 
 /// Returns whether two databases have the same certificate authority.
 fn same_authority(one: &Path, other: &Path) -> bool {
-    let der = |dir| certificate_der(crate::server::existing_authority(dir)?.certificate());
+    let der = |dir| certificate_der(crate::server::ca::existing_authority(dir)?.certificate());
     matches!((der(one), der(other)), (Ok(one), Ok(other)) if one == other)
 }
 

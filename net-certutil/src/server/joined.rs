@@ -2,9 +2,9 @@
 //!
 //! They are files in the directory `joined` beside the server's database. Each starts with the name of its node.
 
-use crate::failure::Failure;
-use crate::files::{Owner, open_unlinked};
-use crate::inventory::{JOINED, JOINED_FILE, JOINED_NODE, from_files};
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, open_unlinked};
+use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE, from_files};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{

@@ -1,6 +1,6 @@
-use crate::command_line::Format;
-use crate::env::Env;
-use crate::listing::{SCHEMA, side_name};
+use crate::shared::command_line::Format;
+use crate::shared::env::Env;
+use crate::shared::listing::{SCHEMA, side_name};
 use libqdevice::certs::{CertError, Side};
 use libqdevice::report::checks::{self, Finding};
 use serde::Serialize;

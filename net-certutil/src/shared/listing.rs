@@ -1,9 +1,9 @@
 //! `--list`: prints all certificates of this host.
 
-use crate::command_line::Format;
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::inventory::{self, Entry, Location, Status, date};
+use crate::shared::command_line::Format;
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::Utc;
 use libqdevice::certs::{Phase, Role, Side, renewal_command};
 use serde::Serialize;

@@ -1,12 +1,12 @@
-use crate::check::{
+use crate::server::ca::AUTHORITY_FILE;
+use crate::shared::check::{
     check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
 };
-use crate::env::Env;
-use crate::files;
-use crate::findings::{Findings, Severity};
-use crate::inventory::{Entry, from_files, names};
-use crate::listing::renewal;
-use crate::server::AUTHORITY_FILE;
+use crate::shared::env::Env;
+use crate::shared::files;
+use crate::shared::findings::{Findings, Severity};
+use crate::shared::inventory::{Entry, from_files, names};
+use crate::shared::listing::renewal;
 use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, CertError, Database, DenyList, Identity, Role, SERVER_NAME,

@@ -4,12 +4,12 @@
 //! failure of this program cannot stop corosync-qnetd. The result is one line of JSON on standard
 //! output.
 
-use crate::failure::Failure;
-use crate::files::Owner;
-use crate::inventory::{from_nodes, must_not_be_revoked};
-use crate::join_link::{Link, SignMe, Signed, Welcome};
-use crate::joined::JoinedDir;
-use crate::server::existing_authority;
+use crate::server::ca::existing_authority;
+use crate::server::joined::JoinedDir;
+use crate::shared::failure::Failure;
+use crate::shared::files::Owner;
+use crate::shared::inventory::{from_nodes, must_not_be_revoked};
+use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{

@@ -1,9 +1,9 @@
-use crate::command_line::{ServerCall, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::inventory::{REPLACED, must_not_be_revoked};
-use crate::new_database::{NewDatabase, StagedFile};
+use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
+use crate::shared::inventory::{REPLACED, must_not_be_revoked};
+use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, KeyKind, LockedDir,

@@ -1,10 +1,10 @@
-use crate::check::{
+use crate::node::probe::{self, Outcome, Target, probe};
+use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
 };
-use crate::env::Env;
-use crate::findings::Findings;
-use crate::inventory::names;
-use crate::probe::{self, Outcome, Target, probe};
+use crate::shared::env::Env;
+use crate::shared::findings::Findings;
+use crate::shared::inventory::names;
 use chrono::{DateTime, Utc};
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{

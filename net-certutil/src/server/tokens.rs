@@ -1,13 +1,13 @@
 //! `--token` and `--revoke-tokens`: tokens with which nodes join a cluster.
 
-use crate::command_line::{Format, ServerCall, ServerOperation, cluster_name};
-use crate::env::Env;
-use crate::failure::Failure;
-use crate::files::{Owner, lock};
-use crate::inventory::{Entry, date, from_files};
-use crate::joined::JoinedDir;
-use crate::listing::SCHEMA;
-use crate::server::existing_authority;
+use crate::server::ca::existing_authority;
+use crate::server::joined::JoinedDir;
+use crate::shared::command_line::{Format, ServerCall, ServerOperation, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::files::{Owner, lock};
+use crate::shared::inventory::{Entry, date, from_files};
+use crate::shared::listing::SCHEMA;
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, CertifiedName, JoinToken, LockedDir, OpenTokens, Side, host_text, shell_word,

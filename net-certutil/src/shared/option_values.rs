@@ -1,6 +1,6 @@
 //! Parsers for the values of command line options.
 
-use crate::failure::Failure;
+use crate::shared::failure::Failure;
 use chrono::{Days, TimeDelta};
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_host};

@@ -1,0 +1,11 @@
+//! `corosync-qdevice-net-certutil`: the certificates of a node, and its quorum device in `corosync.conf`.
+
+pub(crate) mod check;
+mod conf_file;
+pub(crate) mod configure;
+pub(crate) mod database;
+mod identity;
+pub(crate) mod join;
+mod probe;
+pub(crate) mod quick_start;
+pub(crate) mod renewal;

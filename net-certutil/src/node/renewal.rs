@@ -1,0 +1,51 @@
+//! `--renew`: replaces the key. The old one is used until the new certificate is imported.
+
+use crate::node::database;
+use crate::shared::command_line::{NodeCall, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::inventory::newest;
+use chrono::Utc;
+use libqdevice::certs::{
+    CLUSTER_NICKNAME, CertError, Identity, Side, certified_names, fingerprint, shell_word,
+};
+
+/// Creates a new key and a request with the same cluster name.
+pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
+    let dir = env.existing_database(Side::Node)?;
+    let old = newest(&dir, CLUSTER_NICKNAME).or_else(|missing| {
+        // A bundle of another program may have another nickname.
+        let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
+        identity.own.map(|own| own.certificate).map_err(|_| missing)
+    })?;
+    let name = certified_names(&old).into_iter().next();
+    let name = cluster_name(std::os::unix::ffi::OsStrExt::from_bytes(
+        name.unwrap_or_default().as_slice(),
+    ))?;
+    if !call.name.is_empty() && call.name.as_encoded_bytes() != name.as_str().as_bytes() {
+        return Err(CertError::NicknameTaken {
+            dir,
+            nickname: CLUSTER_NICKNAME.to_owned(),
+            name: name.to_string(),
+        }
+        .into());
+    }
+    database::request(env, &name, call.key_kind.unwrap_or_default())?;
+    let fingerprint = fingerprint(&old)?;
+    let (program, word) = (&env.program, shell_word(name.as_str()));
+    let file = shell_word(&format!("cluster-{name}.crt"));
+    let lines = format!(
+        "\nThe current certificate stays valid and in use. Next steps:\n\
+         - Copy the request to the server and run there:\n    \
+         corosync-qnetd-certutil -s -c qdevice-net-node.crq -n {word}\n\
+         - Copy {file} from there to this node and run here:\n    \
+         {program} -M -c {file}\n\
+         - Copy qdevice-net-node.p12 to every other node and run there:\n    \
+         {program} -m -c qdevice-net-node.p12\n\
+         - If the old key may have been stolen: wait until {program} --check reports no problem on any \
+         node, then run on the server:\n    \
+         corosync-qnetd-certutil --revoke --fingerprint {fingerprint}"
+    );
+    env.print(env.with_database(&lines));
+    Ok(())
+}

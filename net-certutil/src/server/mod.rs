@@ -1,0 +1,12 @@
+//! `corosync-qnetd-certutil`: the CA and the certificates of the server.
+
+pub(crate) mod answer_join;
+pub(crate) mod arbiter_file;
+mod archive;
+pub(crate) mod bundle;
+pub(crate) mod ca;
+pub(crate) mod check;
+mod joined;
+pub(crate) mod renewal;
+pub(crate) mod revocation;
+pub(crate) mod tokens;
