@@ -18,7 +18,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Creates the certificates. `kind` is the key type of the authority and the server.
+    /// Creates the certificates. `kind` is the key type of the CA and the server.
     ///
     /// The clients use P-256, which costs them little CPU.
     pub(crate) fn make(kind: KeyKind) -> Result<Self> {

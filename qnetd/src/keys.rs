@@ -17,7 +17,7 @@ use std::sync::{Mutex, PoisonError};
 pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
     pub(crate) revoked: BTreeSet<Fingerprint>,
-    /// Number derived from the key of the authority, by which the nodes recognise this server. All arbiters with the same
+    /// Number derived from the key of the CA, by which the nodes recognise this server. All arbiters with the same
     /// database have the same one.
     pub(crate) identity: Option<u64>,
     /// Certificates in use, for the status.

@@ -183,7 +183,7 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest delay of a stop by a hanging disk. systemd kills a service after 90 s.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the id by which nodes of release 018da59 recognise this server.
+/// Returns the id by which nodes with the first build of 4.0.0-rc.1 recognise this server.
 ///
 /// That release stored a random one beside the state file. Without the file, the id is the identity of the server: with the same
 /// certificates, it is the same server.
@@ -291,7 +291,7 @@ mod tests {
         assert!(dir.state_file().take().is_none());
     }
 
-    /// State of 73f043d does not contain the time of the stop.
+    /// State of 4.0.0-alpha.1 does not contain the time of the stop.
     #[test]
     fn undated_state_needs_traces_of_clean_stop() {
         let dir = Dir::new();

@@ -29,7 +29,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Creates a new authority with a self-signed certificate.
+    /// Creates a new CA with a self-signed certificate.
     pub fn new(key: Key, now: DateTime<Utc>) -> Result<Self, CertError> {
         let build = || {
             let name = subject(AUTHORITY_NAME)?;
@@ -51,7 +51,7 @@ impl Authority {
         })
     }
 
-    /// Creates an authority from an existing certificate and its key. Fails if the key does not belong to the
+    /// Creates a CA from an existing certificate and its key. Fails if the key does not belong to the
     /// certificate.
     pub fn of(certificate: X509, key: Key) -> Result<Self, CertError> {
         let public = certificate.public_key();
@@ -86,13 +86,13 @@ impl Authority {
         Ok(self)
     }
 
-    /// Returns the authority's certificate.
+    /// Returns the CA's certificate.
     #[must_use]
     pub fn certificate(&self) -> &X509Ref {
         &self.certificate
     }
 
-    /// Returns the authority's private key.
+    /// Returns the CA's private key.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.key
@@ -249,7 +249,7 @@ fn extend(
     builder.append_extension(basic.build()?)?;
     let subject_id = SubjectKeyIdentifier::new().build(&builder.x509v3_context(issuer, None))?;
     builder.append_extension(subject_id)?;
-    // Authorities made by the C scripts have no key id.
+    // CAs made by the C scripts have no key id.
     if issuer.is_some_and(|issuer| issuer.subject_key_id().is_some()) {
         let context = builder.x509v3_context(issuer, None);
         let issuer_id = AuthorityKeyIdentifier::new().keyid(true).build(&context)?;

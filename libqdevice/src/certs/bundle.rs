@@ -18,7 +18,7 @@ pub struct Bundle {
     pub key: Key,
     /// Nickname of the certificate in the PKCS#12 file, if any.
     pub nickname: Option<String>,
-    /// Certificates of the issuing authorities.
+    /// Certificates of the issuing CAs.
     pub chain: Vec<X509>,
 }
 

@@ -21,7 +21,7 @@ pub fn parse_certificate(bytes: &[u8]) -> Result<X509, CertError> {
     first.ok_or_else(|| saved_file::unreadable(bytes, "a certificate"))
 }
 
-/// Parses the certificate of an authority. Ignores other certificates in the file.
+/// Parses the certificate of a CA. Ignores other certificates in the file.
 pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
     let first = parse_certificate(bytes)?;
     let is_authority = |certificate: &X509| {

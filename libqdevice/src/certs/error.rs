@@ -62,7 +62,7 @@ pub enum CertError {
     /// The list of revoked certificates has invalid lines. The certificates on these lines are not rejected.
     #[error("{}: {fault}. Correct it, or put # in front", path.display())]
     DenyList { path: PathBuf, fault: DenyFault },
-    /// The certificate to import is from another authority than the one in the node's database.
+    /// The certificate to import is from another CA than the one in the node's database.
     #[error("the database in {} was created for another server than this certificate; it has to be replaced", dir.display())]
     OtherServer { dir: PathBuf },
     #[error("the request cannot be signed: {0}")]

@@ -9,14 +9,14 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Certificate, key and trusted authorities of a daemon, read from its database.
+/// Certificate, key and trusted CAs of a daemon, read from its database.
 #[derive(Debug)]
 pub struct Identity {
     /// The daemon's certificate and key, or the reason why there are none. A node can connect without them.
     pub own: Result<Credential, CertError>,
-    /// Trusted authorities for the peers' certificates; never empty.
+    /// Trusted CAs for the peers' certificates; never empty.
     pub anchors: Vec<X509>,
-    /// How the trusted authorities were found.
+    /// How the trusted CAs were found.
     pub anchor_source: AnchorSource,
 }
 
@@ -29,12 +29,12 @@ pub struct Credential {
     pub key: Key,
 }
 
-/// How the trusted authorities were found.
+/// How the trusted CAs were found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AnchorSource {
-    /// The database marks the authorities as trusted.
+    /// The database marks the CAs as trusted.
     Trust,
-    /// The authorities were found by nickname, because no certificate is marked as trusted.
+    /// The CAs were found by nickname, because no certificate is marked as trusted.
     ///
     /// The daemon then logs a warning: a newer NSS version may have stored the trust flags in
     /// another format.
@@ -95,7 +95,7 @@ fn credential(
     })
 }
 
-/// Returns the certificates with a private key, if all have the same nickname. Ignores the authorities.
+/// Returns the certificates with a private key, if all have the same nickname. Ignores the CAs.
 ///
 /// A PKCS#12 file from another program may contain any nickname, and NSS keeps it.
 fn only_credential(
@@ -179,7 +179,7 @@ mod tests {
     fn authority() -> Authority {
         let long_ago = now().checked_sub_days(Days::new(40_000)).unwrap();
         let key = generate_key(KeyKind::P256).unwrap();
-        // The authority must be older than the expired certificates that it issues.
+        // The CA must be older than the expired certificates that it issues.
         Authority::new(key, long_ago).unwrap()
     }
 

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 /// Token that lets nodes join a cluster: `HOST[:PORT]/CODE`.
 ///
-/// CODE is base32 of a version, the start of the authority's fingerprint, a secret and a check byte.
+/// CODE is base32 of a version, the start of the CA's fingerprint, a secret and a check byte.
 pub struct JoinToken {
     /// Host name or address of the server.
     pub host: String,
@@ -38,7 +38,7 @@ pub struct TokenKey {
 }
 
 impl JoinToken {
-    /// Creates a token with a random secret. Nodes can use it to join a cluster of this authority.
+    /// Creates a token with a random secret. Nodes can use it to join a cluster of this CA.
     pub fn new(host: String, port: u16, authority: &X509Ref) -> Result<Self, CertError> {
         Ok(Self {
             host,
@@ -92,7 +92,7 @@ impl JoinToken {
         })
     }
 
-    /// Returns whether the token was created for this authority.
+    /// Returns whether the token was created for this CA.
     #[must_use]
     pub fn is_of(&self, authority: &X509Ref) -> bool {
         start_of(authority).is_ok_and(|start| start == self.authority)

@@ -4,7 +4,7 @@
 //! - [`Authority`], [`Request`] and [`Bundle`] build and check X.509 data with OpenSSL. They use no files.
 //! - [`Database`] reads and writes an NSS database through NSS's own softoken library, loaded on demand.
 //! - [`LockedDir`] changes a database atomically: readers see either the old or the new content.
-//! - [`Identity`] is the certificate, key and trusted authorities of a daemon.
+//! - [`Identity`] is the certificate, key and trusted CAs of a daemon.
 
 mod authority;
 mod bundle;

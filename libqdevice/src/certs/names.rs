@@ -2,13 +2,13 @@ use std::fmt;
 use std::path::Path;
 use thiserror::Error;
 
-/// Nickname of the authority's certificate, on the server and on every node.
+/// Nickname of the CA's certificate, on the server and on every node.
 pub const AUTHORITY_NICKNAME: &str = "QNet CA";
 /// Nickname of the server's certificate in the server's database (setting `cert_nickname`).
 pub const SERVER_NICKNAME: &str = "QNetd Cert";
 /// Nickname of the cluster's certificate in a node's database (setting `net_nss_client_cert_nickname`).
 pub const CLUSTER_NICKNAME: &str = "Cluster Cert";
-/// Common name of the authority.
+/// Common name of the CA.
 pub const AUTHORITY_NAME: &str = "QNet CA";
 /// Common name of the server. Every node compares it with the name in the server's certificate (setting
 /// `net_nss_qnetd_cn`).
@@ -17,9 +17,9 @@ pub const SERVER_NAME: &str = "Qnetd Server";
 /// Kind of host that holds a certificate database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Side {
-    /// The host of `corosync-qnetd`, with the certificate authority and its key.
+    /// The host of `corosync-qnetd`, with the CA and its key.
     Server,
-    /// A cluster node, with the authority's certificate, the cluster's certificate and its key.
+    /// A cluster node, with the CA's certificate, the cluster's certificate and its key.
     Node,
 }
 

@@ -4,7 +4,7 @@ use chrono::{Days, Months};
 /// Purpose of a certificate. It determines the extensions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Profile {
-    /// Signs the other certificates. Cannot authorize further authorities.
+    /// Signs the other certificates. Cannot authorize further CAs.
     Authority,
     /// Authenticates the server to its clients.
     Server,

@@ -5,7 +5,7 @@ use std::path::Path;
 /// Owner of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// The certificate authority.
+    /// The CA.
     Authority,
     /// The server.
     Server,
@@ -43,7 +43,7 @@ pub fn enrol_command(cluster: &str, server: &str) -> String {
     format!("corosync-qdevice-net-certutil -Q --replace -n {cluster} {server} NODE...")
 }
 
-/// Returns the command that creates a new authority for the server. The command renames the old
+/// Returns the command that creates a new CA for the server. The command renames the old
 /// database to `DIR.old`.
 #[must_use]
 pub fn new_authority_command(dir: &Path) -> String {

@@ -33,9 +33,9 @@ impl Request {
         })
     }
 
-    /// Parses a request in DER or PEM format, and checks that an authority may sign it.
+    /// Parses a request in DER or PEM format, and checks that a CA may sign it.
     ///
-    /// Requested extensions are ignored: the authority decides what a certificate allows.
+    /// Requested extensions are ignored: the CA decides what a certificate allows.
     pub fn parse(bytes: &[u8]) -> Result<Self, CertError> {
         let mut contents = saved_file::contents(bytes).into_iter();
         let request = contents.find_map(|content| X509Req::from_der(&content).ok());

@@ -15,7 +15,7 @@ use openssl::x509::X509Ref;
 
 /// Returns the fingerprint of the other form of a certificate.
 ///
-/// `None` if the certificate was not signed with a P-256 key. Our authorities have no other ECDSA keys.
+/// `None` if the certificate was not signed with a P-256 key. Our CAs have no other ECDSA keys.
 pub fn twin_fingerprint(certificate: &X509Ref) -> Result<Option<Fingerprint>, CertError> {
     let der = certificate_der(certificate)?;
     let twin = twin(certificate, &der).map_err(CertError::openssl("reading a signature"))?;

@@ -50,7 +50,7 @@ pub struct DeviceReport {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_programs: Vec<NodeId>,
     pub heuristics: HeuristicsReport,
-    /// Certificates that this node uses: its own and those of trusted authorities.
+    /// Certificates that this node uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,
     /// Latest changes of the vote, oldest first. Older ones are discarded.
     pub history: Vec<VoteChange>,

@@ -31,7 +31,7 @@ pub struct ServerReport {
     /// Number of connections closed because of the connection limit.
     pub too_many_clients: u64,
     pub revoked_certificates: u64,
-    /// Certificates that the server uses: its own and those of trusted authorities.
+    /// Certificates that the server uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,
     /// Last failure of each client, oldest first. The number of entries is limited.
     #[serde(default)]

@@ -18,7 +18,7 @@ use std::io::{self, Write};
 /// Contains the votes that nodes may still cast, and the active partitions. The remaining time of a
 /// vote does not decrease while the server is stopped.
 ///
-/// Programs of 018da59 reject unknown fields, so a new field must be absent while it has no content.
+/// The first build of 4.0.0-rc.1 rejects unknown fields, so a new field must be absent while it has no content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
     version: u64,
@@ -63,7 +63,7 @@ struct VoteMemory {
 /// Format version. Increase it for every change that an older program would misread.
 const VERSION: u64 = 3;
 
-/// Version of 73f043d. It was written during operation and does not say when.
+/// Version of 4.0.0-alpha.1. It was written during operation and does not say when.
 const UNDATED_VERSION: u64 = 1;
 
 /// Maximum age of saved state, in milliseconds. Older state is ignored, because another server may

@@ -25,7 +25,7 @@ pub struct Acceptor {
 pub enum ClientCertificate {
     /// No certificate is requested.
     NotAsked,
-    /// Clients need a certificate signed by a trusted authority.
+    /// Clients need a certificate signed by a trusted CA.
     Required,
 }
 

@@ -17,7 +17,7 @@ pub struct Connector {
     has_certificate: bool,
 }
 
-/// Server certificate or authority that was accepted although it has expired or is not valid yet.
+/// Server certificate or CA that was accepted although it has expired or is not valid yet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Misdated {
     #[error("Server certificate is expired. {name} expired on {end}")]

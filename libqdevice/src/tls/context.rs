@@ -51,7 +51,7 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
     Ok(())
 }
 
-/// Trusts the authorities in the database, whether they are self-signed or not.
+/// Trusts the CAs in the database, whether they are self-signed or not.
 fn trust(context: &mut SslContextBuilder, anchors: &[X509]) -> Result<(), ErrorStack> {
     let mut store = X509StoreBuilder::new()?;
     store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;

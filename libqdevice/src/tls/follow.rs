@@ -22,7 +22,7 @@ pub struct Loaded<T> {
     pub lifetimes: Vec<Lifetime>,
 }
 
-/// Warns if no authority in the database in `dir` is marked as trusted.
+/// Warns if no CA in the database in `dir` is marked as trusted.
 pub fn warn_without_trust(anchors: AnchorSource, dir: &Path) {
     if anchors == AnchorSource::Nickname {
         tell!(

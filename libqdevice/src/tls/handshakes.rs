@@ -22,7 +22,7 @@ fn moment(text: &str) -> DateTime<Utc> {
     text.parse().unwrap()
 }
 
-/// Creates an authority whose certificate is valid from 1990.
+/// Creates a CA whose certificate is valid from 1990.
 fn authority() -> Authority {
     let key = generate_key(KeyKind::P256).unwrap();
     Authority::new(key, moment("1990-01-01T00:00:00Z")).unwrap()
@@ -213,14 +213,14 @@ async fn accepts_only_wrong_dates_of_server_certificate() {
         assert!(text.starts_with(&unknown), "{text}");
     }
     for at in [PRESENT, PAST, FUTURE] {
-        // A cluster certificate is signed by the same authority.
+        // A cluster certificate is signed by the same CA.
         let text = refusal_of_server(&node, &shows(&cluster(&ours, "other", at))).await;
         let wrong = format!("{failure} is for \"other\", not for \"Qnetd Server\"");
         assert!(text.starts_with(&wrong), "{text}");
     }
 }
 
-/// The clock of the node is behind, so that the certificates of server and authority are not valid
+/// The clock of the node is behind, so that the certificates of server and CA are not valid
 /// yet.
 #[tokio::test]
 async fn accepts_server_certificate_from_the_future() {

@@ -31,7 +31,7 @@ pub(super) enum Why {
     Expired,
     /// On the deny list.
     Revoked,
-    /// Not signed by a trusted authority.
+    /// Not signed by a trusted CA.
     Unknown,
     /// Another fault, in OpenSSL's words.
     Other(&'static str),

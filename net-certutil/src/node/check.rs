@@ -295,7 +295,7 @@ impl NodeConf {
 
     /// Returns the command that enrols this cluster again.
     ///
-    /// Several servers have the same authority, so the command needs only the first.
+    /// Several servers have the same CA, so the command needs only the first.
     fn enrol_command(&self) -> String {
         let cluster = self.cluster_text();
         let server = self.host.as_deref().map(server_names);

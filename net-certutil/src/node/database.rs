@@ -12,7 +12,7 @@ use openssl::x509::{X509, X509Ref};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Creates a database that trusts the server's authority.
+/// Creates a database that trusts the server's CA.
 pub(crate) fn init(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     must_exist(&call.file)?;
     let dir = env.database(Side::Node);
@@ -154,7 +154,7 @@ fn existing_database(env: &Env<'_>) -> Result<PathBuf, Failure> {
     )))
 }
 
-/// Returns the authorities in the database that have signed a certificate.
+/// Returns the CAs in the database that have signed a certificate.
 ///
 /// Fails if there is none. The database was then created for another server.
 fn issuers(database: &Database, certificate: &X509Ref) -> Result<Vec<X509>, CertError> {

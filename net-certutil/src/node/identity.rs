@@ -16,7 +16,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Certificate and key of a node, and the authority of its server.
+/// Certificate and key of a node, and the CA of its server.
 pub(crate) struct NewIdentity {
     pub(crate) authority: X509,
     pub(crate) own: Credential,

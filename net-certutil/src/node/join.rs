@@ -321,7 +321,7 @@ impl Joining {
         }
     }
 
-    /// Performs the TLS handshake and checks that the server belongs to the authority of the token.
+    /// Performs the TLS handshake and checks that the server belongs to the CA of the token.
     ///
     /// Ignores the dates of certificates, because the clock of a new node may not be set yet.
     async fn handshake(&self, stream: TcpStream) -> Result<(Link, X509), Attempt> {

@@ -174,7 +174,7 @@ fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509
     Ok(joined.issue(existing_authority(database)?, &request, node)?)
 }
 
-/// Creates the TLS context. Unlike in other connections, the server also sends the authority's certificate.
+/// Creates the TLS context. Unlike in other connections, the server also sends the CA's certificate.
 fn context(database: &Path) -> Result<SslContext, CertError> {
     let identity = Identity::load(database, SERVER_NICKNAME, Side::Server, Utc::now())?;
     let own = identity.own?;

@@ -264,7 +264,7 @@ fn give(path: &Path, file_owner: FileOwner) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Returns whether two databases have the same certificate authority.
+/// Returns whether two databases have the same CA.
 fn same_authority(one: &Path, other: &Path) -> bool {
     let der = |dir| certificate_der(crate::server::ca::existing_authority(dir)?.certificate());
     matches!((der(one), der(other)), (Ok(one), Ok(other)) if one == other)

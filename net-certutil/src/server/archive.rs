@@ -1,6 +1,6 @@
 //! Format of a backup: a tar archive whose first file has the checksums of the others.
 //!
-//! Backups of releases 018da59 and d4d93e5 have no checksums.
+//! Backups of 4.0.0-rc.1 have no checksums.
 
 use crate::shared::failure::Failure;
 use chrono::Utc;

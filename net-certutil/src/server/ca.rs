@@ -13,7 +13,7 @@ use libqdevice::certs::{
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
 
-/// Creates an authority and the server's certificate.
+/// Creates a CA and the server's certificate.
 pub(crate) fn init(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
     let parent = env.server_dir();
@@ -57,7 +57,7 @@ pub(crate) fn init(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Creates the authority, its certificate file for the nodes, and the server's certificate.
+/// Creates the CA, its certificate file for the nodes, and the server's certificate.
 fn create_authority(
     database: &Database,
     staging: &Staging<'_>,
@@ -108,7 +108,7 @@ pub(crate) fn sign(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Loads the first authority in the database that has a private key.
+/// Loads the first CA in the database that has a private key.
 pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
     let database = Database::open(dir, Access::Read)?;
     for certificate in database.named(AUTHORITY_NICKNAME)? {
@@ -166,7 +166,7 @@ impl<'a> SignedFile<'a> {
     }
 }
 
-/// File with the authority's certificate, for the nodes.
+/// File with the CA's certificate, for the nodes.
 pub(crate) const AUTHORITY_FILE: &str = "qnetd-cacert.crt";
 
 /// File with the serial number counter of the original scripts. We create it, but do not use it:

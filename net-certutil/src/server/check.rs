@@ -64,7 +64,7 @@ fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings
     }
 }
 
-/// Returns whether the database has the private key of a trusted authority.
+/// Returns whether the database has the private key of a trusted CA.
 fn can_sign(dir: &Path, identity: &Identity) -> Result<bool, CertError> {
     let database = Database::open(dir, Access::Read)?;
     for anchor in &identity.anchors {

@@ -88,7 +88,7 @@ pub(crate) fn check_chain(
     }
 }
 
-/// Checks that the system's crypto policy accepts our certificate and the authorities. TLS fails otherwise.
+/// Checks that the system's crypto policy accepts our certificate and the CAs. TLS fails otherwise.
 pub(crate) fn check_policy(
     own: &Credential,
     anchors: &[X509],
@@ -97,7 +97,7 @@ pub(crate) fn check_policy(
 ) {
     let authorities = anchors.iter().map(|anchor| (anchor, authority_remedy));
     let mut all = authorities.chain([(&own.certificate, own_remedy)]);
-    // A new authority also replaces the other certificates.
+    // A new CA also replaces the other certificates.
     if let Some((text, remedy)) = all.find_map(|(one, remedy)| Some((policy_fault(one)?, remedy))) {
         findings.error(text, remedy);
     }

@@ -20,7 +20,7 @@ use std::path::Path;
 pub(crate) struct Entry {
     pub(crate) role: Role,
     pub(crate) location: Location,
-    /// Cluster names in the certificate. Empty for the authority and the server.
+    /// Cluster names in the certificate. Empty for the CA and the server.
     pub(crate) clusters: Vec<String>,
     /// Node that has joined with this certificate. `None` if the nodes of the cluster share it.
     pub(crate) node: Option<String>,

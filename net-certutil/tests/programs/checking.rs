@@ -289,7 +289,7 @@ fn remedies_repair_database_of_server() {
         follow(&host, &broken.out);
         let repaired = host.run(OURS.server, &["--check"]);
         assert_eq!(repaired.exit, Some(0), "{damage}: {repaired:?}");
-        // The node must enrol again if the server has a new authority.
+        // The node must enrol again if the server has a new CA.
         repair_node(&host);
     }
 }

@@ -9,7 +9,7 @@ use std::fs;
 /// Directory for the saved files.
 const FILES: &str = "/etc/corosync";
 
-/// Saves the authority's certificate in several forms.
+/// Saves the CA's certificate in several forms.
 const SAVE: &str = "
 openssl x509 -in $1 -out pem
 openssl x509 -in pem -outform der -out der

@@ -54,7 +54,7 @@ fn clean_restart_does_not_wait_without_grants() {
     assert_eq!(vote_of_node_2(&env), Some(Vote::NoChange));
 }
 
-/// The file of 73f043d does not say when it was written.
+/// The file of 4.0.0-alpha.1 does not say when it was written.
 #[test]
 fn clean_update_from_73f043d_does_not_wait() {
     let env = TestEnv::new();

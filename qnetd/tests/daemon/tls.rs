@@ -209,8 +209,7 @@ fn reloaded_keys_apply_to_new_connections() {
     assert!(is_closed(&mut stale));
 }
 
-/// The server's database is created again while nodes are connected. The nodes still trust the old
-/// authority.
+/// The server's database is created again while nodes are connected. The nodes still trust the old CA.
 #[test]
 fn new_database_is_explained_to_old_nodes() {
     let (old, new, env) = (Keys::new(), Keys::new(), TestEnv::new());

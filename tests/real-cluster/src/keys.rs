@@ -52,7 +52,7 @@ pub fn enrol(cluster: &Cluster, source: CertificateSource) -> Result<()> {
     }
 }
 
-/// A certificate authority and the certificates it signed for a cluster.
+/// A CA and the certificates it signed for a cluster.
 #[derive(Debug)]
 pub struct TestCertificates {
     authority: Authority,
@@ -64,9 +64,9 @@ pub struct TestCertificates {
 }
 
 impl TestCertificates {
-    /// Creates an authority and its first certificates.
+    /// Creates a CA and its first certificates.
     ///
-    /// The authority is valid from 1990. So it can also sign certificates that have already
+    /// The CA is valid from 1990. So it can also sign certificates that have already
     /// expired.
     pub fn new(kind: KeyKind) -> Result<Self> {
         let authority = Authority::new(generate_key(kind)?, "1990-01-01T00:00:00Z".parse()?)?;

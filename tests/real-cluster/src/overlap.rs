@@ -50,7 +50,7 @@ pub fn overlaps(entries: &[Entry], end: Moment) -> Vec<Overlap> {
     found
 }
 
-/// Returns how long no node served between two times.
+/// Returns how long no node was quorate between two times.
 #[must_use]
 pub fn time_without_service(entries: &[Entry], from: Moment, end: Moment) -> Duration {
     let mut entries: Vec<&Entry> = entries.iter().collect();

@@ -246,7 +246,7 @@ fn certificates_and_keys_can_be_used() {
         copy("node", "qdevice/net/nssdb");
         assert_lists(Side::Server, &read(release, "server.json"));
         assert_lists(Side::Node, &read(release, "node.json"));
-        // Uses the authority's key and then the node's key.
+        // Uses the CA's key and then the node's key.
         run(Side::Server, &["--renew", "-n", "demo"]);
         let renewed = format!("{ETC}/qnetd/nssdb/cluster-demo.crt");
         run(Side::Node, &["-M", "-c", &renewed]);

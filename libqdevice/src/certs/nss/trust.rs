@@ -6,7 +6,7 @@ use md5::{Digest as _, Md5};
 use openssl::x509::X509Ref;
 use std::ffi::c_ulong;
 
-/// Whether the database trusts a certificate as an authority.
+/// Whether the database trusts a certificate as a CA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trust {
     /// Trusted to sign certificates of peers.
@@ -61,7 +61,7 @@ impl Database {
         Ok(Trust::Unstated)
     }
 
-    /// Marks a certificate as a trusted authority, in the format that every NSS version reads.
+    /// Marks a certificate as a trusted CA, in the format that every NSS version reads.
     ///
     /// The flags are those of the C project's shell scripts: `CT,,` on the server, `CT,c,c` on a node.
     pub fn trust_authority(&self, certificate: &X509Ref, side: Side) -> Result<(), CertError> {
@@ -78,7 +78,7 @@ impl Database {
     }
 }
 
-/// Trust flags of an authority, for server certificates, client certificates and other uses.
+/// Trust flags of a CA, for server certificates, client certificates and other uses.
 #[derive(Debug, Clone, Copy)]
 struct Flags {
     server: c_ulong,

@@ -29,7 +29,7 @@ fn folder(test: &str) -> Option<PathBuf> {
     is_inside(&format!("pictures::{test}")).then(|| folder.into())
 }
 
-/// Authority of the arbiter, with its database in `/run/nssdb`.
+/// CA of the arbiter, with its database in `/run/nssdb`.
 struct Certificates(Authority);
 
 impl Certificates {

@@ -1,4 +1,4 @@
-//! Changes the list of arbiters while the cluster is not whole. Never may both halves serve.
+//! Changes the list of arbiters while the cluster is not whole. There must be no split brain.
 
 use super::doctor::wait_until_both_are_apart;
 use super::random_changes::reload;

@@ -123,7 +123,7 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
             reports_tls_failure_at_once(cluster)?;
         }
 
-        // The right authority signed this certificate, but for a cluster instead of the server.
+        // The right CA signed this certificate, but for a cluster instead of the server.
         serve(cluster, &certificates, &certificates.cluster)?;
         let no_server = ": Server certificate verification failure. It is for \"test\", not for \"Qnetd Server\"";
         finds(cluster, 2, &at_server("ERROR    Cannot establish TLS with ", no_server))?;

@@ -80,7 +80,7 @@ fn qnetd(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Suspends corosync on node 1 for ten seconds, so that node 2 takes over the vote.
+/// Suspends corosync on node 1 for ten seconds, to cause a failover to node 2.
 ///
 /// Meanwhile, node 1 is still recorded as quorate. That is harmless, because applications get no
 /// reply from a suspended corosync.

@@ -37,7 +37,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Isolates node 1, so that node 2 takes over the vote. Uses corosync's default timeouts.
+/// Isolates node 1, to cause a failover to node 2. Uses corosync's default timeouts.
 ///
 /// Node 1 must lose its quorum before node 2 becomes quorate, unless both daemons are C programs.
 pub(super) fn isolate(stage: &Stage<'_>) -> Result<Outcome> {

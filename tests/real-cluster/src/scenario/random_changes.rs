@@ -1,6 +1,6 @@
 //! Changes the arbiters of a cluster at random while nodes, arbiters and the network fail.
 //!
-//! Two partitions must never serve at once. When all daemons run and reach all arbiters, one partition must serve, however
+//! There must be no split brain. When all daemons run and reach all arbiters, one partition must serve, however
 //! the nodes are split and whatever change is unfinished. At the end, the nodes must agree on the last list.
 
 use super::random_faults::{

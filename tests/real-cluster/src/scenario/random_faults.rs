@@ -1,4 +1,4 @@
-//! Causes random faults for five minutes. Two partitions must never serve at once.
+//! Causes random faults for five minutes. There must be no split brain.
 
 use super::{Outcome, RandomRun, Scenario, Stage, total_overlap};
 use crate::arbiters::{Arbiters, Failure};
@@ -68,7 +68,7 @@ fn random_faults(
     })
 }
 
-/// Fails if two partitions have served at once.
+/// Fails if there was a split brain.
 pub(super) fn expect_no_overlap(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
     let both = total_overlap(cluster);
     outcome.add("both served for", both);
