@@ -26,6 +26,7 @@ mod split;
 mod start_stop;
 mod texts;
 mod tls;
+mod two_failures;
 
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -118,6 +119,7 @@ pub fn all() -> Vec<Scenario> {
         device_section::scenarios(),
         reload::scenarios(),
         start_stop::scenarios(),
+        two_failures::scenarios(),
     ];
     groups.into_iter().flatten().collect()
 }
