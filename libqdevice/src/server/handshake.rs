@@ -279,14 +279,17 @@ impl Server {
             longest_vote_time: vote_times::silent_c(self.config.settings.heartbeat_interval_max),
         };
         let cluster = self.clusters.admit(now, name, candidate)?;
+        let mut vote_expiry = VoteExpiry::from_init(request);
         if let Some(cluster) = self.clusters.get_mut(cluster) {
+            if let Some(end) = cluster.arbiter.grant_expiry(node) {
+                vote_expiry.keep_until(end, now, peer.heartbeat);
+            }
             cluster.learn_names(node, &request.node_names);
             if cluster.peers.len() == 1 {
                 *cluster.history = self.history.take(name);
             }
         }
         let protection = protection(&self.config, &peer.tls);
-        let vote_expiry = VoteExpiry::from_init(request);
         let mut session = Session::new(cluster, node, protection, vote_expiry, server_id);
         session.relayed = supports_relay(request).then(|| {
             let server_name = request.server_name.clone().unwrap_or_default();
@@ -377,6 +380,10 @@ impl Server {
         timeout: Millis,
     ) {
         if let Some(peer) = self.peers.get_mut(&id) {
+            if let Stage::Admitted(session) = &mut peer.stage {
+                let end = now.after(vote_times::killed(peer.heartbeat));
+                session.vote_expiry.keep_until(end, now, heartbeat);
+            }
             peer.heartbeat = heartbeat;
             peer.timeout = timeout;
             peer.last_heard = now;

@@ -17,6 +17,8 @@ pub(super) struct VoteExpiry {
     pub(super) kept: bool,
     /// Whether the client has announced that it withdrew its vote and disconnects.
     pub(super) goodbye: bool,
+    /// Expiry of a vote that was cast under a longer heartbeat. votequorum keeps it for the timeout of that time.
+    earlier: Option<Time>,
 }
 
 /// How a connection ended.
@@ -35,6 +37,14 @@ impl VoteExpiry {
             first_heartbeat: init.heartbeat.unwrap_or_default(),
             kept: false,
             goodbye: false,
+            earlier: None,
+        }
+    }
+
+    /// Records that the client may cast a vote until `end`, although it announces this heartbeat at `now`.
+    pub(super) fn keep_until(&mut self, end: Time, now: Time, heartbeat: Millis) {
+        if end > now.after(vote_times::silent(heartbeat)) {
+            self.earlier = self.earlier.max(Some(end));
         }
     }
 
@@ -89,6 +99,7 @@ impl VoteExpiry {
             let kept = now.after(vote_times::membership(self.first_heartbeat));
             until.apart = until.apart.max(kept);
         }
+        until.apart = until.apart.max(self.earlier.unwrap_or_default());
         until
     }
 }
@@ -105,8 +116,8 @@ mod tests {
         Bench, announced, config, confirmation, goodbye, init, leased, membership,
     };
     use super::super::{Action, Event, PeerId};
-    use crate::base::{RingId, Vote};
-    use crate::wire::{Echo, Init, InitReply, Message};
+    use crate::base::{Millis, RingId, Vote};
+    use crate::wire::{Echo, Init, InitReply, Message, Options};
 
     const RING: RingId = RingId::new(1, 8);
     const ACK_2: [(u64, Option<Vote>); 1] = [(2, Some(Vote::Ack))];
@@ -162,6 +173,35 @@ mod tests {
     fn silent_leased_client_loses_vote_at_timeout() {
         let mut bench = split("", leased(1));
         assert_eq!(advance(&mut bench, 11_999), []);
+        assert_eq!(advance(&mut bench, 1), ACK_2);
+    }
+
+    /// votequorum counts the last poll for the old timeout, whatever the node announces afterwards.
+    #[test]
+    fn shorter_heartbeat_does_not_shorten_cast_vote() {
+        let heartbeat = Some(Millis(4_000));
+        let mut bench = split("", leased(1));
+        let options = Options {
+            heartbeat,
+            ..Options::default()
+        };
+        bench.send(1, Message::SetOption(options));
+        assert_eq!(advance(&mut bench, 10_399), []);
+        assert_eq!(advance(&mut bench, 1), ACK_2);
+
+        let mut bench = split("", leased(1));
+        bench.handle(GONE);
+        let restarted = Init {
+            heartbeat,
+            ..leased(1)
+        };
+        bench.admit_with(3, "K", restarted);
+        bench.send(3, config(&[1, 2]));
+        bench.send(3, membership(RingId::new(1, 12), &[1]));
+        (3..6).for_each(|seq| drop(bench.send(2, confirmation(seq))));
+        assert_eq!(bench.granted(), [1]);
+        assert_eq!(advance(&mut bench, 6_000), []);
+        assert_eq!(advance(&mut bench, 5_999), []);
         assert_eq!(advance(&mut bench, 1), ACK_2);
     }
 

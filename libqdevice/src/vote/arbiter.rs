@@ -183,6 +183,12 @@ impl Arbiter {
         connected.chain(outstanding_grants).collect()
     }
 
+    /// Returns when the vote expires that this node got over an earlier connection.
+    pub fn grant_expiry(&self, node: NodeId) -> Option<Time> {
+        let outstanding = self.votes.round.outstanding_grants().get(&node)?;
+        (!outstanding.is_unknown()).then_some(outstanding.until.apart)
+    }
+
     /// Returns the state to keep when all nodes are disconnected.
     pub fn vote_state(&self) -> VoteState {
         VoteState {
