@@ -25,6 +25,8 @@ pub(super) struct Agreed {
     pub(super) longest_heartbeat: Millis,
     /// Whether the nodes have agreed on the servers that count.
     pub(super) on_servers: bool,
+    /// Whether all configured nodes take part in that agreement. A C node does not.
+    pub(super) with_all_nodes: bool,
 }
 
 impl Local {

@@ -13,8 +13,8 @@ use crate::base::{
 };
 use crate::vote::Member;
 use crate::wire::{
-    Init, InitReply, Message, MsgType, OptType, PreInit, PreInitReply, algorithm_number,
-    algorithm_of,
+    Init, InitReply, LeaseUpdate, Message, MsgType, OptType, PreInit, PreInitReply,
+    algorithm_number, algorithm_of,
 };
 use std::collections::BTreeSet;
 
@@ -269,13 +269,18 @@ impl Server {
             tie_breaker,
             ..
         } = init_request;
+        let max_vote_time = if request.lease == Some(LeaseUpdate::OnAllNodes) {
+            vote_times::silent
+        } else {
+            vote_times::running_c
+        };
         let candidate = Candidate {
             peer: id,
             node,
             algorithm,
             tie_breaker,
             member,
-            max_vote_time: vote_times::running_c(request.heartbeat.unwrap_or_default()),
+            max_vote_time: max_vote_time(request.heartbeat.unwrap_or_default()),
             longest_vote_time: vote_times::silent_c(self.config.settings.heartbeat_interval_max),
         };
         let cluster = self.clusters.admit(now, name, candidate)?;

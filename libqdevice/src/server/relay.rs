@@ -215,7 +215,7 @@ mod tests {
     use super::super::{Event, ServerConfig};
     use super::*;
     use crate::base::{RingId, TlsSupport};
-    use crate::wire::{Agreement, Arbiter, Init, Malformed};
+    use crate::wire::{Agreement, Arbiter, Init, LeaseUpdate, Malformed};
 
     fn relaying(node: u32) -> Init {
         Init {
@@ -321,14 +321,20 @@ mod tests {
     /// Node 1 has a longer timeout than node 2, and may still have the vote of the crashed server.
     #[test]
     fn waits_for_longest_lease_after_crash() {
-        for (heartbeat, end) in [(8_000, 18_400), (24_000, 55_200)] {
+        let on_all = Some(LeaseUpdate::OnAllNodes);
+        for (lease, heartbeat, end) in [
+            (None, None, 18_400),
+            (on_all, None, 12_000),
+            (on_all, Some(Millis(24_000)), 55_200),
+        ] {
             let mut bench = Bench::new();
             bench.server.restore(Time::default(), None);
-            connect(&mut bench, 2, relaying(2));
+            let init = relaying(2);
+            connect(&mut bench, 2, Init { lease, ..init });
             bench.send(
                 2,
                 Message::Relay(Relay {
-                    heartbeat: Some(Millis(heartbeat)),
+                    heartbeat,
                     ..Relay::default()
                 }),
             );

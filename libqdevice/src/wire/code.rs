@@ -66,6 +66,8 @@ numbered! {
         OtherServer = 2;
         /// This server has arbitrated the cluster before. Sent in the list of configured nodes.
         SameServer = 3;
+        /// All configured nodes use leases, so none of them keeps a vote as long as a C node. Sent in INIT.
+        OnAllNodes = 4;
     }
 }
 

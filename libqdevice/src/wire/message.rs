@@ -225,6 +225,8 @@ content! {
         pub server_name: Option<Vec<u8>> = Text,
         /// Random number of the client process. The server recognises a returning node by it. Sent with `server_name`.
         pub run: Option<u64> = ServerRun,
+        /// [`LeaseUpdate::OnAllNodes`], if the client knows that.
+        pub lease: Option<LeaseUpdate> = Lease,
         /// Names of the nodes in the client's configuration. Other servers ignore them.
         pub node_names: NodeNames = NodeName,
     }

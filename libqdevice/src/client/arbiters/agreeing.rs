@@ -67,9 +67,11 @@ impl Agreeing {
     }
 
     pub(in crate::client) fn agreed(&self) -> Agreed {
+        let on_servers = !self.consensus.own().agreement.sets.is_empty();
         Agreed {
             longest_heartbeat: self.consensus.longest_heartbeat(),
-            on_servers: !self.consensus.own().agreement.sets.is_empty(),
+            on_servers,
+            with_all_nodes: on_servers && self.consensus.knows_all_nodes(),
         }
     }
 

@@ -145,6 +145,12 @@ impl Consensus {
         longest.unwrap_or_default().max(self.own.heartbeat)
     }
 
+    /// Whether each configured node has announced itself at some time.
+    pub(super) fn knows_all_nodes(&self) -> bool {
+        let mut nodes = self.own.nodes.iter();
+        nodes.all(|node| *node == self.node || self.heartbeats.contains_key(node))
+    }
+
     /// Returns the newest agreement of another node, if this node has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
         let newest = self.others().map(|one| &one.agreement);

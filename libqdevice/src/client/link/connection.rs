@@ -214,13 +214,18 @@ impl Connection {
 
     /// Shortens the delay before the next attempt.
     pub(in crate::client) fn connect_soon(&mut self, now: Time) {
+        self.connect_by(now.after(SOON));
+    }
+
+    /// Makes the next attempt at this time, unless it is due earlier.
+    pub(super) fn connect_by(&mut self, at: Time) {
         if let Phase::Backoff(Some(until))
         | Phase::Connecting {
             until,
             has_failed: true,
         } = &mut self.phase
         {
-            *until = now.after(SOON).min(*until);
+            *until = at.min(*until);
         }
     }
 

@@ -10,8 +10,10 @@ use crate::client::notice::Notice;
 use crate::client::reason::Reason;
 use crate::client::turn::{Local, Turn};
 use crate::report::HeuristicsMode;
+use crate::vote::WaitForAll;
 use crate::wire::{
-    Init, InitReply, Message, MsgType, OptType, Plain, PreInit, PreInitReply, algorithm_number,
+    Init, InitReply, LeaseUpdate, Message, MsgType, OptType, Plain, PreInit, PreInitReply,
+    algorithm_number,
 };
 
 /// A connection on which the server has not accepted this node yet.
@@ -150,6 +152,9 @@ impl Handshake {
         } = turn.local;
         let (ring, relay) = (membership.ring(), agreed.map(|_| MsgType::Relay));
         let messages = MsgType::upstream().chain(relay).map(MsgType::number);
+        // With `wait_for_all`, a node may keep its vote for longer than its lease.
+        let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
+            && config.wait_for_all == WaitForAll::No;
         turn.send(Message::Init(Init {
             seq: Some(self.seq.next()),
             supported_messages: Some(messages.collect()),
@@ -161,6 +166,7 @@ impl Handshake {
             ring: Some(ring),
             server_name: relay.map(|_| host.into()),
             run: relay.map(|_| *run),
+            lease: all_use_leases.then_some(LeaseUpdate::OnAllNodes),
             node_names: config.names.clone(),
         }));
         let lease = Lease::new(config.heartbeat, turn.now);

@@ -17,7 +17,7 @@ use super::event::{Action, Link};
 use super::heuristics::Outcome;
 use super::reason::{Next, Reason};
 use super::turn::{Local, Turn};
-use crate::base::{Diagnostic, Time, Vote, VoteReason};
+use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason};
 use crate::report::HeuristicsMode;
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
@@ -158,6 +158,8 @@ impl ServerLink {
                 // Otherwise the next attempt starts when the connect timeout expires.
                 if self.needs_server() {
                     self.back_off(true, turn);
+                } else if turn.local.membership.quorate == Quorate::No {
+                    self.connect_by(turn.now.after(RETRY_WITHOUT_QUORUM));
                 }
             }
             // This server may give the vote to others without waiting for the end of the lease.
@@ -357,6 +359,9 @@ impl ServerLink {
         self.grant.revoke(reason, turn);
     }
 }
+
+/// Delay after a failed attempt to connect while the node has no quorum.
+const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Stands for a server without an id, such as a C server.
 const SERVER_WITHOUT_ID: u64 = u64::MAX;

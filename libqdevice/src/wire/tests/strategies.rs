@@ -95,6 +95,7 @@ fn init() -> impl Strategy<Value = Init> {
                 ring,
                 server_name,
                 run,
+                lease: run.map(|_| LeaseUpdate::OnAllNodes),
                 node_names: names
                     .into_iter()
                     .map(|(id, name)| (NodeId(id), name.into()))
