@@ -16,8 +16,8 @@ use crate::signals::Signals;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
     Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event,
-    HeuristicsMode, LeftVote, Link as FromLink, Node, QdeviceSettings, RunReport, summary,
-    unresolved_names, vote_text,
+    HeuristicsMode, LeftVote, Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport,
+    summary, unresolved_names, vote_text,
 };
 use libqdevice::events::Source;
 use libqdevice::io::clock::{self, Alarm};
@@ -28,6 +28,7 @@ use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::{self, Watchdog};
 use libqdevice::notify::{Incoming, Requests, lines};
 use libqdevice::tls::Connector;
+use libqdevice::wire::Message;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
@@ -282,6 +283,9 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Action::StartTls => self.links.to(server).start_tls(),
             Action::Confirm(_) if !failures.iter().all(is_not_failed_cast) => {}
+            Action::Confirm(Message::Relay(relay)) if server == PROCESS_GROUP => {
+                self.corosync.announce(relay.text.unwrap_or_default());
+            }
             Action::Send(message) | Action::Confirm(message) => {
                 if let Err(fault) = self.links.to(server).send(&message) {
                     failures.push_back((server, Event::Link(FromLink::SendFailed(fault))));
@@ -314,6 +318,7 @@ impl<C: Corosync> Hub<'_, C> {
                 self.last_servers.store(hosts[server], id, &hosts);
             }
             Action::StoreAgreement(state) => self.last_servers.store_agreement(state),
+            Action::ForgetServers => self.last_servers.forget().await,
             Action::Tell(notice) => {
                 self.tell_notice(server, &notice);
             }
@@ -368,6 +373,8 @@ impl<C: Corosync> Hub<'_, C> {
                 self.resolving = Some(Box::pin(resolve_nodes(snapshot)));
                 return None;
             }
+            CorosyncEvent::Group(members) => FromCorosync::Group(members),
+            CorosyncEvent::Announced { node, text } => FromCorosync::Announced { node, text },
             CorosyncEvent::Lost(service) => {
                 FromCorosync::Closed(format!("Can't dispatch {service} messages"))
             }

@@ -1,7 +1,8 @@
 //! File with the servers that gave this node the vote, and with the agreement of the nodes.
 
-use libqdevice::base::ClusterName;
-use libqdevice::client::{self, StoredAgreement};
+use crate::signals::SHUTDOWN_TIMEOUT;
+use libqdevice::base::{ClusterName, NodeId};
+use libqdevice::client::{self, CmapSnapshot, StoredAgreement};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::stored_file::{self, READABLE};
@@ -10,6 +11,7 @@ use std::future::pending;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::timeout;
 
 /// Contents of the file. A thread writes them, because a slow disk must not delay a vote.
 pub(crate) struct LastServers {
@@ -46,6 +48,41 @@ impl LastServers {
             path,
             writing: None,
             unwritten: None,
+        }
+    }
+
+    /// Ties the contents to the addresses of this node, or discards them if they were stored under other addresses.
+    pub(crate) fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) {
+        let before = self.list.clone();
+        if self.list.bind(cmap, node) {
+            tell!(
+                Notice,
+                "This node has other addresses than before, as a clone does. It forgets the arbiters that it has stored"
+            );
+        }
+        if self.list != before && before.agreement.is_some() {
+            self.write(Change::Server);
+        }
+    }
+
+    /// Deletes the file. Gives up if the disk hangs.
+    pub(crate) async fn forget(&mut self) {
+        let (Some(path), writing) = (self.path.take(), self.writing.take()) else {
+            return;
+        };
+        let shown = path.display().to_string();
+        let delete = async {
+            if let Some((task, _)) = writing {
+                drop(task.await);
+            }
+            spawn_blocking(move || std::fs::remove_file(path)).await?
+        };
+        let result = timeout(SHUTDOWN_TIMEOUT, delete).await;
+        match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tell!(Warning, "Can't delete {shown}: {}", Numbered(&error));
+            }
+            Ok(()) | Err(_) => {}
         }
     }
 
@@ -149,6 +186,8 @@ mod tests {
         let next = read();
         assert_eq!((next.id("a"), next.agreement()), (Some(5), Some(agreement)));
         assert_eq!(fs::read_dir(&folder)?.count(), 1);
+        read().forget().await;
+        assert_eq!(fs::read_dir(&folder)?.count(), 0);
         fs::remove_dir_all(folder)?;
         file.store_agreement(StoredAgreement::default());
         assert!(!file.agreement_stored().await);

@@ -113,7 +113,7 @@ impl Start<'_> {
                 settings.local_socket_file
             ))
         })?;
-        let config = configuration(snapshot, settings).await?;
+        let config = configuration(snapshot.clone(), settings).await?;
         let event_builder =
             DeviceEventBuilder::new(config.cluster_name.clone(), config.node, &config.names);
         let event_publisher = EventPublisher::new(Source::Qdevice, event_builder);
@@ -126,7 +126,8 @@ impl Start<'_> {
         publish_events(&config, settings, &event_publisher, hub_requests);
         let server = format!("{}:{}", config.host, config.port);
         let left_vote = left_vote::take(&settings.lock_file);
-        let last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
+        let mut last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
+        last_servers.bind(&snapshot, config.node);
         let start = StartFacts {
             expected_votes: registration.expected_votes,
             has_old_vote: registration.has_vote,
@@ -138,6 +139,7 @@ impl Start<'_> {
             Node::new(config, start, |host| last_servers.id(host), seed()).map_err(crit)?;
         if let Some(agreement) = last_servers.agreement() {
             node = node.agreeing(agreement, clock::wall_moment(clock::now()).0);
+            corosync.join_group();
         }
         let links = Links::new(link(node.config(), settings, connector));
         corosync.follow_config().await.map_err(error)?;

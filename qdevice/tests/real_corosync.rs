@@ -115,7 +115,10 @@ async fn registers(library: &mut Library) -> RingId {
                 quorate = Some(new);
             }
             Event::ExpectedVotes(votes) => assert!(votes == 2 || votes == 3),
-            event @ (Event::Config(_) | Event::Lost(_)) => panic!("{event:?}"),
+            event @ (Event::Group(_)
+            | Event::Announced { .. }
+            | Event::Config(_)
+            | Event::Lost(_)) => panic!("{event:?}"),
         }
     }
     assert_eq!(quorate, Some(Quorate::No));
@@ -261,6 +264,8 @@ async fn loses_both_services(library: &mut Library) {
             Event::Membership { .. }
             | Event::Quorum { .. }
             | Event::ExpectedVotes(_)
+            | Event::Group(_)
+            | Event::Announced { .. }
             | Event::Config(_) => {}
         }
     }

@@ -1,7 +1,13 @@
 use super::{ClusterConfig, ConfigFault, LeftVote, LinkFault, Notice, StoredAgreement};
-use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId};
+use crate::base::{Heuristics, Millis, NodeId, NodeList, Quorate, RingId};
 use crate::vote::VoteFacts;
 use crate::wire::{Malformed, Message, SendFault};
+use std::collections::BTreeSet;
+
+/// Stands for the process group of corosync where an action names its server. Used only after a [`Corosync::Group`].
+///
+/// The action is a [`Confirm`](Action::Confirm) with a [`Relay`](Message::Relay). Send its text to all members.
+pub const PROCESS_GROUP: usize = usize::MAX;
 
 /// Input of the node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -19,6 +25,8 @@ pub enum Event {
     HeuristicsRequested,
     /// The state of [`Action::StoreAgreement`] was stored, or that has failed.
     AgreementStored(bool),
+    /// An administrator wants the arbiters in corosync.conf to count, without the consent of the absent nodes.
+    TakeOver,
     /// The daemon was asked to exit.
     Shutdown,
     /// The daemon was asked to exit, and another process will replace it at once.
@@ -40,7 +48,7 @@ pub enum Link {
     Down(LinkFault),
 }
 
-/// Event of the local corosync, from libvotequorum and libcmap.
+/// Event of the local corosync, from libvotequorum, libcmap and libcpg.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Corosync {
     /// corosync is forming a new membership. It waits until this node calls
@@ -65,6 +73,10 @@ pub enum Corosync {
         /// Votes of the configured nodes, read after the change.
         facts: VoteFacts,
     },
+    /// The process group of the daemons has changed. These are the nodes of its members, including this one.
+    Group(BTreeSet<NodeId>),
+    /// A member of the process group has sent an [`Announcement`](crate::wire::Announcement).
+    Announced { node: NodeId, text: Vec<u8> },
     /// votequorum did not accept an [`Action::Cast`].
     CastFailed(CastFault),
     /// The connection to votequorum or cmap was lost; the text says which.
@@ -145,6 +157,8 @@ pub enum Action {
     RememberServer(u64),
     /// Store this state durably, then report [`Event::AgreementStored`].
     StoreAgreement(StoredAgreement),
+    /// Delete the stored servers and the agreement, because the device was removed from corosync.conf.
+    ForgetServers,
     /// Notify systemd that the service is ready.
     Ready,
     Tell(Notice),

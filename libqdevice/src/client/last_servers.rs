@@ -1,7 +1,8 @@
 use super::arbiters::StoredAgreement;
-use crate::base::{ClusterName, StoredFault, parse_stored};
+use super::config::CmapSnapshot;
+use crate::base::{ClusterName, NodeId, StoredFault, parse_stored};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Id that no server has. Stands for a server that is no longer configured.
 pub const OTHER_SERVER: u64 = 0;
@@ -13,6 +14,9 @@ pub const OTHER_SERVER: u64 = 0;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct LastServers {
     cluster: String,
+    /// Addresses of this node in corosync. Empty if they are unknown, as in files of d4d93e5.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    addresses: BTreeSet<String>,
     /// Server ids by host name.
     ids: BTreeMap<String, u64>,
     /// See [`Action::StoreAgreement`](super::Action::StoreAgreement).
@@ -37,6 +41,33 @@ impl LastServers {
         } else {
             Ok(Self::new(cluster))
         }
+    }
+
+    /// Ties the list to the addresses of this node. Returns true if it had only other ones, and was therefore emptied.
+    ///
+    /// The machine is then a clone, or the cluster has moved. A clone must not connect to the servers of its original.
+    pub fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) -> bool {
+        // Such as "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it has no names.
+        let text = cmap.text(&format!("runtime.members.{node}.ip"));
+        let words = text.as_deref().unwrap_or_default().split_whitespace();
+        let addresses = words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'));
+        // corosync uses the loopback address while its interface is down.
+        let addresses = addresses.filter(|one| !["127.0.0.1", "::1"].contains(one));
+        let addresses: BTreeSet<String> = addresses.map(str::to_owned).collect();
+        if addresses.is_empty() {
+            return false;
+        }
+        let has_moved = !self.addresses.is_empty() && self.addresses.is_disjoint(&addresses);
+        if has_moved {
+            self.clear();
+        }
+        self.addresses = addresses;
+        has_moved
+    }
+
+    /// Removes the servers and the agreement.
+    pub fn clear(&mut self) {
+        (self.ids, self.agreement) = Default::default();
     }
 
     /// Returns the contents of the file.
@@ -77,6 +108,25 @@ mod tests {
         assert_eq!(read(&cluster), servers);
         let other_cluster = read(&"other".into());
         assert_eq!(other_cluster.id("a"), None);
+    }
+
+    #[test]
+    fn list_belongs_to_addresses_of_node() {
+        let mut servers = LastServers::default();
+        servers.store("a", 5, &["a"]);
+        for (addresses, has_moved) in [
+            ("r(0) ip(192.0.2.1) ", false),
+            ("", false),
+            ("r(0) ip(127.0.0.1) ", false),
+            ("r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ", false),
+            ("r(1) ip(2001:db8::1) ", false),
+            ("r(0) ip(192.0.2.1) ", true),
+        ] {
+            let mut cmap = CmapSnapshot::default();
+            cmap.set("runtime.members.1.ip", addresses.into());
+            assert_eq!(servers.bind(&cmap, NodeId(1)), has_moved, "{addresses}");
+            assert_eq!(servers.id("a").is_none(), has_moved);
+        }
     }
 
     #[test]

@@ -207,6 +207,7 @@ impl Node {
                         .iter_mut()
                         .for_each(|one| one.on_stored(is_stored));
                 }
+                Event::TakeOver => node.agreeing.iter_mut().for_each(Agreeing::take_over),
                 Event::Restart => {
                     let leave = |at| LeftVote::of(&node.servers, &node.quorum(), at, turn);
                     let left = node.voter.cast_at().and_then(leave);
@@ -263,6 +264,9 @@ impl Node {
         let turn = &mut Turn::new(now, &self.local, actions);
         if let Err(reason) = routed {
             (self.servers).each(turn, |link, turn| link.disconnect(reason.clone(), turn));
+            if reason == Reason::DeviceRemoved {
+                turn.act(Action::ForgetServers);
+            }
             // The result of this poll determines the exit code.
             self.voter.repeat(now);
         }
@@ -365,6 +369,16 @@ impl Node {
             }
             Corosync::CastFailed(CastFault::Refused(error)) => {
                 return Err(Reason::PollFailed(error));
+            }
+            Corosync::Group(members) => {
+                if let Some(agreeing) = &mut self.agreeing {
+                    agreeing.on_group(members);
+                }
+            }
+            Corosync::Announced { node, text } => {
+                if let Some(agreeing) = &mut self.agreeing {
+                    agreeing.on_text(node, &text);
+                }
             }
             Corosync::Closed(text) => return Err(Reason::CorosyncLost(text)),
         }

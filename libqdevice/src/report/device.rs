@@ -109,6 +109,8 @@ pub enum AwaitedFor {
     Configuration,
     /// Half of the new servers or fewer answer it, or they do not back its vote.
     NewServers,
+    /// It cannot write the file with the agreement.
+    Disk,
     /// A word that only a later release knows. Daemons never write it.
     #[serde(other)]
     Unknown,
@@ -121,6 +123,7 @@ impl AwaitedNode {
             AwaitedFor::Connection => "is not connected",
             AwaitedFor::Configuration => "has not loaded this list",
             AwaitedFor::NewServers => "does not get its vote from these servers",
+            AwaitedFor::Disk => "cannot write to its disk",
             AwaitedFor::Unknown => "lacks a condition that this version does not know",
         };
         format!("{} {lacks}", names.phrase(self.node))

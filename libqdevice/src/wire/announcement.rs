@@ -1,4 +1,4 @@
-//! Text of a [`Relay`](super::Relay) message: what a node tells the others about its arbiters.
+//! What a node tells the others about its arbiters: in a [`Relay`](super::Relay) message, and through corosync.
 
 use crate::base::{Millis, NodeId};
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,15 @@ pub struct Announcement {
     pub heartbeat: Millis,
     /// Agreement that the node has stored.
     pub agreement: Agreement,
+    /// Whether the node's last attempt to store an agreement has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_store: bool,
+    /// Name of the cluster on this node. Empty for programs of d4d93e5.
+    #[serde(default)]
+    pub cluster: String,
+    /// Random numbers of the server processes that judge the node. Only while another node may be judged elsewhere.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub runs: BTreeSet<u64>,
 }
 
 impl Arbiter {

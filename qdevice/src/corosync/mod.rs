@@ -14,6 +14,7 @@ pub use library::Library;
 use ffi::{ConnectFault, LoadFault};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
 use libqdevice::client::{CmapSnapshot, VoteFacts};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 
@@ -62,6 +63,14 @@ pub trait Corosync {
     /// Does not wait for corosync. Errors are ignored, because they do not concern the vote.
     fn set_text(&mut self, text: String);
 
+    /// Joins the process group of the daemons, and starts to report [`Event::Group`] and [`Event::Announced`].
+    ///
+    /// Does not wait for corosync. A failure is only logged.
+    fn join_group(&mut self);
+
+    /// Sends a text to the process group, without waiting for corosync.
+    fn announce(&mut self, text: Vec<u8>);
+
     /// Returns the next event. Cancel safe.
     fn next_event(&mut self) -> impl Future<Output = Event>;
 
@@ -105,6 +114,13 @@ pub enum Event {
     ExpectedVotes(u32),
     /// The configuration has changed. The event contains the whole new configuration.
     Config(CmapSnapshot),
+    /// The process group has changed, and has members on these nodes.
+    Group(BTreeSet<NodeId>),
+    /// A member of the process group has sent a text.
+    Announced {
+        node: NodeId,
+        text: Vec<u8>,
+    },
     /// The connection to a service was lost. The daemon does not reconnect.
     Lost(Service),
 }
@@ -116,6 +132,8 @@ pub enum Service {
     Votequorum,
     /// Configuration.
     Cmap,
+    /// Process groups.
+    Cpg,
 }
 
 impl fmt::Display for Service {
@@ -123,6 +141,7 @@ impl fmt::Display for Service {
         f.write_str(match self {
             Self::Votequorum => "votequorum",
             Self::Cmap => "cmap",
+            Self::Cpg => "cpg",
         })
     }
 }

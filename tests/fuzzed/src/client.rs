@@ -1,5 +1,5 @@
 use crate::assert_valid;
-use crate::relay::{HOSTS, relay_of_server};
+use crate::relay::{HOSTS, group_event, relay_of_server};
 use arbitrary::{Result, Unstructured};
 use libqdevice::base::{
     Algorithm, Heuristics, NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, Verbosity,
@@ -7,7 +7,7 @@ use libqdevice::base::{
 };
 use libqdevice::client::{
     Action, CastFault, ClientConfig, CmapSnapshot, CmapValue, Corosync, Event, Link, LinkFault,
-    Node, QdeviceSettings, StartFacts, StoredAgreement, device_report, servers_text,
+    Node, PROCESS_GROUP, QdeviceSettings, StartFacts, StoredAgreement, device_report, servers_text,
 };
 use libqdevice::report::{Heading, Moment};
 use libqdevice::wire::{
@@ -179,6 +179,8 @@ impl Session {
             6 if input.ratio(1, 16)? => input.choose(&[Event::Shutdown, Event::Restart])?.clone(),
             7 if input.ratio(1, 16)? => Event::Corosync(Corosync::Closed("cmap".into())),
             8 if std::mem::take(&mut self.is_storing) => Event::AgreementStored(input.ratio(7, 8)?),
+            18 if input.ratio(1, 8)? => Event::TakeOver,
+            19 => Event::Corosync(group_event(input)?),
             _ => return self.step_connection(input.choose_index(self.servers.len())?, input),
         };
         self.feed(event);
@@ -349,6 +351,7 @@ impl Session {
                 Action::StoreAgreement(_) => self.is_storing = true,
                 Action::RunHeuristics { run, .. } => self.run = Some(run),
                 Action::Exit { .. } | Action::LeaveVote(_) => self.ended = true,
+                _ if server == PROCESS_GROUP => {}
                 action => self.servers[server].perform(action),
             }
         }

@@ -2,6 +2,7 @@
 
 use arbitrary::{Result, Unstructured};
 use libqdevice::base::{Millis, NodeId};
+use libqdevice::client::Corosync;
 use libqdevice::wire::{Agreement, Announcement, Arbiter, Relay};
 use std::collections::BTreeSet;
 
@@ -32,6 +33,22 @@ pub(crate) fn relay_of_node(input: &mut Unstructured<'_>) -> Result<Relay> {
     })
 }
 
+/// Returns an event of the process group.
+pub(crate) fn group_event(input: &mut Unstructured<'_>) -> Result<Corosync> {
+    let node = NodeId(input.int_in_range(0..=2)?);
+    if input.ratio(1, 3)? {
+        return Ok(Corosync::Group([NodeId(1), node].into()));
+    }
+    let announcement = Announcement {
+        cannot_store: input.arbitrary()?,
+        cluster: (*input.choose(&["c", "other"])?).to_owned(),
+        runs: input.arbitrary::<Option<u64>>()?.into_iter().collect(),
+        ..announcement(input)?
+    };
+    let text = announcement.to_text();
+    Ok(Corosync::Announced { node, text })
+}
+
 fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
     let sets = (0..input.int_in_range(0..=2)?).map(|_| arbiters(input));
     let sets = sets.collect::<Result<_>>()?;
@@ -41,6 +58,9 @@ fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
         wanted: arbiters(input)?,
         is_ready: input.arbitrary()?,
         has_agreed_arbiters: input.arbitrary()?,
+        cannot_store: false,
+        cluster: String::new(),
+        runs: BTreeSet::new(),
         heartbeat: Millis(*input.choose(&[8_000, 24_000])?),
         agreement: Agreement {
             take_overs: input.int_in_range(0..=1)?,

@@ -256,6 +256,7 @@ impl State {
                 | Action::LeaveVote(_)
                 | Action::Limit { .. }
                 | Action::RunHeuristics { .. }
+                | Action::ForgetServers
                 | Action::Ready
                 | Action::Tell(_) => {}
             }

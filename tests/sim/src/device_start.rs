@@ -23,7 +23,9 @@ impl World {
         }
         self.log(|| format!("node {}: qdevice starts", node + 1));
         self.set_up_connections(node);
-        let mut config = config_from(&self.plan, &self.cmap(node));
+        let cmap = self.cmap(node);
+        let mut config = config_from(&self.plan, &cmap);
+        (self.nodes[node].device.last_servers).bind(&cmap, config.node);
         if node < self.plan.c_nodes {
             set_c_timing(&mut config);
         }
@@ -55,6 +57,7 @@ impl World {
         let ring = node_state.votequorum.ring;
         self.notify_membership(node, ring);
         self.notify_quorum(node);
+        self.update_group(node);
         self.schedule_c_poll(node);
     }
 
@@ -109,6 +112,9 @@ impl World {
             .collect();
         cmap.set("quorum.device.net.host", hosts.join(",").as_str().into());
         cmap.set("quorum.device.timeout", CmapValue::U32(timeout));
+        let (id, network) = (self.nodes[node].id, self.nodes[node].network);
+        let address = format!("r(0) ip(10.0.{network}.{id}) ");
+        cmap.set(format!("runtime.members.{id}.ip"), address.as_str().into());
         if self.nodes[node].added_nodes > 0 {
             crate::config::add_node(&mut cmap, self.plan.nodes);
             cmap.set("totem.config_version", CmapValue::U64(2));

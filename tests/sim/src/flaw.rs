@@ -30,11 +30,13 @@ pub enum Flaw {
     ExchangedTimes,
     /// After a clean restart, the server forgets that it had too many clusters to know all votes.
     ForgottenClusters,
+    /// The process group of corosync delivers no announcements.
+    SilentGroup,
 }
 
 impl Flaw {
     /// All flaws except `None`.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::SkippedRound,
         Self::IgnoredRing,
         Self::LongLease,
@@ -47,5 +49,6 @@ impl Flaw {
         Self::ShortRecovery,
         Self::ExchangedTimes,
         Self::ForgottenClusters,
+        Self::SilentGroup,
     ];
 }

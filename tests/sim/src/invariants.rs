@@ -25,6 +25,9 @@ pub enum Rule {
     Admission,
     /// A stable partition that should have the vote gets it in time and keeps it.
     Liveness,
+    /// When all nodes are together with the same corosync.conf, can store, and reach its servers, the vote counts within 30 s,
+    /// whatever they had stored.
+    StoredState,
     /// A single short fault does not cost the quorum.
     Availability,
     /// A peer can occupy only a limited amount of the server's memory.

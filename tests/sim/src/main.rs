@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [--replace]
-           [--with KINDS] [--short-fault]
+           [--with KINDS] [--short-fault] [--stored]
        sim --seed SEED [--whole] [--servers COUNT] [--replace] [--with KINDS]
        sim --scenario NAME|all [--log]
 
@@ -14,6 +14,7 @@ usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [-
     --servers  number of servers of each cluster (default 1)
     --replace  other servers replace some or all of them
     --short-fault  some nodes are lost for good, and one short fault must not cost the quorum
+    --stored   administrators set up again, clone, roll back, fill disks and swap in C servers
     --with     adds faults of these kinds, separated by commas:
                lists, steps, take-overs, timeouts, flaps, ragged, rings, c-nodes, c-servers,
                wait-for-all, burst (default: some of flaps, ragged, rings, c-nodes, wait-for-all
@@ -50,7 +51,11 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     };
     let has_short_fault = words.iter().any(|word| word == "--short-fault");
+    let changes_stored = words.iter().any(|word| word == "--stored");
     let plan = |seed| {
+        if changes_stored {
+            return Plan::with_stored_state(seed);
+        }
         if has_short_fault {
             return Plan::with_short_fault(seed);
         }

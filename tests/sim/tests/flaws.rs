@@ -5,8 +5,12 @@ use sim::{Flaw, Plan, World, simulate};
 
 /// Returns whether a flaw breaks a rule in a simulation that is correct without the flaw.
 fn breaks(flaw: Flaw, rule: Rule) -> bool {
+    breaks_in(Plan::of_seed, flaw, rule)
+}
+
+fn breaks_in(plan: fn(u64) -> Plan, flaw: Flaw, rule: Rule) -> bool {
     (0..600).any(|seed| {
-        let plan = Plan::of_seed(seed);
+        let plan = plan(seed);
         let broken = simulate(&plan, flaw).violation;
         broken.is_some_and(|(_, violation)| violation.rule == rule)
             && simulate(&plan, Flaw::None).violation.is_none()
@@ -46,6 +50,13 @@ fn detects_server_that_disconnects_too_early() {
 #[test]
 fn detects_forgotten_grant() {
     assert!(breaks(Flaw::ForgottenGrant, Rule::OnePartition));
+}
+
+#[test]
+fn detects_nodes_that_talk_only_through_servers() {
+    for rule in [Rule::StoredState, Rule::OnePartition] {
+        assert!(breaks_in(Plan::with_stored_state, Flaw::SilentGroup, rule));
+    }
 }
 
 #[test]

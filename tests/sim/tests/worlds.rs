@@ -58,3 +58,9 @@ fn restored_vote_is_withdrawn_again() {
     });
     assert!(findings.failures.is_empty(), "{:?}", findings.failures);
 }
+
+#[test]
+fn vote_counts_whatever_nodes_had_stored() {
+    let findings = simulate_all(0..60, 2, Plan::with_stored_state);
+    assert!(findings.failures.is_empty(), "{:?}", findings.failures);
+}

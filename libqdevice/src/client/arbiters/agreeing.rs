@@ -1,5 +1,8 @@
 //! A node's part in the agreement: what it hears, stores and announces.
 //!
+//! Announcements take two ways. A process group of corosync reaches the nodes of the ring, with any server or none. The relays of
+//! the servers also work during a split.
+//!
 //! The order makes the agreement safe: store it, withdraw a vote that no longer counts, then tell the others. Announcements are
 //! [`Action::Confirm`], so the voter holds them back until votequorum has accepted the withdrawal.
 
@@ -7,7 +10,7 @@ use super::consensus::{Consensus, StoredAgreement};
 use super::quorum::Quorum;
 use super::servers::Servers;
 use crate::base::{Millis, NodeId, Time, vote_times};
-use crate::client::event::Action;
+use crate::client::event::{Action, PROCESS_GROUP};
 use crate::client::turn::{Agreed, Turn};
 use crate::wire::{Announcement, Message, Relay};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +21,12 @@ pub(in crate::client) struct Agreeing {
     consensus: Consensus,
     /// Sessions whose servers have told their identity.
     channels: BTreeMap<usize, Channel>,
+    /// `None` until this node has joined the process group.
+    group: Option<Channel>,
     stored: StoredAgreement,
     store: Store,
+    /// Whether the last attempt to store the current state has failed.
+    cannot_store: bool,
     /// Since when too few arbiters of the agreement are connected.
     lost_since: Option<Time>,
     /// When to replace the agreement, because an administrator has asked for it.
@@ -28,7 +35,7 @@ pub(in crate::client) struct Agreeing {
     repeat_at: Option<Time>,
 }
 
-/// The relay of one session.
+/// The relay of one session, or the process group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Channel {
     /// Number of the last announcement that the server has got.
@@ -54,8 +61,10 @@ impl Agreeing {
         Self {
             consensus: Consensus::new(node, number, stored.clone()),
             channels: BTreeMap::new(),
+            group: None,
             stored,
             store: Store::Idle,
+            cannot_store: false,
             lost_since: None,
             take_over_at: None,
             repeat_at: None,
@@ -90,11 +99,31 @@ impl Agreeing {
         let own = &self.consensus.own().agreement.sets;
         let newer = self.consensus.newer().into_iter().flat_map(|one| &one.sets);
         let configured = own.is_empty().then_some(None);
-        servers.quorum(
-            configured
-                .into_iter()
-                .chain(own.iter().chain(newer).map(Some)),
-        )
+        let no_arbiters = BTreeSet::new();
+        let unreachable = self.consensus.yields_to().next().map(|_| &no_arbiters);
+        let sets = own.iter().chain(newer).chain(unreachable);
+        servers.quorum(configured.into_iter().chain(sets.map(Some)))
+    }
+
+    /// Handles a change of the process group.
+    pub(in crate::client) fn on_group(&mut self, members: BTreeSet<NodeId>) {
+        self.group = Some(Channel::default());
+        self.consensus.set_together(members);
+    }
+
+    /// Handles the announcement of another node.
+    pub(in crate::client) fn on_text(&mut self, node: NodeId, text: &[u8]) {
+        if let Some(announcement) = Announcement::from_text(text) {
+            self.consensus.hear(node, announcement);
+        }
+    }
+
+    /// Plans to count the arbiters in corosync.conf, because an administrator has confirmed that the absent nodes do not serve.
+    pub(in crate::client) fn take_over(&mut self) {
+        // An absent node may have got its vote from the old arbiters just before they were lost.
+        let lease = vote_times::silent(self.consensus.longest_heartbeat());
+        self.take_over_at = self.lost_since.map(|since| since.after(lease));
+        self.consensus.stop_yielding();
     }
 
     /// Handles a message of the relay.
@@ -117,18 +146,12 @@ impl Agreeing {
                         self.consensus.expect_new_numbers(node);
                     }
                 }
-                Some(text) => {
-                    if let Some(announcement) = Announcement::from_text(text) {
-                        self.consensus.hear(node, announcement);
-                    }
-                }
+                Some(text) => self.on_text(node, text),
                 None => self.consensus.note_silent(node),
             }
         }
         if relay.take_over {
-            // An absent node may have got its vote from the old arbiters just before they were lost.
-            let lease = vote_times::silent(self.consensus.longest_heartbeat());
-            self.take_over_at = self.lost_since.map(|since| since.after(lease));
+            self.take_over();
         }
     }
 
@@ -146,6 +169,7 @@ impl Agreeing {
         else {
             return;
         };
+        self.cannot_store = !is_stored;
         if is_stored {
             // If the old arbiters have returned meanwhile, the old agreement is stored again.
             if !is_take_over || self.lost_since.is_some() {
@@ -165,11 +189,20 @@ impl Agreeing {
         let mut own = Announcement {
             nodes: config.nodes.ids().collect(),
             wanted: servers.wanted().map(|(arbiter, _)| arbiter).collect(),
-            is_ready: true,
+            // Without a server's identity, the first agreement would count any server with this name.
+            is_ready: !old.agreement.sets.is_empty() || !self.channels.is_empty(),
             has_agreed_arbiters: true,
             heartbeat: config.heartbeat,
+            cannot_store: self.cannot_store,
+            cluster: config.cluster_name.to_string(),
+            runs: BTreeSet::new(),
             ..old.clone()
         };
+        if self.consensus.may_be_judged_apart() {
+            // By then, the other nodes have noticed a restart of the same server.
+            let age = vote_times::silent(self.consensus.longest_heartbeat());
+            own.runs = servers.runs(age, turn.now).unwrap_or_default();
+        }
         // While the agreement is as in corosync.conf, the state of the connections does not matter to others.
         if !own.counts_wanted() {
             let quorum = self.quorum(servers);
@@ -197,9 +230,9 @@ impl Agreeing {
                 self.store = Store::Idle;
             }
         }
-        // Without a server's identity, the first agreement would count any server with this name.
         let own = self.consensus.own();
-        for (server, channel) in &mut self.channels {
+        let group = self.group.iter_mut().map(|one| (&PROCESS_GROUP, one));
+        for (server, channel) in self.channels.iter_mut().chain(group) {
             if channel.told.replace(own.number) != Some(own.number) {
                 let relay = Relay {
                     text: Some(own.to_text()),
@@ -215,7 +248,9 @@ impl Agreeing {
             let state = self
                 .consensus
                 .to_store(take_over.or_else(|| self.consensus.next()));
-            if !state.is_same(&self.stored) {
+            if state.is_same(&self.stored) {
+                self.cannot_store = false;
+            } else {
                 turn.act(Action::StoreAgreement(state.clone()));
                 self.store = Store::Writing {
                     state,
@@ -229,5 +264,5 @@ impl Agreeing {
     }
 }
 
-/// Interval between announcements while the nodes do not agree. The servers may have discarded one.
+/// Interval between announcements while the nodes do not agree. A server or corosync may have discarded one.
 const REPEAT_INTERVAL: Millis = Millis(10_000);

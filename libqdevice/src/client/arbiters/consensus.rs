@@ -10,7 +10,7 @@
 //! - A node stores only one agreement for each step. So it does not matter which node takes the step, or whether several do.
 //!
 //! Before the first agreement, and while a node takes no part, each node counts the arbiters in its corosync.conf. This is
-//! what nodes of earlier releases do.
+//! what nodes of earlier releases do. If those turn out to be different servers, the list of the lowest node counts.
 
 use crate::base::{Millis, NodeId};
 use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
@@ -30,6 +30,9 @@ pub(in crate::client) struct Consensus {
     silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
+    /// Members of the process group. Their announcements are current.
+    together: BTreeSet<NodeId>,
+    yields_to: BTreeSet<NodeId>,
 }
 
 /// Part of the agreement that a node stores in a file.
@@ -40,12 +43,16 @@ pub struct StoredAgreement {
     pub number: u64,
     /// Last known heartbeat intervals of the other nodes.
     pub heartbeats: BTreeMap<NodeId, Millis>,
+    /// Lower nodes that get a vote under another cluster name. This node then casts none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub yields_to: BTreeSet<NodeId>,
 }
 
 impl StoredAgreement {
     /// Whether both differ at most in the number of announcements.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.agreement == other.agreement && self.heartbeats == other.heartbeats
+        (&self.agreement, &self.heartbeats, &self.yields_to)
+            == (&other.agreement, &other.heartbeats, &other.yields_to)
     }
 }
 
@@ -63,6 +70,8 @@ impl Consensus {
             heard: BTreeMap::new(),
             silent: BTreeSet::new(),
             heartbeats: stored.heartbeats,
+            together: BTreeSet::new(),
+            yields_to: stored.yields_to,
         }
     }
 
@@ -71,9 +80,36 @@ impl Consensus {
         &self.own
     }
 
+    /// Returns the latest announcement of a node, which may be this one.
+    pub(in crate::client) fn announcement(&self, node: NodeId) -> Option<&Announcement> {
+        let own = (node == self.node).then_some(&self.own);
+        own.or(self.heard.get(&node))
+    }
+
     /// Returns the connected nodes that take no part.
     pub(in crate::client) const fn silent(&self) -> &BTreeSet<NodeId> {
         &self.silent
+    }
+
+    /// Returns the lower nodes that get a vote under another cluster name.
+    pub(in crate::client) fn yields_to(&self) -> impl Iterator<Item = &NodeId> {
+        self.yields_to.intersection(&self.own.nodes)
+    }
+
+    pub(super) fn stop_yielding(&mut self) {
+        self.yields_to.clear();
+    }
+
+    fn has_other_name(&self, one: &Announcement) -> bool {
+        !one.cluster.is_empty() && one.cluster != self.own.cluster
+    }
+
+    /// Whether another node may get its vote from servers that do not know of this one.
+    pub(super) fn may_be_judged_apart(&self) -> bool {
+        let is_open = self.own.agreement.sets.is_empty();
+        self.others().any(|one| {
+            self.has_other_name(one) || is_open && !is_same(&one.wanted, &self.own.wanted)
+        })
     }
 
     /// Returns the announcements of the other configured nodes.
@@ -110,6 +146,7 @@ impl Consensus {
             agreement: next.unwrap_or_else(|| self.own.agreement.clone()),
             number: self.own.number,
             heartbeats: self.heartbeats.clone(),
+            yields_to: self.yields_to.clone(),
         }
     }
 
@@ -118,6 +155,11 @@ impl Consensus {
         let known = self.heard.get(&node);
         if node == self.node || known.is_some_and(|known| known.number >= announcement.number) {
             return;
+        }
+        if !self.has_other_name(&announcement) {
+            self.yields_to.remove(&node);
+        } else if node < self.node && !announcement.runs.is_empty() {
+            self.yields_to.insert(node);
         }
         self.silent.remove(&node);
         self.heartbeats.insert(node, announcement.heartbeat);
@@ -129,6 +171,16 @@ impl Consensus {
         if let Some(known) = self.heard.get_mut(&node) {
             known.number = 0;
         }
+    }
+
+    /// Handles a change of the process group. Each member announces itself again.
+    pub(super) fn set_together(&mut self, members: BTreeSet<NodeId>) {
+        let heard = self.heard.iter_mut();
+        for (_, known) in heard.filter(|(node, _)| members.contains(node)) {
+            known.number = 0;
+            known.runs.clear();
+        }
+        self.together = members;
     }
 
     /// Handles a connected node that takes no part.
@@ -153,9 +205,25 @@ impl Consensus {
 
     /// Returns the newest agreement of another node, if this node has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
-        let newest = self.others().map(|one| &one.agreement);
+        let newest = self.others().filter(|one| !self.refuses(one));
+        let newest = newest.map(|one| &one.agreement);
         let newest = newest.max_by_key(|agreement| agreement.number());
         newest.filter(|newest| newest.number() > self.own.agreement.number())
+    }
+
+    /// Whether a node has begun a change that this one does not want. It may be a clone that has the consent of another clone.
+    ///
+    /// That step still counts this node's set, and cannot be completed without this node. So it is safe not to follow.
+    fn refuses(&self, one: &Announcement) -> bool {
+        let (current, next) = (&self.own.agreement, &one.agreement);
+        let ([agreed], [old, new]) = (&current.sets[..], &next.sets[..]) else {
+            return false;
+        };
+        let is_wanted = |set| is_same(set, &self.own.wanted);
+        next.number() == (current.take_overs, current.step.saturating_add(1))
+            && old == agreed
+            && !is_wanted(new)
+            && !is_wanted(&one.wanted)
     }
 
     /// Returns the agreement that this node must store next. `None` if it keeps the current one.
@@ -196,8 +264,8 @@ impl Consensus {
         let wanted = wanted_by(&all);
         match &current.sets[..] {
             // A node that is still alone may not have the final list.
-            [] => wanted
-                .filter(|_| all.len() > 1)
+            [] => (wanted.or_else(|| self.wanted_by_lowest(&all)))
+                .filter(|_| all.len() > 1 && all.iter().all(|one| one.is_ready))
                 .map(|wanted| step(vec![wanted])),
             [.., _, new] => Some(step(vec![new.clone()])),
             [agreed] => {
@@ -213,6 +281,14 @@ impl Consensus {
                 (!current.former.is_empty()).then(|| step(vec![agreed.clone()]))
             }
         }
+    }
+
+    /// Returns the arbiters of the lowest node, if the lists differ in more than the names of the servers.
+    fn wanted_by_lowest(&self, all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
+        let runs: BTreeSet<_> = all.iter().map(|one| &one.runs).collect();
+        let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
+        let lowest = self.announcement(*self.own.nodes.first()?)?;
+        (are_apart && self.own.nodes.is_subset(&self.together)).then(|| lowest.wanted.clone())
     }
 
     /// Whether all nodes that can be heard have stored the agreement and want no other one.
@@ -240,9 +316,9 @@ impl Consensus {
         if self.own.counts_wanted() {
             return Vec::new();
         }
-        let reason = |node: &NodeId| match self.heard.get(node) {
-            _ if *node == self.node => (!self.own.is_ready).then_some(AwaitedFor::NewServers),
+        let reason = |node: &NodeId| match self.announcement(*node) {
             None => Some(AwaitedFor::Connection),
+            Some(one) if one.cannot_store => Some(AwaitedFor::Disk),
             Some(one) if !is_same(&one.wanted, &self.own.wanted) => Some(AwaitedFor::Configuration),
             Some(one) => (!one.is_ready).then_some(AwaitedFor::NewServers),
         };

@@ -4,7 +4,7 @@
 //! the new one counts, or the other way round.
 
 use super::quorum::Quorum;
-use crate::base::{Millis, Vote, VoteReason};
+use crate::base::{Millis, Time, Vote, VoteReason};
 use crate::client::link::ServerLink;
 use crate::client::reason::Next;
 use crate::client::turn::Turn;
@@ -77,6 +77,16 @@ impl Servers {
             );
             (Arbiter { host, id }, connected)
         })
+    }
+
+    /// Returns the numbers of the server processes in corosync.conf. `None` unless all have been connected for `age`.
+    pub(super) fn runs(&self, age: Millis, now: Time) -> Option<BTreeSet<u64>> {
+        let run = |(_, server): (Arbiter, usize)| {
+            let session = self[server].session()?;
+            let is_old = session.running_since()?.after(age) <= now;
+            session.server().run.filter(|_| is_old)
+        };
+        self.wanted().map(run).collect()
     }
 
     /// Returns the other names of the servers, each with the name that has the connection.

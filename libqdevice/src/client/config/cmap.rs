@@ -37,13 +37,14 @@ pub struct CmapSnapshot {
 
 impl CmapSnapshot {
     /// Prefixes of the keys that the client reads.
-    pub const PREFIXES: [&str; 8] = [
+    pub const PREFIXES: [&str; 9] = [
         "logging.",
         "nodelist.",
         "quorum.device.",
         "quorum.wait_for_all",
         "runtime.config.totem.consensus",
         "runtime.config.totem.token",
+        "runtime.members.",
         "runtime.votequorum.",
         "totem.",
     ];

@@ -1,187 +1,11 @@
 //! The part of a node in the agreement on the servers.
 
-use crate::base::{NodeId, NodeList, Time, TlsSupport, Vote};
-use crate::client::tests::harness::{
-    RING, config_with_servers, init_reply, node, preinit_reply, vote_info,
-};
-use crate::client::{self, Action, Corosync, Event, Link, LinkFault, StartFacts, StoredAgreement};
+use super::agreeing_node::{Node, agreed_on, set};
+use super::harness::{RING, init_reply};
+use crate::base::{NodeId, NodeList, Time, Vote};
+use crate::client::{Action, Corosync, Event, Link, LinkFault, StoredAgreement};
 use crate::report::ConnectionState;
-use crate::wire::{
-    Agreement, Announcement, Arbiter, Message, MsgType, OptType, Relay, ReplyErrorCode,
-};
-use std::collections::BTreeSet;
-
-/// Node 1 of two nodes, and what it has stored.
-struct Node {
-    servers: client::Node,
-    stored: StoredAgreement,
-    now: u64,
-    /// Number of the other node's last announcement.
-    number: u64,
-    is_disk_full: bool,
-    /// Texts for the other node, with the indexes of the servers.
-    texts: Vec<(usize, Announcement)>,
-    votes: Vec<bool>,
-    /// Sequence number of the last message.
-    seq: u32,
-}
-
-impl Node {
-    /// Starts the node with these names in corosync.conf.
-    fn new(hosts: &[&str], stored: StoredAgreement) -> Self {
-        let servers = node(config_with_servers(hosts), StartFacts::default(), 7);
-        let servers = servers.agreeing(stored.clone(), 1_000);
-        let mut node = Self {
-            servers,
-            stored,
-            now: 1_000,
-            number: 1_000,
-            is_disk_full: false,
-            texts: Vec::new(),
-            votes: Vec::new(),
-            seq: 0,
-        };
-        let nodes = NodeList::of_ids([1]);
-        node.handle(Event::Corosync(Corosync::Membership { ring: RING, nodes }));
-        node
-    }
-
-    fn handle(&mut self, event: Event) {
-        let mut out = Vec::new();
-        let now = Time::from_millis(self.now);
-        self.servers.handle(now, event, &mut out);
-        self.perform(out);
-    }
-
-    fn link(&mut self, server: usize, link: Link) {
-        let mut out = Vec::new();
-        let now = Time::from_millis(self.now);
-        self.servers.handle_link(now, server, link, &mut out);
-        self.perform(out);
-    }
-
-    fn receive(&mut self, server: usize, message: Message) {
-        self.link(server, Link::Received(Ok(message)));
-    }
-
-    fn perform(&mut self, actions: Vec<(usize, Action)>) {
-        let mut storing = None;
-        for (server, action) in actions {
-            match action {
-                Action::StoreAgreement(state) => storing = Some(state),
-                Action::Confirm(Message::Relay(relay)) => {
-                    let text = relay.text.unwrap();
-                    let text = Announcement::from_text(&text).unwrap();
-                    assert_eq!(text.agreement, self.stored.agreement, "not stored");
-                    self.texts.push((server, text));
-                }
-                Action::Cast { vote, .. } => self.votes.push(vote),
-                Action::Send(message) => self.seq = message.seq().unwrap_or(self.seq),
-                Action::Connect
-                | Action::StartTls
-                | Action::Confirm(_)
-                | Action::SendGoodbye(_)
-                | Action::Limit { .. }
-                | Action::Disconnect
-                | Action::RunHeuristics { .. }
-                | Action::LeaveVote(_)
-                | Action::RememberServer(_)
-                | Action::Ready
-                | Action::Tell(_)
-                | Action::Exit { .. } => {}
-            }
-        }
-        if let Some(state) = storing {
-            if !self.is_disk_full {
-                self.stored = state;
-            }
-            self.handle(Event::AgreementStored(!self.is_disk_full));
-        }
-    }
-
-    fn connect(&mut self, server: usize, id: u64) {
-        self.start_handshake(server, 0);
-        let server_id = Relay {
-            server: Some(id),
-            ..Relay::default()
-        };
-        self.receive(server, Message::Relay(server_id));
-    }
-
-    /// Connects until the INIT reply, which has this error code.
-    fn start_handshake(&mut self, server: usize, error: u16) {
-        self.wait(1_000);
-        self.link(server, Link::Up);
-        self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
-        let mut accepted = init_reply(self.seq);
-        let options = accepted.supported_options.as_mut().unwrap();
-        options.push(OptType::Lease.number());
-        let messages = accepted.supported_messages.as_mut().unwrap();
-        messages.push(MsgType::Relay.number());
-        (accepted.error, accepted.run) = (Some(error), Some(9));
-        self.receive(server, Message::InitReply(accepted));
-    }
-
-    fn wait(&mut self, millis: u64) {
-        self.now += millis;
-        let mut out = Vec::new();
-        self.servers
-            .handle_timeout(Time::from_millis(self.now), &mut out);
-        self.perform(out);
-    }
-
-    fn vote(&mut self, server: usize, vote: Vote) {
-        self.receive(server, vote_info(1, vote, RING));
-    }
-
-    /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this node.
-    fn hear(&mut self, server: usize, hosts: &[(&str, u64)]) {
-        let agreement = self.stored.agreement.clone();
-        self.hear_agreement(server, hosts, agreement);
-    }
-
-    fn hear_agreement(&mut self, server: usize, hosts: &[(&str, u64)], agreement: Agreement) {
-        self.number += 1;
-        let announcement = Announcement {
-            number: self.number,
-            nodes: [NodeId(1), NodeId(2)].into(),
-            wanted: set(hosts),
-            is_ready: true,
-            agreement,
-            ..Announcement::default()
-        };
-        let relay = Relay {
-            node: Some(NodeId(2)),
-            text: Some(announcement.to_text()),
-            ..Relay::default()
-        };
-        self.receive(server, Message::Relay(relay));
-    }
-
-    fn sets(&self) -> &[BTreeSet<Arbiter>] {
-        &self.stored.agreement.sets
-    }
-}
-
-fn set(hosts: &[(&str, u64)]) -> BTreeSet<Arbiter> {
-    let arbiter = |(host, id): &(&str, u64)| Arbiter {
-        host: (*host).to_owned(),
-        id: Some(*id),
-    };
-    hosts.iter().map(arbiter).collect()
-}
-
-fn agreed_on(sets: &[&[(&str, u64)]]) -> StoredAgreement {
-    let agreement = Agreement {
-        step: 1,
-        sets: sets.iter().map(|hosts| set(hosts)).collect(),
-        ..Agreement::default()
-    };
-    StoredAgreement {
-        agreement,
-        ..StoredAgreement::default()
-    }
-}
+use crate::wire::{Message, Relay, ReplyErrorCode};
 
 #[test]
 fn nodes_with_one_arbiter_agree_at_once() {
@@ -460,4 +284,30 @@ fn take_over_waits_for_lease_after_start() {
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
     node.wait(1);
     assert_eq!(node.sets(), [set(&[("new", 6)])]);
+}
+
+/// A clone of node 2 changes to another arbiter, together with a clone of this node.
+#[test]
+fn unwanted_change_is_not_followed() {
+    let (old, new) = ([("a", 5)], [("b", 6)]);
+    let mut node = Node::new(&["a"], agreed_on(&[&old]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    let mut next = agreed_on(&[&old, &new]).agreement;
+    next.step = 2;
+    node.hear_agreement(0, &new, next.clone());
+    assert_eq!(node.sets(), [set(&old)]);
+    assert_eq!(node.votes.last(), Some(&true));
+    // The real node 2 has begun the change before corosync.conf was set back.
+    node.hear_agreement(0, &old, next);
+    assert!(node.stored.agreement.step >= 2);
+}
+
+#[test]
+fn take_over_needs_no_server() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.wait(1_000);
+    node.wait(20_000);
+    node.handle(Event::TakeOver);
+    assert!(node.stored.agreement.hosts().eq(["new", "old"]));
 }

@@ -5,7 +5,9 @@ use crate::base::{
 use crate::client::tests::harness::{
     Bench, RING, config, config_with_heuristics, init_reply, init_reply_without, preinit_reply,
 };
-use crate::client::{Action, ClientConfig, HeuristicsMode, Link, LinkFault, Next, Notice, Reason};
+use crate::client::{
+    Action, ClientConfig, Corosync, HeuristicsMode, Link, LinkFault, Next, Notice, Reason,
+};
 use crate::wire::{
     Init, InitReply, Message, MsgType, NodeListKind, NodeListReport, OptType, Options, Plain,
     PreInit, PreInitReply,
@@ -314,20 +316,28 @@ fn accepts_server_without_heuristics_when_off() {
 }
 
 #[test]
-fn failed_connect_waits_for_connect_timeout() {
-    let mut bench = Bench::connecting();
-    bench.link(Link::Down(LinkFault::ConnectFailed(
-        "(111): Connection refused".into(),
-    )));
-    let notices: Vec<_> = bench.notices().iter().map(ToString::to_string).collect();
-    assert_eq!(
-        notices,
-        ["Can't connect to qnetd host. (111): Connection refused"]
-    );
-    bench.wait(7_999);
-    assert!(!bench.actions().contains(&Action::Connect));
-    bench.wait(1);
-    assert_eq!(bench.actions(), [Action::Disconnect, Action::Connect]);
+fn failed_connect_waits_only_with_quorum() {
+    for (quorate, delay) in [(Quorate::Yes, 8_000), (Quorate::No, 1_000)] {
+        let mut bench = Bench::connecting();
+        let nodes = NodeList::of_ids([1, 2]);
+        bench.corosync(Corosync::Quorum { quorate, nodes });
+        bench.link(Link::Down(LinkFault::ConnectFailed(
+            "(111): Connection refused".into(),
+        )));
+        let notices: Vec<_> = bench.notices().iter().map(ToString::to_string).collect();
+        assert_eq!(
+            notices,
+            ["Can't connect to qnetd host. (111): Connection refused"]
+        );
+        bench.wait(delay - 1);
+        assert!(!bench.actions().contains(&Action::Connect));
+        bench.wait(1);
+        assert!(
+            bench
+                .actions()
+                .ends_with(&[Action::Disconnect, Action::Connect])
+        );
+    }
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Tests of the whole client, one file for each subject.
 
+mod agreeing_node;
 mod agreement;
 mod casting;
 mod disconnect;
+mod group;
 mod handshake;
 pub(super) mod harness;
 mod heartbeat;

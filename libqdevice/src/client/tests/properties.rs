@@ -178,6 +178,7 @@ impl World {
                 | Action::RunHeuristics { .. }
                 | Action::Ready
                 | Action::RememberServer(_)
+                | Action::ForgetServers
                 | Action::StoreAgreement(_)
                 | Action::Tell(_) => {}
             }

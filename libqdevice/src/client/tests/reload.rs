@@ -200,7 +200,7 @@ fn removed_device_ends_daemon_successfully() {
         ring: RING,
         vote: false
     }));
-    assert_eq!(actions.last(), Some(&Action::Exit { ok: true }));
+    assert!(actions.ends_with(&[Action::ForgetServers, Action::Exit { ok: true }]));
 }
 
 #[test]

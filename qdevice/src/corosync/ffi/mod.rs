@@ -1,4 +1,4 @@
-//! Bindings to libvotequorum and libcmap, loaded at run time. All `unsafe` code of this program is here.
+//! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this program is here.
 //!
 //! Threads, retries and the meaning of notifications are handled by the callers. The types have safe methods,
 //! because:
@@ -8,13 +8,15 @@
 //! - No Rust pointer is stored by corosync. Callbacks run inside `dispatch`, on the calling thread. They
 //!   append a copy to a thread-local queue, which `dispatch` returns.
 //!
-//! [C: votequorum.h, cmap.h; ABI of corosync 3]
+//! [C: votequorum.h, cmap.h, cpg.h; ABI of corosync 3]
 
 mod cmap;
+mod cpg;
 mod nameless;
 mod votequorum;
 
 pub use cmap::{Cmap, Track};
+pub use cpg::Cpg;
 pub use nameless::NamelessDevice;
 pub use votequorum::{Info, Votequorum};
 
@@ -55,7 +57,7 @@ macro_rules! library {
                 let library = unsafe { libloading::Library::new(std::ffi::OsStr::new($file)) }.map_err(fault)?;
                 let functions = Self { $(
                     // SAFETY: the symbol is a function with this signature in every library with this soname
-                    // (votequorum.h, cmap.h). The library is never closed, see below.
+                    // (votequorum.h, cmap.h, cpg.h). The library is never closed, see below.
                     $field: *unsafe {
                         library.get::<unsafe extern "C" fn($($arg),*) -> std::ffi::c_int>($symbol)
                     }.map_err(fault)?,
@@ -74,7 +76,7 @@ macro_rules! library {
 }
 use library;
 
-/// Why connecting to votequorum or cmap failed.
+/// Why connecting to a service of corosync failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectFault {
     #[error(transparent)]
@@ -107,6 +109,19 @@ fn dispatched<T>(code: c_int, collected: Vec<T>) -> Result<Vec<T>, CsError> {
         Ok(()) | Err(CsError::TRY_AGAIN) => Ok(collected),
         Err(error) => Err(error),
     }
+}
+
+/// Returns a C array as a slice. A null pointer is an empty slice.
+///
+/// # Safety
+///
+/// Unless it is null, `first` points to `count` entries that live for `'a`.
+unsafe fn entries<'a, T>(first: *const T, count: usize) -> &'a [T] {
+    if first.is_null() || count == 0 {
+        return &[];
+    }
+    // SAFETY: the caller guarantees the entries.
+    unsafe { std::slice::from_raw_parts(first, count) }
 }
 
 /// Returns the text in a buffer, up to the first NUL or the end.

@@ -1,4 +1,6 @@
-use super::{ConnectFault, DISPATCH_ALL, LoadFault, borrowed_fd, dispatched, library, text_of};
+use super::{
+    ConnectFault, DISPATCH_ALL, LoadFault, borrowed_fd, dispatched, entries, library, text_of,
+};
 use crate::corosync::{CsError, Event};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId};
 use std::cell::RefCell;
@@ -237,7 +239,7 @@ fn push(event: Event) {
 
 unsafe extern "C" fn on_quorum(_: u64, _: u64, quorate: u32, count: u32, nodes: *const RawNode) {
     // SAFETY: votequorum passes `count` entries that live until this function returns.
-    let nodes = unsafe { entries(nodes, count) };
+    let nodes = unsafe { entries(nodes, count as usize) };
     let entry = |node: &RawNode| NodeInfo {
         state: state_of(node.state),
         ..NodeId(node.id).into()
@@ -258,24 +260,11 @@ unsafe extern "C" fn on_expected_votes(_: u64, _: u64, votes: u32) {
 
 unsafe extern "C" fn on_nodes(_: u64, _: u64, ring: RawRing, count: u32, nodes: *const u32) {
     // SAFETY: votequorum passes `count` entries that live until this function returns.
-    let nodes = unsafe { entries(nodes, count) };
+    let nodes = unsafe { entries(nodes, count as usize) };
     push(Event::Membership {
         ring: RingId::new(ring.node, ring.seq),
         nodes: NodeList::of_ids(nodes.iter().copied()),
     });
-}
-
-/// Returns a C array as a slice. A null pointer is an empty slice.
-///
-/// # Safety
-///
-/// Unless it is null, `first` points to `count` entries that live for `'a`.
-unsafe fn entries<'a, T>(first: *const T, count: u32) -> &'a [T] {
-    if first.is_null() || count == 0 {
-        return &[];
-    }
-    // SAFETY: the caller guarantees the entries; a 32-bit count fits into `usize`.
-    unsafe { std::slice::from_raw_parts(first, count as usize) }
 }
 
 /// Returns the text as `corosync-quorumtool` can print it: with a final NUL, and not too long for votequorum.

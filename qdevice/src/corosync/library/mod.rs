@@ -1,9 +1,10 @@
 //! The corosync running on this machine.
 //!
-//! The connections to votequorum and to cmap have a thread each. cmap does not reply during a
+//! The connections to votequorum, to cmap and to the process group have a thread each. cmap does not reply during a
 //! membership change, which in turn waits for our vote. So the vote must not wait for cmap.
 
 mod cmap;
+mod group;
 mod thread;
 mod votequorum;
 
@@ -13,6 +14,7 @@ use super::{
     Registration, Service,
 };
 use cmap::CmapClient;
+use group::GroupClient;
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, VoteFacts};
 use std::ffi::CString;
@@ -26,6 +28,7 @@ use votequorum::VotequorumClient;
 pub struct Library {
     votequorum: ConnectionThread<VotequorumClient>,
     cmap: ConnectionThread<CmapClient>,
+    group: ConnectionThread<GroupClient>,
     events: UnboundedReceiver<Event>,
     retries: u32,
     /// Result of the last [`Corosync::cast_again`], until it is read.
@@ -49,8 +52,10 @@ impl Library {
                 VotequorumClient::new(sender.clone()),
             )
             .map_err(failed(Service::Votequorum))?,
-            cmap: ConnectionThread::start("cmap", CmapClient::new(sender))
+            cmap: ConnectionThread::start("cmap", CmapClient::new(sender.clone()))
                 .map_err(failed(Service::Cmap))?,
+            group: ConnectionThread::start("cpg", GroupClient::new(sender))
+                .map_err(failed(Service::Cpg))?,
             events,
             retries,
             repeated_cast: None,
@@ -161,8 +166,16 @@ impl Corosync for Library {
         }
     }
 
+    fn join_group(&mut self) {
+        drop(self.group.submit(GroupClient::join));
+    }
+
+    fn announce(&mut self, text: Vec<u8>) {
+        drop(self.group.submit(move |client| client.send(&text)));
+    }
+
     async fn next_event(&mut self) -> Event {
-        // The channel closes when both threads have ended.
+        // The channel closes when all threads have ended.
         self.events
             .recv()
             .await

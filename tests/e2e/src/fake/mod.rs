@@ -177,6 +177,11 @@ impl Corosync for FakeCorosync {
         }
     }
 
+    /// Each fake stands alone, as if libcpg were missing.
+    fn join_group(&mut self) {}
+
+    fn announce(&mut self, _: Vec<u8>) {}
+
     async fn next_event(&mut self) -> Event {
         loop {
             if let Some(event) = self.events.pop_front() {

@@ -1,0 +1,201 @@
+//! A node that takes part in the agreement, for tests.
+
+use crate::base::{NodeId, NodeList, Time, TlsSupport, Vote};
+use crate::client::tests::harness::{
+    RING, config_with_servers, init_reply, node, preinit_reply, vote_info,
+};
+use crate::client::{
+    self, Action, ClientConfig, Corosync, Event, Link, StartFacts, StoredAgreement,
+};
+use crate::wire::{Agreement, Announcement, Arbiter, Echo, Message, MsgType, OptType, Relay};
+use std::collections::BTreeSet;
+
+/// Node 1 of two nodes, and what it has stored.
+pub(super) struct Node {
+    pub(super) servers: client::Node,
+    pub(super) stored: StoredAgreement,
+    pub(super) now: u64,
+    /// Number of the other node's last announcement.
+    pub(super) number: u64,
+    pub(super) is_disk_full: bool,
+    /// Texts for the other node, with the indexes of the servers.
+    pub(super) texts: Vec<(usize, Announcement)>,
+    pub(super) votes: Vec<bool>,
+    /// Sequence number of the last message.
+    seq: u32,
+}
+
+impl Node {
+    /// Starts the node with these names in corosync.conf.
+    pub(super) fn new(hosts: &[&str], stored: StoredAgreement) -> Self {
+        Self::with(config_with_servers(hosts), stored)
+    }
+
+    pub(super) fn with(config: ClientConfig, stored: StoredAgreement) -> Self {
+        let servers = node(config, StartFacts::default(), 7);
+        let servers = servers.agreeing(stored.clone(), 1_000);
+        let mut node = Self {
+            servers,
+            stored,
+            now: 1_000,
+            number: 1_000,
+            is_disk_full: false,
+            texts: Vec::new(),
+            votes: Vec::new(),
+            seq: 0,
+        };
+        let nodes = NodeList::of_ids([1]);
+        node.handle(Event::Corosync(Corosync::Membership { ring: RING, nodes }));
+        node
+    }
+
+    pub(super) fn handle(&mut self, event: Event) {
+        let mut out = Vec::new();
+        let now = Time::from_millis(self.now);
+        self.servers.handle(now, event, &mut out);
+        self.perform(out);
+    }
+
+    pub(super) fn link(&mut self, server: usize, link: Link) {
+        let mut out = Vec::new();
+        let now = Time::from_millis(self.now);
+        self.servers.handle_link(now, server, link, &mut out);
+        self.perform(out);
+    }
+
+    pub(super) fn receive(&mut self, server: usize, message: Message) {
+        self.link(server, Link::Received(Ok(message)));
+    }
+
+    fn perform(&mut self, actions: Vec<(usize, Action)>) {
+        let mut storing = None;
+        for (server, action) in actions {
+            match action {
+                Action::StoreAgreement(state) => storing = Some(state),
+                Action::Confirm(Message::Relay(relay)) => {
+                    let text = relay.text.unwrap();
+                    let text = Announcement::from_text(&text).unwrap();
+                    assert_eq!(text.agreement, self.stored.agreement, "not stored");
+                    self.texts.push((server, text));
+                }
+                Action::Cast { vote, .. } => self.votes.push(vote),
+                Action::Send(message) => self.seq = message.seq().unwrap_or(self.seq),
+                Action::Connect
+                | Action::StartTls
+                | Action::Confirm(_)
+                | Action::SendGoodbye(_)
+                | Action::Limit { .. }
+                | Action::Disconnect
+                | Action::RunHeuristics { .. }
+                | Action::LeaveVote(_)
+                | Action::RememberServer(_)
+                | Action::ForgetServers
+                | Action::Ready
+                | Action::Tell(_)
+                | Action::Exit { .. } => {}
+            }
+        }
+        if let Some(state) = storing {
+            if !self.is_disk_full {
+                self.stored = state;
+            }
+            self.handle(Event::AgreementStored(!self.is_disk_full));
+        }
+    }
+
+    pub(super) fn connect(&mut self, server: usize, id: u64) {
+        self.start_handshake(server, 0);
+        let server_id = Relay {
+            server: Some(id),
+            ..Relay::default()
+        };
+        self.receive(server, Message::Relay(server_id));
+    }
+
+    /// Connects until the INIT reply, which has this error code.
+    pub(super) fn start_handshake(&mut self, server: usize, error: u16) {
+        self.wait(1_000);
+        self.link(server, Link::Up);
+        self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
+        let mut accepted = init_reply(self.seq);
+        let options = accepted.supported_options.as_mut().unwrap();
+        options.push(OptType::Lease.number());
+        let messages = accepted.supported_messages.as_mut().unwrap();
+        messages.push(MsgType::Relay.number());
+        (accepted.error, accepted.run) = (Some(error), Some(9));
+        self.receive(server, Message::InitReply(accepted));
+    }
+
+    pub(super) fn wait(&mut self, millis: u64) {
+        self.now += millis;
+        let mut out = Vec::new();
+        self.servers
+            .handle_timeout(Time::from_millis(self.now), &mut out);
+        self.perform(out);
+    }
+
+    /// Waits, and answers the echo requests to the first server meanwhile.
+    pub(super) fn stay_connected(&mut self, seconds: u32) {
+        for _ in 0..seconds {
+            self.wait(1_000);
+            self.receive(0, Message::EchoReply(Echo::new(self.seq)));
+        }
+    }
+
+    pub(super) fn vote(&mut self, server: usize, vote: Vote) {
+        self.receive(server, vote_info(1, vote, RING));
+    }
+
+    /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this node.
+    pub(super) fn hear(&mut self, server: usize, hosts: &[(&str, u64)]) {
+        let agreement = self.stored.agreement.clone();
+        self.hear_agreement(server, hosts, agreement);
+    }
+
+    pub(super) fn hear_agreement(
+        &mut self,
+        server: usize,
+        hosts: &[(&str, u64)],
+        agreement: Agreement,
+    ) {
+        self.number += 1;
+        let announcement = Announcement {
+            number: self.number,
+            nodes: [NodeId(1), NodeId(2)].into(),
+            wanted: set(hosts),
+            is_ready: true,
+            agreement,
+            ..Announcement::default()
+        };
+        let relay = Relay {
+            node: Some(NodeId(2)),
+            text: Some(announcement.to_text()),
+            ..Relay::default()
+        };
+        self.receive(server, Message::Relay(relay));
+    }
+
+    pub(super) fn sets(&self) -> &[BTreeSet<Arbiter>] {
+        &self.stored.agreement.sets
+    }
+}
+
+pub(super) fn set(hosts: &[(&str, u64)]) -> BTreeSet<Arbiter> {
+    let arbiter = |(host, id): &(&str, u64)| Arbiter {
+        host: (*host).to_owned(),
+        id: Some(*id),
+    };
+    hosts.iter().map(arbiter).collect()
+}
+
+pub(super) fn agreed_on(sets: &[&[(&str, u64)]]) -> StoredAgreement {
+    let agreement = Agreement {
+        step: 1,
+        sets: sets.iter().map(|hosts| set(hosts)).collect(),
+        ..Agreement::default()
+    };
+    StoredAgreement {
+        agreement,
+        ..StoredAgreement::default()
+    }
+}

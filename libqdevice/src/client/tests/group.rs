@@ -1,0 +1,127 @@
+//! The agreement through the process group of corosync.
+
+use super::agreeing_node::{Node, agreed_on, set};
+use super::harness::config_with_servers;
+use crate::base::{NodeId, Vote};
+use crate::client::{Corosync, Event, PROCESS_GROUP, StoredAgreement};
+use crate::report::{AwaitedFor, AwaitedNode};
+use crate::wire::Announcement;
+
+fn join(node: &mut Node, members: &[u32]) {
+    let members = members.iter().copied().map(NodeId).collect();
+    node.handle(Event::Corosync(Corosync::Group(members)));
+}
+
+/// Lets the other node announce the same as this one, but for a change.
+fn hear(node: &mut Node, change: impl FnOnce(&mut Announcement)) {
+    let mut texts = node.texts.iter();
+    let own = texts.rfind(|(server, _)| *server == PROCESS_GROUP).unwrap();
+    node.number += 1;
+    let mut announcement = Announcement {
+        number: node.number,
+        ..own.1.clone()
+    };
+    change(&mut announcement);
+    let other = NodeId(3 - node.servers.config().node.0);
+    let text = announcement.to_text();
+    node.handle(Event::Corosync(Corosync::Announced { node: other, text }));
+}
+
+/// Returns node 2, which has had the vote of server `b` for this many seconds. The number of the server process is 9.
+fn second_node(seconds: u32) -> Node {
+    let mut config = config_with_servers(&["b"]);
+    config.node = NodeId(2);
+    let mut node = Node::with(config, StoredAgreement::default());
+    join(&mut node, &[1, 2]);
+    node.connect(0, 6);
+    node.vote(0, Vote::Ack);
+    node.stay_connected(seconds);
+    node
+}
+
+#[test]
+fn restored_node_follows_the_others() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    join(&mut node, &[1, 2]);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    hear(&mut node, |one| {
+        one.wanted = set(&[("b", 6)]);
+        (one.agreement.step, one.agreement.sets) = (3, vec![one.wanted.clone()]);
+    });
+    assert_eq!(node.sets(), [set(&[("b", 6)])]);
+    assert_eq!(node.votes.last(), Some(&false));
+}
+
+/// With C servers only, the nodes thus store nothing, as the C programs.
+#[test]
+fn first_agreement_needs_server_with_relay() {
+    let mut node = Node::new(&["a"], StoredAgreement::default());
+    join(&mut node, &[1, 2]);
+    hear(&mut node, |one| one.is_ready = true);
+    assert_eq!(node.sets(), []);
+    node.connect(0, 5);
+    assert_eq!(node.sets().len(), 1);
+}
+
+#[test]
+fn different_servers_end_in_list_of_lowest_node() {
+    let first = set(&[("a", 5)]);
+    for (seconds, members, run, agrees) in [
+        (12, &[1, 2][..], 8, true),
+        // Two names of one server.
+        (12, &[1, 2], 9, false),
+        // The server may have been restarted.
+        (10, &[1, 2], 8, false),
+        (12, &[2], 8, false),
+    ] {
+        let mut node = second_node(seconds);
+        join(&mut node, members);
+        hear(&mut node, |one| {
+            (one.wanted, one.runs) = (first.clone(), [run].into());
+        });
+        let agreed = node.sets().first();
+        assert_eq!(agreed, agrees.then_some(&first), "{seconds} s, run {run}");
+        assert_eq!(node.votes.last(), Some(&!agrees));
+    }
+}
+
+#[test]
+fn node_yields_to_lower_one_with_other_cluster_name() {
+    let rename = |one: &mut Announcement| one.cluster = "other".into();
+    let with_server = |one: &mut Announcement| {
+        rename(one);
+        one.runs = [9].into();
+    };
+    let mut node = second_node(0);
+    hear(&mut node, rename);
+    assert_eq!(node.votes.last(), Some(&true), "node 1 has no server");
+    hear(&mut node, with_server);
+    assert_eq!(node.votes.last(), Some(&false));
+    assert_eq!(node.stored.yields_to, [NodeId(1)].into());
+    hear(&mut node, |_| {});
+    assert_eq!(node.votes.last(), Some(&true));
+    hear(&mut node, with_server);
+    node.handle(Event::TakeOver);
+    assert_eq!(node.votes.last(), Some(&true));
+    assert_eq!(node.stored.yields_to, [].into());
+}
+
+#[test]
+fn change_names_node_that_cannot_store() {
+    let mut node = Node::new(&["b"], agreed_on(&[&[("a", 5)]]));
+    join(&mut node, &[1, 2]);
+    node.is_disk_full = true;
+    node.connect(0, 6);
+    hear(&mut node, |_| {});
+    hear(&mut node, |one| assert!(one.cannot_store));
+    let report = node.servers.view().agreeing.unwrap().consensus().report();
+    let awaited = [1, 2].map(|id| AwaitedNode {
+        node: NodeId(id),
+        reason: AwaitedFor::Disk,
+    });
+    assert_eq!(report.unwrap().awaited, awaited);
+    node.is_disk_full = false;
+    node.stay_connected(11);
+    assert!(!node.texts.last().unwrap().1.cannot_store);
+}

@@ -1,0 +1,90 @@
+use super::thread::Connection;
+use crate::corosync::ffi::{ConnectFault, Cpg};
+use crate::corosync::{CsError, Event};
+use libqdevice::io::log::tell;
+use std::collections::BTreeSet;
+use std::os::fd::BorrowedFd;
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedSender;
+
+/// Connection owned by the thread of the process group. The vote does not depend on it.
+#[derive(Debug)]
+pub(super) struct GroupClient {
+    connection: Option<Cpg>,
+    events: UnboundedSender<Event>,
+}
+
+impl Connection for GroupClient {
+    fn fd(&self) -> Option<BorrowedFd<'_>> {
+        self.connection.as_ref()?.fd().ok()
+    }
+
+    fn dispatch(&mut self) {
+        let events = self.connection.as_mut().map(Cpg::dispatch);
+        let events = events.and_then(Result::ok).unwrap_or_else(|| {
+            self.connection = None;
+            vec![Event::Group(BTreeSet::new())]
+        });
+        for event in events {
+            // The receiver is dropped at shutdown.
+            let _ = self.events.send(event);
+        }
+    }
+}
+
+impl GroupClient {
+    pub(super) const fn new(events: UnboundedSender<Event>) -> Self {
+        Self {
+            connection: None,
+            events,
+        }
+    }
+
+    pub(super) fn join(&mut self) {
+        let joined = self.until_accepted(|| {
+            let mut connection = Cpg::connect()?;
+            connection.join(GROUP)?;
+            Ok(connection)
+        });
+        self.connection = joined
+            .inspect_err(|fault| {
+                tell!(
+                    Warning,
+                    "Can't join the process group of corosync: {fault}. This node agrees with the others on a change \
+                     of the servers only through a server"
+                );
+            })
+            .ok();
+    }
+
+    /// Sends a text to all members. The node repeats it if it gets lost.
+    pub(super) fn send(&mut self, text: &[u8]) {
+        let Some(mut connection) = self.connection.take() else {
+            return;
+        };
+        if let Err(fault) = self.until_accepted(|| Ok(connection.send(text)?)) {
+            tracing::debug!("cpg_mcast_joined: {fault}");
+        }
+        self.connection = Some(connection);
+    }
+
+    /// Repeats a call while corosync is busy, which it is during a membership change, unless the daemon ends.
+    #[expect(clippy::disallowed_methods, reason = "this thread has no other work")]
+    fn until_accepted<T>(
+        &self,
+        mut call: impl FnMut() -> Result<T, ConnectFault>,
+    ) -> Result<T, ConnectFault> {
+        loop {
+            match call() {
+                Err(ConnectFault::Refused(CsError::TRY_AGAIN)) if !self.events.is_closed() => {
+                    std::thread::sleep(PAUSE);
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+/// Name of the group, as `corosync-cpgtool` shows it.
+const GROUP: &str = "corosync-qdevice";
+const PAUSE: Duration = Duration::from_millis(200);
