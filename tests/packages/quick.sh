@@ -15,7 +15,7 @@ pack() (
     rm -rf "$packages"
     tree=$packages/tree
     mkdir -p "$tree/target/release"
-    tar -c debian dist dbus polkit man completions cockpit docs examples ./*.md LICENSE | tar -x -C "$tree"
+    tar -c debian dist man completions cockpit docs examples ./*.md LICENSE | tar -x -C "$tree"
     for name in corosync-qnetd{,-tool,-certutil} corosync-qdevice{,-tool,-net-certutil}; do
         strip -o "$tree/target/release/$name" "$programs/$name"
     done
