@@ -18,7 +18,8 @@ usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [-
     --with     adds faults of these kinds, separated by commas:
                lists, steps, take-overs, timeouts, flaps, ragged, rings, c-nodes, c-servers,
                wait-for-all, burst (default: some of flaps, ragged, rings, c-nodes, wait-for-all
-               in each simulation)
+               in each simulation). With c-servers two partitions may serve, as they do with
+               real ones
     --seed     shows the events of one simulation; a failing one is first reduced to
                few faults, unless --whole is given
     --scenario plays a named plan with our programs and with C programs, and shows how long two

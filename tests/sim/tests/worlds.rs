@@ -64,3 +64,10 @@ fn vote_counts_whatever_nodes_had_stored() {
     let findings = simulate_all(0..60, 2, Plan::with_stored_state);
     assert!(findings.failures.is_empty(), "{:?}", findings.failures);
 }
+
+/// A node from a snapshot does not want the change that the others in its ring have begun.
+#[test]
+fn nodes_of_one_ring_count_the_same_arbiters() {
+    let findings = simulate_all(113_100..113_101, 1, Plan::with_stored_state);
+    assert!(findings.failures.is_empty(), "{:?}", findings.failures);
+}

@@ -186,6 +186,7 @@ impl Consensus {
     /// Handles a connected node that takes no part.
     pub(super) fn note_silent(&mut self, node: NodeId) {
         self.heard.remove(&node);
+        self.yields_to.remove(&node);
         self.silent.insert(node);
     }
 
@@ -205,13 +206,17 @@ impl Consensus {
 
     /// Returns the newest agreement of another node, if this node has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
-        let newest = self.others().filter(|one| !self.refuses(one));
-        let newest = newest.map(|one| &one.agreement);
+        let followed = |node| {
+            let one = self.heard.get(node)?;
+            (self.together.contains(node) || !self.refuses(one)).then_some(&one.agreement)
+        };
+        let newest = self.own.nodes.iter().filter_map(followed);
         let newest = newest.max_by_key(|agreement| agreement.number());
         newest.filter(|newest| newest.number() > self.own.agreement.number())
     }
 
-    /// Whether a node has begun a change that this one does not want. It may be a clone that has the consent of another clone.
+    /// Whether a node has begun a change that this one does not want. Outside this ring, it may be a clone that has the consent
+    /// of another clone.
     ///
     /// That step still counts this node's set, and cannot be completed without this node. So it is safe not to follow.
     fn refuses(&self, one: &Announcement) -> bool {

@@ -5,7 +5,7 @@ use super::harness::config_with_servers;
 use crate::base::{NodeId, Vote};
 use crate::client::{Corosync, Event, PROCESS_GROUP, StoredAgreement};
 use crate::report::{AwaitedFor, AwaitedNode};
-use crate::wire::Announcement;
+use crate::wire::{Announcement, Message, Relay};
 
 fn join(node: &mut Node, members: &[u32]) {
     let members = members.iter().copied().map(NodeId).collect();
@@ -101,6 +101,13 @@ fn node_yields_to_lower_one_with_other_cluster_name() {
     assert_eq!(node.stored.yields_to, [NodeId(1)].into());
     hear(&mut node, |_| {});
     assert_eq!(node.votes.last(), Some(&true));
+    hear(&mut node, with_server);
+    let c_node = Relay {
+        node: Some(NodeId(1)),
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(c_node));
+    assert_eq!(node.votes.last(), Some(&true), "the server has both");
     hear(&mut node, with_server);
     node.handle(Event::TakeOver);
     assert_eq!(node.votes.last(), Some(&true));
