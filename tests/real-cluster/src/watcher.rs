@@ -56,7 +56,11 @@ fn read_status(
                 quorum_status.syncing = true;
             }
             Event::Quorum { .. } => quorum_status.syncing = false,
-            Event::ExpectedVotes(_) | Event::Config(_) | Event::Lost(_) => {}
+            Event::ExpectedVotes(_)
+            | Event::Config(_)
+            | Event::Group(_)
+            | Event::Announced { .. }
+            | Event::Lost(_) => {}
         }
     }
     let info = votequorum.info(NodeId(0))?;
