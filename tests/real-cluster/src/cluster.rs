@@ -16,6 +16,7 @@ use anyhow::{Context as _, Result, anyhow};
 use libqdevice::base::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -125,6 +126,13 @@ impl Cluster {
         let node = Node::new(&self.programs, side, &self.network, &self.folder, id, votes)?;
         node.configure(&self.conf)?;
         Ok(self.nodes.entry(id).or_insert(node))
+    }
+
+    /// Creates a further host in the network of the cluster. The caller must drop it before the cluster.
+    pub fn add_host(&self, name: &str, address: Ipv4Addr) -> Result<Host> {
+        let host = Host::new(&self.programs.helper, self.folder.join(name))?;
+        self.network.connect(&host, address)?;
+        Ok(host)
     }
 
     /// Writes a new corosync.conf on every node. Does not make corosync reload it.

@@ -20,6 +20,7 @@
 //! reports     checks the output of our tools
 //! exporter    checks the output of corosync's tools
 //! host        a simulated machine
+//! disk        snapshots of a host, and a full disk
 //! namespaces  keeps the namespaces of a host open
 //! daemon      a program that runs in a host
 //! watcher     prints the quorum status of a node
@@ -41,6 +42,7 @@ pub mod cluster;
 pub mod conf;
 pub mod daemon;
 pub mod demo;
+pub mod disk;
 pub mod exporter;
 pub mod fake_server;
 pub mod host;

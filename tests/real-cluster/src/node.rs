@@ -44,6 +44,17 @@ impl Node {
     ) -> Result<Self> {
         let host = Host::new(&programs.helper, folder.join(format!("n{id}")))?;
         network.connect(&host, address_of(id))?;
+        Self::on(host, programs, side, id, votes)
+    }
+
+    /// Creates a node on a host that is connected already.
+    pub fn on(
+        host: Host,
+        programs: &Programs,
+        side: Side,
+        id: NodeId,
+        votes: &Arc<Votes>,
+    ) -> Result<Self> {
         let mut node = Self {
             id,
             side,

@@ -24,6 +24,7 @@ mod several_arbiters;
 mod signals;
 mod split;
 mod start_stop;
+mod stored;
 mod texts;
 mod tls;
 mod two_failures;
@@ -104,6 +105,7 @@ pub fn all() -> Vec<Scenario> {
         frozen::scenarios(),
         no_arbiter::scenarios(),
         random_changes::scenarios(),
+        stored::scenarios(),
         split::scenarios(),
         isolation::scenarios(),
         last_man::scenarios(),
