@@ -130,7 +130,12 @@ impl Grant {
             State::Granted { kept } => {
                 let lease = kept.or(session).filter(|_| !local.keeps_vote());
                 let needs_device = local.membership.needs_device(&local.config);
-                let limit = lease.and_then(|lease| lease.limit(local.config.timeout, needs_device));
+                // A short lease is enough for a partition that is quorate without the vote. It must also do if the connected
+                // server allows no longer one.
+                let limit = lease.and_then(|lease| {
+                    let must_cover = needs_device && (kept.is_some() || lease.awaits_longer());
+                    lease.limit(local.config.timeout, must_cover)
+                });
                 limit.map_or(Backing::Unleased, |limit| Backing::Leased { limit })
             }
         }

@@ -70,13 +70,16 @@ impl Lease {
     /// Returns the latest time for a poll in favour. After a poll, votequorum keeps the vote for `timeout`, even if this process
     /// is killed. The vote must not outlast the lease.
     ///
-    /// `None` if the lease is shorter than `timeout`. The partition is then quorate without this vote. If it `needs_device`
-    /// again, no poll is allowed until the server has confirmed the longer heartbeat.
-    pub(in crate::client) fn limit(&self, timeout: Millis, needs_device: bool) -> Option<Time> {
-        let awaits_longer = self.change.is_some_and(|change| change.to > self.heartbeat);
+    /// A lease that is shorter than `timeout` allows no more polls if it `must_cover` them. Otherwise the result is `None`.
+    pub(in crate::client) fn limit(&self, timeout: Millis, must_cover: bool) -> Option<Time> {
         let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0);
-        let spare = spare.or((awaits_longer && needs_device).then_some(0))?;
+        let spare = spare.or(must_cover.then_some(0))?;
         Some(self.renewed_at.after(Millis(spare)))
+    }
+
+    /// Whether the server has yet to confirm a longer heartbeat.
+    pub(super) fn awaits_longer(&self) -> bool {
+        self.change.is_some_and(|change| change.to > self.heartbeat)
     }
 
     pub(in crate::client) const fn echo_reply_at(&self) -> Option<Time> {

@@ -390,3 +390,20 @@ fn restart_withdraws_unneeded_vote() {
     bench.membership(RING, &[1, 2]);
     assert_eq!(bench.cast(), [(RING, false)]);
 }
+
+/// After such a poll, votequorum would keep the vote of a killed daemon beyond the lease.
+#[test]
+fn kept_lease_allows_no_poll_with_longer_timeout() {
+    let mut bench = Bench::init_sent(config());
+    accept(&mut bench, 2);
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
+    bench.link(Link::Down(LinkFault::Closed));
+    assert_eq!(bench.cast().last(), Some(&(OTHER_RING, true)));
+    bench.wait(100);
+    bench.config_mut().timeout = Millis(12_000);
+    bench.wait(11_000);
+    assert_eq!(bench.cast(), []);
+    bench.wait(100);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+}
