@@ -195,18 +195,20 @@ impl Voter {
         withdraws: bool,
         turn: &Turn<'_>,
     ) -> Option<bool> {
-        let fresh = quorum.margin(|server| backings[server].allows_poll(turn.now));
-        let covered = quorum.margin(|server| self.cover.contains(&server));
+        let is_fresh = |server: usize| backings[server].allows_poll(turn.now);
+        let keeps_cover = self.cover.iter().copied().all(is_fresh);
         // The reply of a server may only be late. Until it arrives, the last poll is better: it still counts if another server
-        // withdraws its vote.
+        // withdraws its vote, or if the nodes begin to count this one.
         let quarter = Millis(turn.local.config.timeout.0 / 4);
         let is_recent = self
             .cast_at()
             .is_some_and(|at| turn.now < at.after(quarter));
-        if fresh >= 0 && (fresh >= covered || !is_recent || self.result == PollResult::Failed) {
+        if quorum.suffice(is_fresh)
+            && (keeps_cover || !is_recent || self.result == PollResult::Failed)
+        {
             return Some(true);
         }
-        if covered >= 0 {
+        if quorum.suffice(|server| self.cover.contains(&server)) {
             return None;
         }
         let may_count = self

@@ -17,12 +17,7 @@ impl Quorum {
 
     /// Whether the matching servers are enough for the vote.
     pub(in crate::client) fn suffice(&self, matches: impl Fn(usize) -> bool) -> bool {
-        self.margin(matches) >= 0
-    }
-
-    /// Returns how many more servers match than the vote needs. Negative if too few match.
-    pub(in crate::client) fn margin(&self, matches: impl Fn(usize) -> bool) -> isize {
-        margin(self.tally(matches))
+        margin(self.tally(matches)) >= 0
     }
 
     /// Returns how many servers match, and how many count. During a change, for the set in which fewer match.
@@ -39,6 +34,7 @@ impl Quorum {
     }
 }
 
+/// Returns how many more servers match than the vote needs. Negative if too few match.
 fn margin((matching, all): (usize, usize)) -> isize {
     let signed = |count: usize| isize::try_from(count).unwrap_or(isize::MAX);
     signed(matching) - signed(all / 2 + 1)

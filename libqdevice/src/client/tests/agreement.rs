@@ -311,3 +311,18 @@ fn take_over_needs_no_server() {
     node.handle(Event::TakeOver);
     assert!(node.stored.agreement.hosts().eq(["new", "old"]));
 }
+
+/// Another poll now would be covered by the lease of the old arbiter alone.
+#[test]
+fn late_echo_of_new_arbiter_does_not_interrupt_change() {
+    let mut node = Node::new(&["b"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 6);
+    node.connect(1, 5);
+    node.vote(0, Vote::Ack);
+    node.vote(1, Vote::Ack);
+    node.votes.clear();
+    node.wait(1_100);
+    node.hear(0, &[("b", 6)]);
+    assert_eq!(node.sets().len(), 2);
+    assert!(!node.votes.contains(&false));
+}
