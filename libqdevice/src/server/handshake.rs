@@ -163,18 +163,17 @@ impl Server {
         let cluster = self.clusters.named(cluster)?;
         let old_id = *cluster.peers.get(&node)?;
         let (old, known) = (self.peers.get(&old_id)?, self.relayed(old_id)?);
-        // The address does not tell: two clusters of one name may be behind one NAT.
+        // The address does not tell: two clusters of one name may be behind one NAT, and a node may have two networks.
         let is_same_process = match (known.run, request.run) {
             // Nodes of earlier releases send no number.
             (None, None) => {
-                request.ring == Some(cluster.members.get(&node)?.ring)
+                host_of(&old.address) == host_of(&peer.address)
+                    && request.ring == Some(cluster.members.get(&node)?.ring)
                     && request.node_names.get(node) == cluster.names.get(node)
             }
             (old, new) => old == new,
         };
-        let is_same = is_same_process
-            && host_of(&old.address) == host_of(&peer.address)
-            && request.server_name.as_ref() == Some(&known.server_name);
+        let is_same = is_same_process && request.server_name.as_ref() == Some(&known.server_name);
         let is_protected = protection(&self.config, &peer.tls) >= old.session()?.protection;
         (is_same && is_protected).then_some(old_id)
     }
@@ -692,9 +691,19 @@ mod tests {
         let first = || (NAT, None, named("a"));
         assert_eq!(after(first(), first()), REPLACED);
         assert_eq!(after(first(), (NAT, None, named("b"))), DUPLICATE);
-        assert_eq!(after(first(), ("192.0.2.2", None, named("a"))), DUPLICATE);
         let c_node = || (NAT, None, init(1));
         assert_eq!(after(c_node(), c_node()), DUPLICATE, "as in C");
+    }
+
+    #[test]
+    fn same_process_may_change_its_address() {
+        let from = |host, certificate, run| (host, certificate, Init { run, ..named("a") });
+        let (first, other) = (|| from(NAT, Some(1), Some(7)), "198.51.100.1");
+        assert_eq!(after(first(), from(other, Some(1), Some(7))), REPLACED);
+        assert_eq!(after(first(), from(other, Some(1), Some(8))), DUPLICATE);
+        assert_eq!(after(first(), from(other, None, Some(7))), DUPLICATE);
+        let older = |host| from(host, Some(1), None);
+        assert_eq!(after(older(NAT), older(other)), DUPLICATE);
     }
 
     #[test]
