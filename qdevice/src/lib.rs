@@ -19,6 +19,7 @@ mod left_vote;
 mod link;
 mod links;
 mod notices;
+mod probe;
 mod quorum_view;
 mod resolve;
 pub mod run;

@@ -3,6 +3,7 @@
 //! The client decides when to connect and what to send. Queued messages are sent only while the hub
 //! waits for events. A disconnect discards them.
 
+use crate::probe::Probe;
 use crate::resolve::addresses;
 use libqdevice::base::{Facts, Level, Millis, Time};
 use libqdevice::client::{AddressFamily, Link as Event, LinkFault};
@@ -56,6 +57,9 @@ pub(crate) struct Link {
     /// Running name lookup. It may take longer than an attempt to connect, so the next attempt uses
     /// it too.
     lookup: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
+    /// Address to try first in the next attempt. Only once, because that server may refuse this node.
+    preferred: Option<SocketAddr>,
+    probe: Probe,
     state: State,
 }
 
@@ -63,7 +67,7 @@ enum State {
     Idle,
     /// Resolving the host name. The attempt to connect times out at this time.
     Resolving(Time),
-    Connecting(Pin<Box<dyn Future<Output = Result<TcpStream, String>>>>),
+    Connecting(Attempt, Vec<SocketAddr>),
     Up {
         framed: Framed<Transport>,
         limits: Limits,
@@ -75,16 +79,19 @@ enum State {
     },
 }
 
+type Attempt = Pin<Box<dyn Future<Output = Result<(TcpStream, SocketAddr), String>>>>;
 type Handshake = Pin<Box<dyn Future<Output = Result<(Transport, Option<Misdated>), TlsFault>>>>;
 
 impl Link {
     /// Creates a link without a connection.
-    pub(crate) const fn new(target: Target, initial: Limits, connector: Option<Connector>) -> Self {
+    pub(crate) fn new(target: Target, initial: Limits, connector: Option<Connector>) -> Self {
         Self {
             target,
             initial,
             connector,
             lookup: None,
+            preferred: None,
+            probe: Probe::default(),
             state: State::Idle,
         }
     }
@@ -100,6 +107,7 @@ impl Link {
 
     /// Starts a new attempt. Drops the old connection.
     pub(crate) fn connect(&mut self) {
+        self.disconnect();
         let Target { host, port, .. } = self.target.clone();
         let family = self.target.family;
         self.lookup.get_or_insert_with(|| {
@@ -133,6 +141,7 @@ impl Link {
     /// Closes the connection or stops the attempt to connect. The link reports no events until
     /// the next [`connect`](Self::connect).
     pub(crate) fn disconnect(&mut self) {
+        self.probe = Probe::default();
         self.state = State::Idle;
     }
 
@@ -165,11 +174,10 @@ impl Link {
         if framed.queued() >= limits.queue {
             return Err(SendFault::QueueFull);
         }
-        framed.queue(
-            message
-                .encode(limits.send)
-                .map_err(|_| SendFault::TooLong)?,
-        );
+        let bytes = message.encode(limits.send);
+        let bytes = bytes.map_err(|_| SendFault::TooLong)?;
+        self.probe.on_sent(message, &bytes);
+        framed.queue(bytes);
         Ok(())
     }
 
@@ -178,17 +186,22 @@ impl Link {
     pub(crate) async fn next(&mut self) -> Event {
         if let State::Resolving(end) = self.state {
             match self.resolved().await {
-                Ok(resolved) => {
+                Ok(mut resolved) => {
+                    let preferred = self.preferred.take();
+                    resolved.sort_by_key(|address| Some(*address) != preferred);
+                    let all = resolved.clone();
                     let attempt = async move { try_in_order(&resolved, end).await };
-                    self.state = State::Connecting(Box::pin(attempt));
+                    self.state = State::Connecting(Box::pin(attempt), all);
                 }
                 Err(reason) => return self.fail(LinkFault::ConnectFailed(reason)),
             }
         }
         match &mut self.state {
             State::Idle | State::Resolving(_) => std::future::pending().await,
-            State::Connecting(attempt) => match attempt.await {
-                Ok(stream) => {
+            State::Connecting(attempt, addresses) => match attempt.await {
+                Ok((stream, address)) => {
+                    addresses.retain(|other| *other != address);
+                    self.probe = Probe::new(std::mem::take(addresses), self.target.timeout);
                     let framed = Framed::new(Transport::Plain(stream), self.initial.receive);
                     self.state = State::Up {
                         framed,
@@ -198,9 +211,17 @@ impl Link {
                 }
                 Err(reason) => self.fail(LinkFault::ConnectFailed(reason)),
             },
-            State::Up { framed, .. } => match framed.next(Reading::FailFast).await {
-                Ok(received) => Event::Received(received),
-                Err(error) => self.fail(fault_of(&error)),
+            State::Up { framed, .. } => tokio::select! {
+                // After a stall of the server or of all networks, both may be ready.
+                biased;
+                received = framed.next(Reading::FailFast) => match received {
+                    Ok(message) => Event::Received(message.inspect(|one| self.probe.on_received(one))),
+                    Err(error) => self.fail(fault_of(&error)),
+                },
+                address = self.probe.found() => {
+                    self.preferred = Some(address);
+                    Event::OtherAddress(address.ip().to_string())
+                }
             },
             State::Encrypting {
                 handshake,
@@ -233,7 +254,7 @@ impl Link {
     }
 
     fn fail(&mut self, fault: LinkFault) -> Event {
-        self.state = State::Idle;
+        self.disconnect();
         Event::Down(fault)
     }
 }
@@ -256,11 +277,14 @@ async fn encrypt(
     connector.connect(transport, start).await
 }
 
-/// Connects to the first address that responds.
+/// Connects to the first address that responds. Returns it with the connection.
 ///
 /// The remaining time is divided among the addresses, so that a silent address does not use all of
 /// it.
-async fn try_in_order(addresses: &[SocketAddr], end: Time) -> Result<TcpStream, String> {
+async fn try_in_order(
+    addresses: &[SocketAddr],
+    end: Time,
+) -> Result<(TcpStream, SocketAddr), String> {
     let mut reason = String::new();
     for (tried, address) in addresses.iter().enumerate() {
         let attempt = connect_to(*address);
@@ -271,7 +295,7 @@ async fn try_in_order(addresses: &[SocketAddr], end: Time) -> Result<TcpStream, 
                 .unwrap_or_else(|_| Err(Errno::TIMEDOUT.into())),
         };
         match result {
-            Ok(stream) => return Ok(stream),
+            Ok(stream) => return Ok((stream, *address)),
             Err(error) => reason = Numbered(&error).to_string(),
         }
         tell_debug(
@@ -316,7 +340,7 @@ mod tests {
     use super::*;
     use libqdevice::certs::{Authority, Credential, DenyList, KeyKind, SERVER_NAME, generate_key};
     use libqdevice::tls::{Acceptor, ClientCertificate};
-    use libqdevice::wire::{Echo, Malformed};
+    use libqdevice::wire::{Echo, Malformed, PreInit, PreInitReply};
     use test_support::refusing::RefusingPort;
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
@@ -407,7 +431,7 @@ mod tests {
         let answering = SocketAddr::from(([127, 0, 0, 1], port));
 
         let end = clock::now().after(Millis(300));
-        let stream = try_in_order(&[refusing.address(), silent, answering], end)
+        let (stream, _) = try_in_order(&[refusing.address(), silent, answering], end)
             .await
             .unwrap();
         assert_eq!(stream.peer_addr().unwrap(), answering);
@@ -415,6 +439,72 @@ mod tests {
             clock::now().since(end) < 10_000,
             "the silent one had its share only"
         );
+    }
+
+    /// Connects a link to the first of two addresses, and sends PREINIT and an echo request. Returns the server's side.
+    async fn late_echo(addresses: [&TcpListener; 2]) -> (Link, Framed<TcpStream>) {
+        let mut link = link(0);
+        link.target.timeout = Millis(400);
+        let peer = reconnect(&mut link, addresses, 0).await;
+        let preinit = Message::PreInit(PreInit::new(1, "alpha"));
+        assert_eq!(link.send(&preinit), Ok(()));
+        assert_eq!(link.send(&echo(1)), Ok(()));
+        (link, peer)
+    }
+
+    async fn reconnect(
+        link: &mut Link,
+        listeners: [&TcpListener; 2],
+        expected: usize,
+    ) -> Framed<TcpStream> {
+        let addresses = listeners.map(|listener| listener.local_addr().unwrap());
+        link.lookup = Some(tokio::spawn(async move { Ok(addresses.to_vec()) }));
+        link.connect();
+        assert_eq!(link.next().await, Event::Up);
+        let accepted = timeout(Duration::from_secs(10), listeners[expected].accept()).await;
+        Framed::new(accepted.unwrap().unwrap().0, 100)
+    }
+
+    async fn receive_preinit(listener: &TcpListener) -> Framed<TcpStream> {
+        let mut peer = Framed::new(listener.accept().await.unwrap().0, 100);
+        let message = peer.next(Reading::On).await.unwrap();
+        assert!(matches!(message, Ok(Message::PreInit(_))), "{message:?}");
+        peer
+    }
+
+    async fn reply(peer: &mut Framed<TcpStream>, message: &Message) {
+        peer.queue(message.encode(100).unwrap());
+        peer.send_all().await.unwrap();
+    }
+
+    const PREINIT_REPLY: Message = Message::PreInitReply(PreInitReply {
+        seq: Some(1),
+        tls: None,
+        client_cert_required: None,
+    });
+
+    #[tokio::test]
+    async fn prefers_replying_address_once() {
+        let ((first, _), (second, _)) = (server().await, server().await);
+        let (mut link, _silent) = late_echo([&first, &second]).await;
+        reply(&mut receive_preinit(&second).await, &PREINIT_REPLY).await;
+        assert_eq!(link.next().await, Event::OtherAddress("127.0.0.1".into()));
+        reconnect(&mut link, [&first, &second], 1).await;
+        reconnect(&mut link, [&first, &second], 0).await;
+    }
+
+    #[tokio::test]
+    async fn stalled_server_keeps_connection() {
+        let ((first, _), (second, _)) = (server().await, server().await);
+        let (mut link, mut peer) = late_echo([&first, &second]).await;
+        let mut probe = receive_preinit(&second).await;
+        let short = Duration::from_millis(100);
+        assert!(timeout(short, link.next()).await.is_err());
+        let answer = Message::EchoReply(Echo::new(1));
+        reply(&mut peer, &answer).await;
+        reply(&mut probe, &PREINIT_REPLY).await;
+        assert_eq!(link.next().await, Event::Received(Ok(answer)));
+        assert!(timeout(short, link.next()).await.is_err());
     }
 
     /// Returns the TLS configurations of a server and a client. The server requires no client

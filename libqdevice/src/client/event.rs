@@ -44,6 +44,8 @@ pub enum Link {
     Received(Result<Message, Malformed>),
     /// A message could not be queued.
     SendFailed(SendFault),
+    /// An echo reply is late, but a server replies at this other address of the name. The next [`Action::Connect`] tries it first.
+    OtherAddress(String),
     /// The attempt to connect failed, or the connection was lost.
     Down(LinkFault),
 }

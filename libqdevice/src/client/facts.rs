@@ -101,7 +101,7 @@ fn counted(loss: ServerLoss, detail: Option<&str>) -> Facts<'_> {
 /// Returns a detail that distinguishes failures with the same [`ServerLoss`]. The rate limit counts
 /// them separately.
 fn detail(reason: &Reason) -> Option<&str> {
-    if let Reason::LinkLost(LinkFault::TlsFailed(text)) = reason {
+    if let Reason::LinkLost(LinkFault::TlsFailed(text)) | Reason::OtherAddress(text) = reason {
         Some(text)
     } else if *reason == Reason::NoReply {
         Some("no reply")

@@ -87,6 +87,10 @@ pub enum Reason {
     #[error("Server didn't send echo reply message on time")]
     EchoTimeout,
     #[error(
+        "Server didn't reply on this connection, but replies at {0}. Connecting to that address"
+    )]
+    OtherAddress(String),
+    #[error(
         "This process did not run for {0} ms, so the server may have given its vote to other nodes. \
          Disconnecting from server"
     )]
@@ -158,6 +162,7 @@ impl Reason {
             Self::LinkLost(fault) => (Next::Retry, Level::Error, fault.loss()),
             Self::ConnectTimeout => (Next::Retry, Level::Error, ServerLoss::ConnectTimeout),
             Self::EchoTimeout => (Next::Retry, Level::Error, ServerLoss::Silent),
+            Self::OtherAddress(_) => (Next::Retry, Level::Warning, ServerLoss::Silent),
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),
             Self::Malformed(_) | Self::UnexpectedEcho => {
@@ -201,7 +206,7 @@ impl Reason {
             (Next::Exit { ok: true }, _) => Some(VoteReason::Shutdown),
             (Next::Exit { ok: false }, _) => Some(VoteReason::Failure),
             _ if !was_running => None,
-            (_, Self::EchoTimeout) => Some(VoteReason::ServerSilent),
+            (_, Self::EchoTimeout | Self::OtherAddress(_)) => Some(VoteReason::ServerSilent),
             (_, Self::Overslept(_)) => Some(VoteReason::Overslept),
             (_, Self::TooFewServers) => Some(VoteReason::TooFewServers),
             _ => Some(VoteReason::ServerLost),

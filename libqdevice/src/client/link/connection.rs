@@ -153,6 +153,10 @@ impl Connection {
             (Phase::Accepted(session), Link::Received(Ok(message))) => {
                 return session.on_message(message, turn);
             }
+            // Without a lease, the vote would end with the connection, although the reply may still come.
+            (Phase::Accepted(session), Link::OtherAddress(address)) if session.server().lease => {
+                return Err(Reason::OtherAddress(address));
+            }
             (_, Link::Received(Err(malformed))) if is_open => {
                 return Err(Reason::Malformed(malformed));
             }

@@ -75,6 +75,27 @@ fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
 }
 
 #[test]
+fn changes_address_without_losing_vote() {
+    let mut bench = Bench::init_sent(config());
+    accept(&mut bench, 2);
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    bench.wait(3_000);
+    bench.link(Link::OtherAddress("192.0.2.7".into()));
+    assert!(bench.actions().contains(&Action::Disconnect));
+    assert_eq!(reconnect(&mut bench), Some(LeaseUpdate::Kept));
+    assert_eq!(bench.server().vote(), Vote::Ack);
+}
+
+#[test]
+fn keeps_address_of_server_without_leases() {
+    let mut bench = Bench::voting();
+    bench.wait(3_000);
+    bench.link(Link::OtherAddress("192.0.2.7".into()));
+    assert!(!bench.actions().contains(&Action::Disconnect));
+    assert_eq!(bench.server().vote(), Vote::Ack);
+}
+
+#[test]
 fn another_server_does_not_get_kept_vote() {
     let mut bench = Bench::init_sent(config());
     accept_by(Some(5), &mut bench, 2);

@@ -62,6 +62,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Link::Received(Err(Malformed::UnknownType(99)))),
         1 => Just(Link::SendFailed(SendFault::QueueFull)),
         1 => Just(Link::Down(LinkFault::Closed)),
+        1 => Just(Link::OtherAddress("192.0.2.7".into())),
     ];
     let corosync = prop_oneof![
         8 => ring()

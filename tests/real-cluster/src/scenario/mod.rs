@@ -28,6 +28,7 @@ mod stored;
 mod texts;
 mod tls;
 mod two_failures;
+mod two_networks;
 
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -101,6 +102,7 @@ pub fn all() -> Vec<Scenario> {
         texts::scenarios(),
         service::scenarios(),
         lease::scenarios(),
+        two_networks::scenarios(),
         one_fault::scenarios(),
         frozen::scenarios(),
         no_arbiter::scenarios(),
