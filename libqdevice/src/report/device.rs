@@ -148,6 +148,9 @@ pub struct BackingServer {
     /// Last decision of the server.
     pub vote: Vote,
     pub link: LinkReport,
+    /// Another name of the same server, under which the node is connected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub same_as: Option<String>,
 }
 
 /// Node as votequorum reports it.

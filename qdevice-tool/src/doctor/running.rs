@@ -45,6 +45,9 @@ pub(crate) fn check(
     };
     let names = &config.names;
     let old = old_settings(report, config);
+    if let (None, Some(finding)) = (&old, named_twice(report, config)) {
+        return vec![finding];
+    }
     let connection = match report.link.state {
         ConnectionState::Connected => Some(Finding::ok(format!(
             "corosync-qdevice is connected to {}:{} as {} of cluster \"{}\"",
@@ -127,6 +130,24 @@ fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding>
             "run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
         )
     })
+}
+
+/// Finds two names in corosync.conf that lead to the same server. It accepts only one connection of a node.
+fn named_twice(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
+    let servers = config.each_server();
+    let is_configured = |host: &str| servers.iter().any(|server| server.host == host);
+    let (one, other) = report.servers.iter().find_map(|server| {
+        let connected = server.same_as.as_deref()?;
+        (is_configured(connected) && is_configured(&server.host))
+            .then_some((connected.escape_debug(), server.host.escape_debug()))
+    })?;
+    Some(Finding::error(
+        format!(
+            "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
+        ),
+        "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. In host and more_hosts, replace both \
+         by that name. Run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
+    ))
 }
 
 /// Checks that the nodes count the servers in corosync.conf.

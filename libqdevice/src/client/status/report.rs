@@ -91,12 +91,14 @@ fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
 }
 
 /// Returns a report for each server. Empty if the node has only one server.
-fn backing_servers(view: &View<'_>, wall: Wall<'_>) -> Vec<BackingServer> {
-    let report = |link: &ServerLink| BackingServer {
+fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
+    let same_as = |host| view.servers.other_names().find(|(other, _)| *other == host);
+    let report = |link: &'a ServerLink| BackingServer {
         host: link.host().to_owned(),
         port: view.local.config.port,
         vote: link.vote(),
         link: link_report(link, wall),
+        same_as: same_as(link.host()).map(|(_, connected)| connected.to_owned()),
     };
     let shown = view.servers.in_use().filter(|_| view.names_servers());
     shown.map(report).collect()
