@@ -197,7 +197,7 @@ pub fn shown_name(name: &X509NameRef) -> String {
 }
 
 fn moment(time: &Asn1TimeRef) -> Result<DateTime<Utc>, ErrorStack> {
-    let since = Asn1Time::from_unix(0)?.diff(time)?;
+    let since = Asn1Time::from_str_x509("19700101000000Z")?.diff(time)?;
     let seconds = i64::from(since.days) * 24 * 60 * 60 + i64::from(since.secs);
     Ok(DateTime::from_timestamp(seconds, 0).unwrap_or(DateTime::<Utc>::MAX_UTC))
 }

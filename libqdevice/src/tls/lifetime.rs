@@ -45,7 +45,7 @@ impl Lifetime {
 
     /// Returns subject and expiry for reports. `None` if the date is invalid or before 1970.
     pub fn report(&self) -> Option<Certificate> {
-        let epoch = Asn1Time::from_unix(0).ok()?;
+        let epoch = Asn1Time::from_str_x509("19700101000000Z").ok()?;
         let since = epoch.diff(self.certificate.not_after()).ok()?;
         let seconds = i64::from(since.days) * 86_400 + i64::from(since.secs);
         Some(Certificate {
