@@ -18,7 +18,7 @@
 //! `handle_timeout` does the same when a deadline has passed, and `next_deadline` returns that deadline.
 //! The driver (daemon, simulator or test) performs the actions in order.
 //!
-//! Read in this order: `base`, `wire::Message`, `server::Event`, `vote::Arbiter`, `client::Phase`.
+//! Read in this order: `base`, `wire::Message`, `server::Event`, `vote::Judge`, `client::Node`.
 //!
 //! # Stability
 //!

@@ -8,7 +8,7 @@ mod namespaces;
 
 use libqdevice::base::SplitMix64;
 use libqdevice::corosync_conf::{ConfKey, CorosyncConf, Refusal, Remedy, ValueType};
-use libqdevice::io::corosync_conf::{self, Verdict};
+use libqdevice::io::corosync_conf::{self, TestResult};
 use namespaces::{hide_system_directories, is_inside, run, start_corosync, try_corosync};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -28,13 +28,13 @@ fn reader_rejects_what_corosync_rejects() {
         let lines = text.split_inclusive(|byte| *byte == b'\n').count();
         let theirs = match corosync_conf::test(&text) {
             // Other reasons concern the cluster: the file could be parsed.
-            Verdict::Rejected(reason) => reason.strip_prefix("line ").map(|rest| {
+            TestResult::Rejected(reason) => reason.strip_prefix("line ").map(|rest| {
                 let number = rest.split(':').next().unwrap();
                 // The test appends lines, so a missing end is found after them.
                 number.parse::<usize>().unwrap().min(lines)
             }),
-            Verdict::Accepted => None,
-            Verdict::Unknown(why) => panic!("{why}"),
+            TestResult::Accepted => None,
+            TestResult::Unknown(why) => panic!("{why}"),
         };
         assert_eq!(ours, theirs, "seed {seed}:\n{shown}");
         rejected += usize::from(ours.is_some());

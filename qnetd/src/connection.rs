@@ -6,7 +6,7 @@ use libqdevice::base::{Facts, Level, Repeats};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::log::tell_of;
 use libqdevice::io::os_error::Numbered;
-use libqdevice::server::{Event, Identity, PeerId};
+use libqdevice::server::{ClientCertificate, Event, PeerId};
 use libqdevice::tls::{Shown, Transport};
 use libqdevice::wire::{JoinMessage, Malformed, SendFault};
 use std::io;
@@ -197,7 +197,7 @@ impl Connection {
         }
     }
 
-    fn identity(&self, certificate: Shown) -> Identity {
+    fn identity(&self, certificate: Shown) -> ClientCertificate {
         let Shown {
             names,
             certificate,
@@ -211,7 +211,7 @@ impl Connection {
                 &format_args!("{remark} (client {address})"),
             );
         }
-        Identity { names, certificate }
+        ClientCertificate { names, certificate }
     }
 
     fn end(&self, event: Event) {

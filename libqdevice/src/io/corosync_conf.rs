@@ -24,7 +24,7 @@ pub fn read(file: &Path) -> io::Result<Vec<u8>> {
 
 /// Answer of `corosync -t`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TestResult {
     Accepted,
     /// corosync does not start with the file, for this reason.
     Rejected(String),
@@ -32,19 +32,23 @@ pub enum Verdict {
     Unknown(String),
 }
 
+/// Released name of [`TestResult`].
+#[doc(hidden)]
+pub type Verdict = TestResult;
+
 /// Runs `corosync -t` with these contents of `corosync.conf`.
 ///
 /// It checks the syntax and section `totem`, reads the key and looks for this node in the node list. It does not check
 /// section `quorum`. It also works beside a running corosync, and logs nothing.
-pub fn test(conf: &[u8]) -> Verdict {
+pub fn test(conf: &[u8]) -> TestResult {
     // Some shells of administrators do not search /usr/sbin.
     let started = start("corosync").or_else(|_| start("/usr/sbin/corosync"));
     let answer = started.and_then(|child| answer(child, conf));
     match answer {
-        Ok((true, _)) => Verdict::Accepted,
-        Ok((false, log)) if log.contains("Permission denied") => Verdict::Unknown(reason(&log)),
-        Ok((false, log)) => Verdict::Rejected(reason(&log)),
-        Err(error) => Verdict::Unknown(error.to_string()),
+        Ok((true, _)) => TestResult::Accepted,
+        Ok((false, log)) if log.contains("Permission denied") => TestResult::Unknown(reason(&log)),
+        Ok((false, log)) => TestResult::Rejected(reason(&log)),
+        Err(error) => TestResult::Unknown(error.to_string()),
     }
 }
 

@@ -5,7 +5,7 @@ use crate::base::{
     Algorithm, ClusterName, Diagnostic, KeepActivePartition, Millis, NodeId, NodeNames, TieBreaker,
     Time,
 };
-use crate::vote::{Arbiter, BlockingGrant, Finding, Member, Members, VoteState};
+use crate::vote::{BlockingGrant, Finding, Judge, Member, Members, VoteState};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -43,7 +43,7 @@ pub(super) struct Cluster {
     pub(super) name: ClusterName,
     pub(super) algorithm: Algorithm,
     pub(super) tie_breaker: TieBreaker,
-    pub(super) arbiter: Arbiter,
+    pub(super) judge: Judge,
     /// Latest reports, by node id.
     pub(super) members: Members,
     /// Connections, by node id.
@@ -145,7 +145,7 @@ impl Clusters {
         }
         let cluster = self.by_id.remove(&id)?;
         self.by_name.remove(&cluster.name);
-        self.keep(now, cluster.name.clone(), cluster.arbiter.vote_state());
+        self.keep(now, cluster.name.clone(), cluster.judge.vote_state());
         Some(cluster)
     }
 
@@ -217,7 +217,7 @@ impl Cluster {
             name: name.clone(),
             algorithm: first.algorithm,
             tie_breaker: first.tie_breaker,
-            arbiter: Arbiter::new(first.algorithm, first.tie_breaker, vote_state),
+            judge: Judge::new(first.algorithm, first.tie_breaker, vote_state),
             members: Members::new(),
             peers: BTreeMap::new(),
             names: NodeNames::default(),
@@ -341,7 +341,7 @@ mod tests {
                 ..candidate(1, 1)
             };
             let id = clusters.admit(NOW, &"a".into(), node).unwrap();
-            let state = clusters.get(id).unwrap().arbiter.vote_state();
+            let state = clusters.get(id).unwrap().judge.vote_state();
             assert_eq!(state.ends(), Some(Time::from_millis(end)));
         }
     }

@@ -60,7 +60,7 @@ impl Server {
         let Some(blocking_grant) = cluster.blocking_grant else {
             return;
         };
-        let announcements = cluster.arbiter.expire_grants(now, &cluster.members);
+        let announcements = cluster.judge.expire_grants(now, &cluster.members);
         let trigger = (Trigger::Time, blocking_grant.holder);
         self.release_votes(now, id, trigger, announcements, out);
     }
@@ -86,7 +86,7 @@ impl Server {
                 continue;
             };
             cluster.history.count_vote(vote);
-            let arbitrates = !cluster.arbiter.awaits_nodes();
+            let arbitrates = !cluster.judge.awaits_nodes();
             let mut server_id = None;
             if let Some(session) = self.session_mut(id) {
                 server_id = session.server_id.filter(|_| arbitrates);
@@ -127,7 +127,7 @@ impl Server {
             self.handover_deadlines.clear(id);
             return;
         };
-        let blocking_grant = cluster.arbiter.blocking_grant(now);
+        let blocking_grant = cluster.judge.blocking_grant(now);
         match blocking_grant {
             Some(blocking_grant) => self.handover_deadlines.set(id, blocking_grant.until),
             None => self.handover_deadlines.clear(id),
@@ -243,7 +243,7 @@ impl Server {
             };
             if let Some((earlier, departure)) = last_removed.insert(cluster_id, (node, departure)) {
                 if let Some(cluster) = self.clusters.get_mut(cluster_id) {
-                    cluster.arbiter.forget(earlier, departure);
+                    cluster.judge.forget(earlier, departure);
                 }
                 self.clusters.remove(now, cluster_id, earlier);
             }
@@ -342,7 +342,7 @@ impl Server {
             return;
         };
         let view = View::without(&cluster.members, node);
-        let verdict = cluster.arbiter.leave(now, view, departure);
+        let verdict = cluster.judge.leave(now, view, departure);
         if let Some(mut cluster) = self.clusters.remove(now, cluster_id, node) {
             let history = std::mem::take(&mut *cluster.history);
             self.history.keep(cluster.name, history);

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u64);
 
-/// Identity of a client according to its certificate.
+/// What the certificate of a client says about it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Identity {
+pub struct ClientCertificate {
     /// Names in the certificate, byte for byte. One of them must be the cluster name.
     pub names: Vec<Vec<u8>>,
     pub certificate: Fingerprint,
@@ -32,8 +32,8 @@ pub enum Event {
     /// The TLS handshake requested by [`Action::StartTls`] succeeded.
     TlsUp {
         peer: PeerId,
-        /// Identity from the verified certificate; `None` if the client sent no certificate.
-        identity: Option<Identity>,
+        /// The verified certificate; `None` if the client sent no certificate.
+        identity: Option<ClientCertificate>,
     },
     /// The TLS handshake requested by [`Action::StartTls`] failed. The connection is closed.
     TlsFailed { peer: PeerId, reason: String },

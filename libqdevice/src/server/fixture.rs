@@ -1,6 +1,6 @@
 //! Test support for the server core.
 
-use super::{Action, Event, Identity, PeerId, QnetdSettings, Server, ServerConfig};
+use super::{Action, ClientCertificate, Event, PeerId, QnetdSettings, Server, ServerConfig};
 use crate::base::{Fingerprint, NodeId, NodeList, RingId, Time, Vote};
 use crate::settings::Settings;
 use crate::wire::{
@@ -117,8 +117,8 @@ impl Bench {
 }
 
 /// Returns the identity from a certificate with these names. Its fingerprint is all zeros.
-pub(super) fn identity_of(names: &[&[u8]]) -> Identity {
-    Identity {
+pub(super) fn identity_of(names: &[&[u8]]) -> ClientCertificate {
+    ClientCertificate {
         names: names.iter().map(|name| name.to_vec()).collect(),
         certificate: Fingerprint([0; 32]),
     }

@@ -5,7 +5,8 @@ use super::peer::{Relayed, Session, Stage, Tls};
 use super::protection::protection;
 use super::vote_expiry::{ConnectionEnd, VoteExpiry, lists};
 use super::{
-    Action, Cause, ClientInfo, Fault, Identity, Notice, PeerId, Protection, Refusal, Server,
+    Action, Cause, ClientCertificate, ClientInfo, Fault, Notice, PeerId, Protection, Refusal,
+    Server,
 };
 use crate::base::{
     Algorithm, Fingerprint, Handover, Millis, NodeId, RingId, TieBreaker, Time, TlsSupport,
@@ -81,7 +82,7 @@ impl Server {
     pub(super) fn on_tls_up(
         &mut self,
         id: PeerId,
-        identity: Option<Identity>,
+        identity: Option<ClientCertificate>,
         out: &mut Vec<Action>,
     ) {
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -285,7 +286,7 @@ impl Server {
         let cluster = self.clusters.admit(now, name, candidate)?;
         let mut vote_expiry = VoteExpiry::from_init(request);
         if let Some(cluster) = self.clusters.get_mut(cluster) {
-            if let Some(end) = cluster.arbiter.grant_expiry(node) {
+            if let Some(end) = cluster.judge.grant_expiry(node) {
                 vote_expiry.keep_until(end, now, peer.heartbeat);
             }
             cluster.learn_names(node, &request.node_names);
@@ -669,7 +670,7 @@ mod tests {
             bench.send(number, preinit("K"));
             if let Some(certificate) = certificate {
                 bench.send(number, start_tls(2));
-                let identity = Some(Identity {
+                let identity = Some(ClientCertificate {
                     certificate: Fingerprint([certificate; 32]),
                     ..identity_of(&[b"K"])
                 });

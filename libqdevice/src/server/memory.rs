@@ -187,8 +187,8 @@ impl Server {
 
     /// Returns the vote state a cluster would have if all its connections were lost now.
     fn vote_state_after_disconnect(&self, now: Time, cluster: &Cluster) -> VoteState {
-        let mut vote_state = cluster.arbiter.vote_state();
-        for (node, grant) in cluster.arbiter.grants() {
+        let mut vote_state = cluster.judge.vote_state();
+        for (node, grant) in cluster.judge.grants() {
             let peer = cluster
                 .peers
                 .get(&node)

@@ -26,7 +26,7 @@ mod status;
 mod vote_expiry;
 mod what_if;
 
-pub use event::{Action, Event, Identity, PeerId};
+pub use event::{Action, ClientCertificate, Event, PeerId};
 pub use memory::Memory;
 pub use notice::{ClientInfo, Notice, VoteChange};
 pub use refusal::{Cause, Refusal};
@@ -52,6 +52,10 @@ use refusal::Fault;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vote_expiry::ConnectionEnd;
+
+/// Released name of [`ClientCertificate`].
+#[doc(hidden)]
+pub type Identity = ClientCertificate;
 
 /// Server configuration, fixed at start.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -195,7 +199,7 @@ impl Server {
     pub fn grants(&self, cluster: &ClusterName) -> Vec<(NodeId, Grant)> {
         self.clusters
             .named(cluster)
-            .map(|cluster| cluster.arbiter.grants())
+            .map(|cluster| cluster.judge.grants())
             .unwrap_or_default()
     }
 

@@ -1,6 +1,6 @@
 use super::clusters::ClusterId;
 use super::vote_expiry::VoteExpiry;
-use super::{Identity, Protection};
+use super::{ClientCertificate, Protection};
 use crate::base::{
     ClusterName, Diagnostic, DisconnectReason, Fingerprint, Heuristics, Millis, NodeId, Time, Vote,
 };
@@ -31,7 +31,7 @@ pub(super) enum Tls {
     /// Handshake in progress. No message can arrive.
     Starting,
     /// TLS is active. Contains the identity from the client's certificate, if it sent one.
-    Up(Option<Identity>),
+    Up(Option<ClientCertificate>),
 }
 
 /// Progress of a client towards admission.

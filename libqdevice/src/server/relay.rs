@@ -120,7 +120,7 @@ impl Server {
         };
         let until = since.after(vote_times::running_c(heartbeat));
         if let Some(cluster) = self.clusters.get_mut(id).filter(|_| until > now) {
-            cluster.arbiter.expect_votes_until(until);
+            cluster.judge.expect_votes_until(until);
             self.update_handover_deadline(now, id, out);
         }
     }
@@ -154,7 +154,7 @@ impl Server {
             return Err(NoTakeOver::TooEarly(*node));
         }
         let mut nodes = self.nodes_with_other_arbiters(cluster).peekable();
-        if nodes.peek().is_none() && !cluster.arbiter.awaits_nodes() {
+        if nodes.peek().is_none() && !cluster.judge.awaits_nodes() {
             return Err(NoTakeOver::Unnecessary);
         }
         match nodes.find(|(_, _, one)| one.has_agreed_arbiters) {

@@ -280,7 +280,7 @@ impl Server {
     }
 
     fn report_cluster(&self, cluster: &Cluster, wall: Wall<'_>) -> ClusterReport {
-        let grants = cluster.arbiter.grants();
+        let grants = cluster.judge.grants();
         let may_cast: BTreeSet<NodeId> = grants.into_iter().map(|(node, _)| node).collect();
         let (name, name_hex) = cluster.name.to_text();
         let node = |(node, id)| {
@@ -307,7 +307,7 @@ impl Server {
                 node: blocking_grant.holder,
                 until_ms: wall(blocking_grant.until),
             }),
-            awaits_nodes: cluster.arbiter.awaits_nodes() || self.awaits_agreement(cluster),
+            awaits_nodes: cluster.judge.awaits_nodes() || self.awaits_agreement(cluster),
             last_decision: cluster.history.decisions.last(),
             counts: cluster.history.counts(),
             nodes: cluster.peers.iter().filter_map(node).collect(),

@@ -124,7 +124,7 @@ impl Server {
             && trigger == Trigger::Membership
             && member.membership.contains(sender.1);
         if let Some(cluster) = self.clusters.get_mut(sender.0).filter(|_| has_kept_vote) {
-            cluster.arbiter.reclaim(now, sender.1, &member);
+            cluster.judge.reclaim(now, sender.1, &member);
         }
         let (vote, ring) = self.judge(now, id, sender, trigger, member, out)?;
         if let Some(session) = self.session_mut(id) {
@@ -169,7 +169,7 @@ impl Server {
         let Some(cluster) = self.clusters.get_mut(id) else {
             return;
         };
-        if cluster.arbiter.note_last_server(is_this) {
+        if cluster.judge.note_last_server(is_this) {
             out.push(Action::Tell(Notice::OtherServer(name)));
         }
     }
@@ -216,7 +216,7 @@ impl Server {
             out.push(Action::Tell(Notice::Confirmed { client, seq }));
         }
         if let Some(cluster) = self.clusters.get_mut(cluster_id) {
-            let announcements = cluster.arbiter.confirm(now, node, seq, &cluster.members);
+            let announcements = cluster.judge.confirm(now, node, seq, &cluster.members);
             let trigger = (Trigger::Confirmed, node);
             self.release_votes(now, cluster_id, trigger, announcements, out);
         }
@@ -305,7 +305,7 @@ impl Server {
         let ring = reported.ring;
         let view = View::with(&cluster.members, node, &reported);
         let verdict = cluster
-            .arbiter
+            .judge
             .judge(now, trigger, view)
             .map_err(Refusal::ReportFault)?;
         cluster.members.insert(node, Box::new(reported));

@@ -33,8 +33,8 @@ pub(super) fn what_if(
     unreachable: &BTreeSet<NodeId>,
     heading: Heading,
 ) -> Result<WhatIf, WhatIfFault> {
-    let (arbiter, members) = (cluster.arbiter.clone(), cluster.members.clone());
-    let mut simulation = Simulation::new(arbiter, members, cluster.finding.clone());
+    let (judge, members) = (cluster.judge.clone(), cluster.members.clone());
+    let mut simulation = Simulation::new(judge, members, cluster.finding.clone());
     let connected = |node: &&NodeId| cluster.members.contains_key(node);
     let assumed = parts.iter().flatten().filter(|node| !connected(node));
     let assumed: Vec<NodeId> = assumed.copied().collect();

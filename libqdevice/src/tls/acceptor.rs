@@ -1,8 +1,8 @@
 use super::context::context;
 use super::fault::TlsFault;
 use super::lifetime::Lifetime;
+use super::peer_check::{Dates, PeerCheck};
 use super::transport::{Encrypted, PrefixedStream, Transport};
-use super::verdict::{Dates, Verdict};
 use crate::base::Fingerprint;
 use crate::certs::{CertError, Credential, DenyList, Role, Side, certified_names, fingerprint};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
@@ -76,14 +76,14 @@ impl Acceptor {
         let internal = |error| TlsFault::internal(error);
         let stream = PrefixedStream::new(transport.plain()?, start);
         let mut ssl = Ssl::new(&self.context).map_err(internal)?;
-        let verdict = Verdict::default();
+        let check = PeerCheck::default();
         match self.ask {
             ClientCertificate::NotAsked => ssl.set_verify(SslVerifyMode::NONE),
             ClientCertificate::Required => {
-                let (verdict, denied) = (verdict.clone(), Arc::clone(&self.denied));
+                let (check, denied) = (check.clone(), Arc::clone(&self.denied));
                 let mode = SslVerifyMode::PEER | SslVerifyMode::FAIL_IF_NO_PEER_CERT;
                 ssl.set_verify_callback(mode, move |passed, store| {
-                    verdict.on_check(passed, store, Dates::Required, |leaf| {
+                    check.on_check(passed, store, Dates::Required, |leaf| {
                         is_denied(leaf, &denied)
                     })
                 });
@@ -91,7 +91,7 @@ impl Acceptor {
         }
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
         let done = Pin::new(&mut stream).accept().await;
-        done.map_err(|error| TlsFault::of(&error, &verdict, Side::Server))?;
+        done.map_err(|error| TlsFault::of(&error, &check, Side::Server))?;
         let shown = match (self.ask, stream.ssl().peer_certificate()) {
             (ClientCertificate::Required, Some(leaf)) => Some(Shown {
                 names: certified_names(&leaf),

@@ -1,7 +1,7 @@
 use super::context::context;
 use super::fault::TlsFault;
+use super::peer_check::{Dates, PeerCheck, Why};
 use super::transport::{Encrypted, PrefixedStream, Transport};
-use super::verdict::{Dates, Verdict, Why};
 use crate::certs::{CertError, Credential, Side, certified_names};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
 use openssl::x509::X509;
@@ -74,16 +74,16 @@ impl Connector {
         // Tells the server which name we expect, as in the C program. If that fails, the name is still checked
         // below.
         let _ = ssl.set_hostname(&self.server_name);
-        let verdict = Verdict::default();
-        let judge = verdict.clone();
+        let check = PeerCheck::default();
+        let judge = check.clone();
         ssl.set_verify_callback(SslVerifyMode::PEER, move |passed, store| {
             judge.on_check(passed, store, Dates::Ignored, |_| false)
         });
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
         let done = Pin::new(&mut stream).connect().await;
-        done.map_err(|error| TlsFault::of(&error, &verdict, Side::Node))?;
+        done.map_err(|error| TlsFault::of(&error, &check, Side::Node))?;
         self.check_name(&stream)?;
-        let misdated = verdict.misdated().map(|found| {
+        let misdated = check.misdated().map(|found| {
             let (name, [begin, end]) = (found.name, found.lifetime);
             if found.why == Why::Early {
                 Misdated::Early { name, begin }

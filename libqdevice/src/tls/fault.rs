@@ -1,4 +1,4 @@
-use super::verdict::{Refused, Verdict, Why};
+use super::peer_check::{PeerCheck, Refused, Why};
 use crate::certs::Side;
 use openssl::asn1::Asn1Time;
 use openssl::ssl::{Error, ErrorCode};
@@ -62,8 +62,8 @@ impl TlsFault {
     }
 
     /// Describes the error that ended a handshake. `side` is the local side.
-    pub(super) fn of(error: &Error, verdict: &Verdict, side: Side) -> Self {
-        match (verdict.refused(), side) {
+    pub(super) fn of(error: &Error, check: &PeerCheck, side: Side) -> Self {
+        match (check.refused(), side) {
             (Some(refused), Side::Server) => of_client(&refused),
             (Some(refused), Side::Node) => of_server(&refused),
             (None, _) => described(error, side),

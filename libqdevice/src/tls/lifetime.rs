@@ -1,4 +1,4 @@
-use super::verdict::shown_name;
+use super::peer_check::shown_name;
 use crate::certs::{Description, Role, Side, certified_names, renewal_command};
 use crate::report::{Certificate, Moment};
 use openssl::asn1::{Asn1Time, Asn1TimeRef};

@@ -14,8 +14,8 @@ mod follow;
 #[cfg(test)]
 mod handshakes;
 mod lifetime;
+mod peer_check;
 mod transport;
-mod verdict;
 mod watch;
 
 pub use acceptor::{Acceptor, ClientCertificate, Shown};

@@ -4,9 +4,9 @@
 //! The algorithms judge a view of the cluster and return votes. They do not depend on the wire
 //! format.
 
-mod arbiter;
 mod ffsplit;
 mod handover;
+mod judge;
 mod lms;
 mod partition;
 mod round;
@@ -18,10 +18,10 @@ mod view;
 mod vote_facts;
 mod votes;
 
-pub use arbiter::Arbiter;
 pub use handover::{
     BlockingGrant, Departure, Grant, Known, OutstandingGrant, PendingWinner, Until,
 };
+pub use judge::Judge;
 pub use partition::{Configuration, Partition, configuration, partitions};
 pub use round::{Announcement, Round};
 pub use simulation::Simulation;
@@ -30,3 +30,7 @@ pub use verdict::{Finding, ReportFault, Verdict, VoteState};
 pub use view::{Member, Members, Roster, View};
 pub use vote_facts::{NodeVotes, StrategyFault, VoteFacts, WaitForAll};
 use votes::Votes;
+
+/// Released name of [`Judge`].
+#[doc(hidden)]
+pub type Arbiter = Judge;

@@ -1,6 +1,6 @@
 //! Simulation of a split on a copy of a cluster's vote state, so no real vote changes.
 
-use super::{Announcement, Arbiter, Departure, Finding, Member, Members, View};
+use super::{Announcement, Departure, Finding, Judge, Member, Members, View};
 use crate::base::{Heuristics, NodeId, NodeList, RingId, Time, Trigger, Vote};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +10,7 @@ const LATER: Time = Time::from_millis(u64::MAX);
 /// Simulated copy of a cluster. Its nodes confirm every vote.
 #[derive(Debug, Clone)]
 pub struct Simulation {
-    arbiter: Arbiter,
+    judge: Judge,
     members: Members,
     finding: Finding,
     /// Latest vote of each node.
@@ -19,9 +19,9 @@ pub struct Simulation {
 
 impl Simulation {
     /// Creates a copy with this state. `finding` is the latest decision.
-    pub const fn new(arbiter: Arbiter, members: Members, finding: Finding) -> Self {
+    pub const fn new(judge: Judge, members: Members, finding: Finding) -> Self {
         Self {
-            arbiter,
+            judge,
             members,
             finding,
             votes: BTreeMap::new(),
@@ -68,7 +68,7 @@ impl Simulation {
     }
 
     fn leave(&mut self, node: NodeId) {
-        let verdict = self.arbiter.leave(
+        let verdict = self.judge.leave(
             LATER,
             View::without(&self.members, node),
             Departure::Withdrawn,
@@ -82,7 +82,7 @@ impl Simulation {
     fn report(&mut self, node: NodeId, member: Member) {
         let view = View::with(&self.members, node, &member);
         // A node that is in its own membership is not rejected.
-        let Ok(verdict) = self.arbiter.judge(LATER, Trigger::Membership, view) else {
+        let Ok(verdict) = self.judge.judge(LATER, Trigger::Membership, view) else {
             return;
         };
         self.members.insert(node, Box::new(member));
@@ -102,10 +102,7 @@ impl Simulation {
         let mut due: VecDeque<_> = announced.into();
         while let Some(next) = due.pop_front() {
             self.votes.insert(next.to, next.vote);
-            due.extend(
-                self.arbiter
-                    .confirm(LATER, next.to, next.seq, &self.members),
-            );
+            due.extend(self.judge.confirm(LATER, next.to, next.seq, &self.members));
         }
     }
 }

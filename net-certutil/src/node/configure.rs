@@ -13,7 +13,7 @@ use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Identity, SERVER_NAME, Side, certified_names,
 };
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
-use libqdevice::io::corosync_conf::{self, Verdict};
+use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::tls::Connector;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -188,17 +188,17 @@ fn check_with_corosync(
 ) -> Result<(), Failure> {
     let shown = file.display();
     match corosync_conf::test(new) {
-        Verdict::Accepted => {}
-        Verdict::Unknown(why) => env.print_error(format_args!(
+        TestResult::Accepted => {}
+        TestResult::Unknown(why) => env.print_error(format_args!(
             "corosync could not check the new {shown}: {why}"
         )),
         // For example, the node may have no address yet.
-        Verdict::Rejected(reason) if is_rejected_for(old, &reason) => {
+        TestResult::Rejected(reason) if is_rejected_for(old, &reason) => {
             env.print_error(format_args!(
                 "corosync does not start with {shown}, with and without the quorum device: {reason}"
             ));
         }
-        Verdict::Rejected(reason) => {
+        TestResult::Rejected(reason) => {
             return Err(Failure::failed(format!(
                 "corosync would not start with the quorum device in {shown}: {reason}. Nothing was changed"
             )));
@@ -211,8 +211,8 @@ fn is_rejected_for(conf: &[u8], reason: &str) -> bool {
     // A line may have another number in the new file.
     let text = |reason: &str| reason.split_once(": ").map(|(_, text)| text.to_owned());
     match corosync_conf::test(conf) {
-        Verdict::Rejected(found) => found == reason || text(&found) == text(reason),
-        Verdict::Accepted | Verdict::Unknown(_) => false,
+        TestResult::Rejected(found) => found == reason || text(&found) == text(reason),
+        TestResult::Accepted | TestResult::Unknown(_) => false,
     }
 }
 

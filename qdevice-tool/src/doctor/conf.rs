@@ -1,6 +1,6 @@
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::corosync_conf::{CorosyncConf, Problem};
-use libqdevice::io::corosync_conf::Verdict;
+use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity};
 
 /// How an administrator changes `corosync.conf`.
@@ -50,12 +50,12 @@ pub(crate) fn cmap_of(conf: &CorosyncConf) -> CmapSnapshot {
     cmap
 }
 
-/// Finds lines that corosync does not accept. `verdict` is its own opinion.
-pub(crate) fn check_syntax(conf: &CorosyncConf, verdict: Verdict, edit: Edit) -> Option<Finding> {
-    let reason = match (conf.fault(), verdict) {
+/// Finds lines that corosync does not accept. `tested` is its own opinion.
+pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) -> Option<Finding> {
+    let reason = match (conf.fault(), tested) {
         (Some(fault), _) => fault.to_string(),
-        (None, Verdict::Rejected(reason)) => reason,
-        (None, Verdict::Accepted | Verdict::Unknown(_)) => return None,
+        (None, TestResult::Rejected(reason)) => reason,
+        (None, TestResult::Accepted | TestResult::Unknown(_)) => return None,
     };
     Some(Finding::error(
         format!("corosync does not start with corosync.conf: {reason}"),

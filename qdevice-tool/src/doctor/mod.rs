@@ -27,7 +27,7 @@ pub(super) use conf::cmap_of;
 use libqdevice::base::NodeNames;
 use libqdevice::client::{self, ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf::{self, Verdict};
+use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::QuorumView;
 use libqdevice::report::checks::{Finding, Severity, worst};
@@ -50,7 +50,7 @@ pub(super) struct Places {
     sbd_active: [PathBuf; 2],
     certificate_program: PathBuf,
     /// Asks corosync whether it accepts the configuration.
-    corosync_test: fn(&[u8]) -> Verdict,
+    corosync_test: fn(&[u8]) -> TestResult,
 }
 
 impl Default for Places {
@@ -301,7 +301,7 @@ mod tests {
                 sbd: [place("sbd"), place("sbd2")],
                 sbd_active: [place("sbd"), place("sbd.pid")],
                 certificate_program: place("certutil"),
-                corosync_test: |_| Verdict::Accepted,
+                corosync_test: |_| TestResult::Accepted,
             }
         }
 

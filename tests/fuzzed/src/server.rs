@@ -7,7 +7,7 @@ use libqdevice::base::{
 };
 use libqdevice::report::{Heading, Moment};
 use libqdevice::server::{
-    Action, Cursor, Event, Identity, PeerId, Server, ServerConfig, list_text, status_text,
+    Action, ClientCertificate, Cursor, Event, PeerId, Server, ServerConfig, list_text, status_text,
 };
 use libqdevice::wire::{
     Deframer, Echo, HeuristicsReport, Init, LeaseUpdate, Message, MsgType, NodeListKind,
@@ -157,7 +157,7 @@ impl Session {
             self.feed(Event::TlsFailed { peer, reason });
             return Ok(());
         }
-        let identity = Identity {
+        let identity = ClientCertificate {
             names: vec![cluster(input)?.as_bytes().to_vec()],
             certificate: Fingerprint([input.arbitrary::<u8>()? % 3; 32]),
         };

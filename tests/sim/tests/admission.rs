@@ -7,7 +7,7 @@ use libqdevice::base::{
 use libqdevice::client::{
     Action, ClientConfig, Corosync, Event, Link, LinkFault, Node, StartFacts, StoredAgreement,
 };
-use libqdevice::server::{self, Identity, PeerId, Server, ServerConfig};
+use libqdevice::server::{self, ClientCertificate, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Message, MsgType, NodeListKind, NodeListReport, Plain, Relay, VoteReply};
 use sim::admission::{Expected, IDENTITY, TLS_MODES, node_rejects, server_isolates};
 use sim::{Plan, client_config};
@@ -192,7 +192,7 @@ impl Arbiter {
             self.receive(peer, expected(1).messages(kind).remove(0));
         }
         if steps == 3 {
-            let identity = name.map(|name| Identity {
+            let identity = name.map(|name| ClientCertificate {
                 names: vec![name.into()],
                 certificate: Fingerprint([0; 32]),
             });

@@ -67,13 +67,13 @@ impl Fields {
 
 /// Node and server of `corosync-qdevice`. Every log line names them.
 #[derive(Debug, Clone)]
-pub(super) struct Identity {
+pub(super) struct Origin {
     cluster: String,
     node: String,
     server: String,
 }
 
-impl Identity {
+impl Origin {
     pub(super) fn new(cluster: &ClusterName, node: NodeId, server: &str) -> Self {
         Self {
             cluster: cluster.to_string(),
@@ -94,7 +94,7 @@ impl Identity {
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for Origin {
     /// Writes the text that is appended to every log line: ` (cluster K, node_id 1, server 192.0.2.1:5403)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn identity_keeps_fields_of_the_line() {
         let mut own = fields("K", "192.0.2.7:5403");
-        Identity::new(&"L".into(), NodeId(3), "arbiter:5403").complete(&mut own);
+        Origin::new(&"L".into(), NodeId(3), "arbiter:5403").complete(&mut own);
         assert_eq!(own.cluster.unwrap(), "K");
         assert_eq!(own.node.unwrap(), "3");
         assert_eq!(own.peer.unwrap(), "192.0.2.7:5403");

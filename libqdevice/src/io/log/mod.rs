@@ -14,7 +14,7 @@ mod sink;
 mod syslog;
 
 use crate::base::{ClusterName, Facts, Level, NodeId};
-use fields::Identity;
+use fields::Origin;
 use relay::{FromTracing, Relay};
 use sink::Sinks;
 use std::fmt::Display;
@@ -104,7 +104,7 @@ impl Log {
     /// Adds the node that the daemon serves, and its server (`host:port`), to every later line.
     pub fn set_identity(&self, cluster: &ClusterName, node: NodeId, server: &str) {
         // Fails only on a second call, and there is none.
-        let _ = self.0.identity.set(Identity::new(cluster, node, server));
+        let _ = self.0.origin.set(Origin::new(cluster, node, server));
     }
 
     /// Enables or disables debug lines.

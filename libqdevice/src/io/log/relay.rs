@@ -1,5 +1,5 @@
 use super::backlog::Backlog;
-use super::fields::{Fields, Identity};
+use super::fields::{Fields, Origin};
 use super::line::Line;
 use crate::base::{Facts, Level};
 use std::fmt::{self, Display, Write};
@@ -15,7 +15,7 @@ use tracing_subscriber::layer::{Context, Layer};
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     pub(super) backlog: Backlog,
-    pub(super) identity: OnceLock<Identity>,
+    pub(super) origin: OnceLock<Origin>,
     shows_debug: AtomicBool,
 }
 
@@ -26,9 +26,9 @@ impl Relay {
             return;
         }
         let (mut fields, mut text) = (Fields::from(facts), text.to_string());
-        if let Some(identity) = self.identity.get() {
-            identity.complete(&mut fields);
-            text += &identity.to_string();
+        if let Some(origin) = self.origin.get() {
+            origin.complete(&mut fields);
+            text += &origin.to_string();
         }
         self.backlog.push(Line::new(level, &text, fields));
     }
@@ -186,8 +186,8 @@ mod tests {
     #[test]
     fn every_line_names_node_and_server() {
         let lines = lines(|relay| {
-            let identity = Identity::new(&"K".into(), NodeId(1), "arbiter:5403");
-            relay.identity.set(identity).unwrap();
+            let origin = Origin::new(&"K".into(), NodeId(1), "arbiter:5403");
+            relay.origin.set(origin).unwrap();
             relay.log(Level::Error, &Facts::default(), &"x");
         });
         assert_eq!(

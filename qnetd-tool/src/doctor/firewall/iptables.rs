@@ -1,6 +1,6 @@
 //! Reads the output of `iptables-save`.
 
-use super::rules::{Chain, Decision, Rule, Scope, Verdict};
+use super::rules::{Action, Chain, Decision, Rule, Scope};
 use libqdevice::client::split_command;
 
 /// Returns the chains of all tables. `prefix` distinguishes them from those of other programs.
@@ -54,12 +54,12 @@ fn read_rule(mut words: &[&str], port: u16) -> Option<Rule> {
         let condition;
         (condition, words) = match words {
             ["-j", target, ..] => {
-                let verdict = verdict(target);
-                return Some(Rule { scope, verdict });
+                let action = action(target);
+                return Some(Rule { scope, action });
             }
             ["-g", name, ..] => {
-                let verdict = Verdict::Goto((*name).to_owned());
-                return Some(Rule { scope, verdict });
+                let action = Action::Goto((*name).to_owned());
+                return Some(Rule { scope, action });
             }
             ["-p", protocol, rest @ ..] => (Scope::when(*protocol == "tcp"), rest),
             ["-s", _, rest @ ..] | ["--match-set", _, "src", rest @ ..] => (Scope::SomeNodes, rest),
@@ -104,12 +104,12 @@ fn read_rule(mut words: &[&str], port: u16) -> Option<Rule> {
     }
 }
 
-fn verdict(target: &str) -> Verdict {
+fn action(target: &str) -> Action {
     match target {
-        "ACCEPT" => Verdict::Decide(Decision::Accept),
-        "DROP" | "REJECT" => Verdict::Decide(Decision::Drop),
-        "RETURN" => Verdict::Return,
-        name => Verdict::Jump(name.to_owned()),
+        "ACCEPT" => Action::Decide(Decision::Accept),
+        "DROP" | "REJECT" => Action::Decide(Decision::Drop),
+        "RETURN" => Action::Return,
+        name => Action::Jump(name.to_owned()),
     }
 }
 

@@ -325,7 +325,7 @@ mod tests {
         let policy = Some(rules::Decision::Drop);
         let rule = rules::Rule {
             scope: rules::Scope::Unknown,
-            verdict: rules::Verdict::Decide(rules::Decision::Accept),
+            action: rules::Action::Decide(rules::Decision::Accept),
         };
         let (table, name) = ("inet own".to_owned(), "first".to_owned());
         let firewall = Firewall {

@@ -1,6 +1,6 @@
 //! Reads the output of `nft --json list ruleset`. [libnftables-json(5)]
 
-use super::rules::{Chain, Decision, Rule, Scope, Verdict};
+use super::rules::{Action, Chain, Decision, Rule, Scope};
 use serde_json::Value;
 
 /// Returns the chains of all tables, except those for IPv6 only: they do not affect nodes that use IPv4.
@@ -66,14 +66,14 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns the verdicts of a rule: one, or those of a verdict map.
+    /// Returns the actions of a rule: one, or those of a verdict map.
     fn rules(&self, statements: &Value) -> Vec<Rule> {
         let mut scope = Scope::Always;
         let mut rules = Vec::new();
         let statements = statements.as_array().into_iter().flatten();
         for (kind, content) in statements.filter_map(Value::as_object).flatten() {
-            if let Some(verdict) = verdict(kind, content) {
-                rules.push(Rule { scope, verdict });
+            if let Some(action) = action(kind, content) {
+                rules.push(Rule { scope, action });
                 break;
             }
             scope = scope.min(match kind.as_str() {
@@ -84,10 +84,10 @@ impl Reader<'_> {
                     for entry in self.elements(&content["data"]) {
                         let entry_scope = scope.min(self.scope(&content["key"], &entry[0]));
                         let found = entry[1].as_object().into_iter().flatten().next();
-                        let verdict = found.and_then(|(kind, content)| verdict(kind, content));
-                        rules.extend(verdict.map(|verdict| Rule {
+                        let action = found.and_then(|(kind, content)| action(kind, content));
+                        rules.extend(action.map(|action| Rule {
                             scope: entry_scope,
-                            verdict,
+                            action,
                         }));
                     }
                     // Only packets without an entry reach the next statement. There is none in practice.
@@ -193,14 +193,14 @@ impl Reader<'_> {
     }
 }
 
-fn verdict(kind: &str, content: &Value) -> Option<Verdict> {
+fn action(kind: &str, content: &Value) -> Option<Action> {
     let target = || content["target"].as_str().unwrap_or_default().to_owned();
     Some(match kind {
-        "accept" => Verdict::Decide(Decision::Accept),
-        "drop" | "reject" => Verdict::Decide(Decision::Drop),
-        "return" => Verdict::Return,
-        "jump" => Verdict::Jump(target()),
-        "goto" => Verdict::Goto(target()),
+        "accept" => Action::Decide(Decision::Accept),
+        "drop" | "reject" => Action::Decide(Decision::Drop),
+        "return" => Action::Return,
+        "jump" => Action::Jump(target()),
+        "goto" => Action::Goto(target()),
         _ => return None,
     })
 }

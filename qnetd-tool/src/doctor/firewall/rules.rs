@@ -23,11 +23,11 @@ pub(super) enum Decision {
 #[derive(Debug)]
 pub(super) struct Rule {
     pub(super) scope: Scope,
-    pub(super) verdict: Verdict,
+    pub(super) action: Action,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Action {
     Decide(Decision),
     Return,
     Jump(String),
@@ -112,12 +112,12 @@ fn decide(chains: &[Chain], chain: &Chain, doubts: &mut Doubts, depth: usize) ->
             let called = others.find(|other| other.name == name)?;
             decide(chains, called, &mut inner, depth + 1)
         };
-        let (decision, is_last) = match &rule.verdict {
-            Verdict::Decide(decision) => (Some(*decision), true),
-            Verdict::Return => (None, true),
+        let (decision, is_last) = match &rule.action {
+            Action::Decide(decision) => (Some(*decision), true),
+            Action::Return => (None, true),
             // Targets such as LOG are not chains, and do not decide.
-            Verdict::Jump(name) => (call(name), false),
-            Verdict::Goto(name) => (call(name), true),
+            Action::Jump(name) => (call(name), false),
+            Action::Goto(name) => (call(name), true),
         };
         doubts.accept |= inner.accept;
         doubts.drop |= inner.drop;

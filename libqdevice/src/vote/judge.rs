@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 /// Server half of a decision algorithm, with the vote state of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Arbiter {
+pub struct Judge {
     votes: Votes,
     rules: Rules,
 }
@@ -22,7 +22,7 @@ enum Rules {
     Test,
 }
 
-impl Arbiter {
+impl Judge {
     /// Creates the algorithm for a cluster, continuing from `vote_state`.
     pub fn new(algorithm: Algorithm, tie_breaker: TieBreaker, vote_state: VoteState) -> Self {
         let vote_state = match algorithm {

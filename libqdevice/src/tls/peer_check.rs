@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Faults found in the peer's certificate during one handshake.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Verdict(Arc<Mutex<Found>>);
+pub(super) struct PeerCheck(Arc<Mutex<Found>>);
 
 #[derive(Debug, Default)]
 struct Found {
@@ -44,12 +44,12 @@ pub(super) enum Why {
 pub(super) enum Dates {
     /// Certificates that have expired or are not valid yet are rejected.
     Required,
-    /// Certificates that have expired or are not valid yet are accepted. [`Verdict::misdated`]
+    /// Certificates that have expired or are not valid yet are accepted. [`PeerCheck::misdated`]
     /// returns them.
     Ignored,
 }
 
-impl Verdict {
+impl PeerCheck {
     /// Handles the result of one certificate check by OpenSSL. Returns false to end the handshake.
     ///
     /// `is_revoked` is called for the peer's own certificate if it passed the check.
