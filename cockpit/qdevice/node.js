@@ -8,18 +8,6 @@ const client = cockpit.dbus(NAME, { bus: "system" });
 const [manager, net, heuristics] = ["Manager", "Net", "Heuristics"].map(part => client.proxy(`${NAME}.${part}`, ROOT));
 
 /** @type {Record<string, string>} */
-const VOTE = { ack: "This partition has the vote of the arbiter", nack: "This partition does not have the vote of the arbiter" };
-/** @type {Record<string, string>} */
-const WHY = {
-    "server-awaited": "the arbiter has not decided yet",
-    "no-server": "the arbiter has not admitted this node yet",
-    "server-lost": "the connection to the arbiter is lost",
-    "server-silent": "the arbiter does not answer",
-    overslept: "corosync-qdevice was paused for too long",
-    shutdown: "corosync-qdevice is stopping",
-    failure: "corosync-qdevice is stopping because of an error",
-};
-/** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "have not run, or are off", pass: "passed", fail: "failed" };
 
 /** When heuristics run. @type {string|undefined} */
@@ -35,16 +23,33 @@ const update = batched(() => {
     const quorate = net.Quorum === "quorate";
     $("quorum").className = quorate ? "good" : "bad";
     $("quorum").textContent = quorate ? "Quorate" : "No quorum";
-    $("why").textContent = `${VOTE[net.Vote] ?? "The vote of the arbiter is open"}${WHY[net.Reason] ? `: ${WHY[net.Reason]}` : ""}.`;
     const facts = {
         Arbiter: `${net.Host}:${net.Port}, ${net.Connected ? "connected" : "not connected"}`,
         Algorithm: net.Algorithm,
         Heuristics: heuristicsMode === "off" ? "off" : HEURISTICS[heuristics.Result] ?? heuristics.Result,
     };
     redraw($("facts"), Object.entries(facts), ([name, value]) => fact(name, value));
+    showHealth();
     showStatus();
     showForecast();
 });
+
+/** Last shown state of the health. @type {string|undefined} */
+let health;
+
+/** Shows the cause and the fix that the daemon names. */
+async function showHealth() {
+    const reply = await client.call(ROOT, "org.freedesktop.DBus.Properties", "Get", [`${NAME}.Net`, "Health"]).catch(() => null);
+    if (!reply) return;
+    const [state, text, remedy] = reply[0].v;
+    $("why").textContent = `${text}.`;
+    redraw($("cure"), remedy ? [remedy] : [], remedy => fix(remedy)[0]);
+    if (health && health !== state) {
+        update();
+        examine();
+    }
+    health = state;
+}
 
 /** Lists what happens after each single failure. */
 async function showForecast() {
@@ -67,22 +72,13 @@ async function showStatus() {
     }
     // Without access to the status, only a result shows that heuristics are on.
     $("run").hidden = (heuristicsMode ?? (heuristics.Result === "undefined" ? "off" : "on")) === "off";
-    /** @type {{host: string, port: number, vote: string, link: {state: string}}[]} */
+    /** @type {{host: string, port: number, vote: string, counts?: boolean, link: {state: string}}[]} */
     const arbiters = status.servers ?? [];
-    const rows = arbiters.map(({ host, port, vote, link }) => {
+    const rows = arbiters.map(({ host, port, vote, counts, link }) => {
         const state = link.state !== "connected" ? "not connected" : vote === "ack" ? "gives its vote" : "gives no vote";
-        return fact("", `${host}:${port}, ${state}`);
+        return fact("", `${host}:${port}, ${state}${counts === false ? ", does not count" : ""}`);
     });
-    if (rows.length) rows.unshift(fact("Arbiters", `more than half of ${rows.length} must give their vote`));
-    /** @type {{servers: string[], configured: string[], is_configured: boolean, awaited: {node: number}[]}|undefined} */
-    const agreement = status.agreement;
-    if (agreement && !agreement.is_configured) {
-        /** @type {Map<number, string>} */
-        const names = new Map(status.configured?.map((/** @type {any} */ { id, name }) => [id, name]));
-        const awaited = agreement.awaited.map(({ node }) => names.get(node) ?? `node ${node}`).join(", ");
-        rows.push(fact("These count", agreement.servers.join(", ")),
-                  fact("In corosync.conf", `${agreement.configured.join(", ")}${awaited && `, which wait for ${awaited}`}`));
-    }
+    if (rows.length) rows.unshift(fact("Arbiters", "the vote needs more than half of those that count"));
     $("arbiters").replaceChildren(...rows);
     $("arbiters").hidden = !rows.length;
 }
@@ -121,5 +117,7 @@ for (const proxy of [manager, net, heuristics]) proxy.addEventListener("changed"
 starts("corosync-qdevice");
 $("again").addEventListener("click", examine);
 $("run").addEventListener("click", () => act(NAME, ROOT, `${NAME}.Heuristics`, "RunHeuristics", []));
+// No signal announces a change of the health.
+setInterval(showHealth, 5000);
 manager.wait().catch(() => {}).then(update);
 examine();

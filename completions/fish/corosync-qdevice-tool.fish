@@ -9,6 +9,7 @@ complete -c corosync-qdevice-tool -l explain -d 'Explain whether the node has th
 complete -c corosync-qdevice-tool -l history -d 'Show the latest changes of the vote'
 complete -c corosync-qdevice-tool -l heuristics -d 'Show the last run of the heuristics commands'
 complete -c corosync-qdevice-tool -l quorum -d 'Show votes, quorum and flags from votequorum'
+complete -c corosync-qdevice-tool -l take-over -d 'Replace an arbiter that no longer runs'
 complete -c corosync-qdevice-tool -l watch -d 'Show events as they happen'
 complete -c corosync-qdevice-tool -l metrics -d 'Print metrics in OpenMetrics format'
 complete -c corosync-qdevice-tool -l prometheus -d 'Print metrics for node_exporter and promtool'

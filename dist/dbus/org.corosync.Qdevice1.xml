@@ -154,6 +154,13 @@
      -->
     <property name="Connected" type="b" access="read"/>
     <!--
+     Most urgent problem of the node: its state as in corosync-qdevice-tool(8), its cause and its fix. Changes
+     are not signalled.
+     -->
+    <property name="Health" type="(sss)" access="read">
+      <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
+    </property>
+    <!--
      Configured host of the server.
      -->
     <property name="Host" type="s" access="read">

@@ -25,7 +25,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The arbiter does not give {{ $labels.instance }} the vote: is the cluster split?"
+          summary: "{{ $labels.instance }} is connected but has no vote; corosync-qdevice-tool --explain says why"
+      # All states that have no alert of their own.
+      - alert: CorosyncQdeviceUnhealthy
+        expr: corosync_qdevice_health{state!~"healthy|no-arbiter|arbiter-missing|heuristics-fail"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is in state {{ $labels.state }}; corosync-qdevice-tool --explain says why and what to do"
       - alert: CorosyncNotQuorate
         expr: corosync_qdevice_quorate == 0
         for: 30s

@@ -43,6 +43,7 @@ impl common::Task for Task {
                 ('H', _) => Self::Plain(Command::Shutdown),
                 ('s', _) => Self::Plain(Command::Status),
                 (_, HEURISTICS) => Self::Plain(Command::Heuristics),
+                (_, TAKE_OVER) => Self::Plain(Command::TakeOver),
                 (_, QUORUM) => Self::Quorum,
                 (_, FORECAST) => Self::Forecast,
                 (_, WAIT) => Self::Wait(seconds(&option.value.to_string_lossy())?),
@@ -57,7 +58,9 @@ impl common::Task for Task {
 
     fn accepts(&self, form: Form) -> bool {
         match self {
-            Self::Plain(Command::Shutdown) | Self::Wait(_) => form == Form::Text,
+            Self::Plain(Command::Shutdown | Command::TakeOver) | Self::Wait(_) => {
+                form == Form::Text
+            }
             Self::Explain | Self::Forecast | Self::Doctor | Self::Metrics(_) => form != Form::Table,
             Self::Plain(_) | Self::History | Self::Quorum | Self::Watch | Self::Help => true,
         }
@@ -102,7 +105,8 @@ pub fn options() -> clap::Command {
             WAIT,
             "seconds",
             "Wait until every node has the vote of its device",
-        ));
+        ))
+        .arg(word(TAKE_OVER, "Replace an arbiter that no longer runs"));
     with_common_options(reports)
 }
 
@@ -121,6 +125,7 @@ corosync-qdevice-tool --wait 60
 corosync-qdevice-tool --heuristics";
 
 const HEURISTICS: &str = "heuristics";
+const TAKE_OVER: &str = "take-over";
 const DOCTOR: &str = "doctor";
 const HISTORY: &str = "history";
 const EXPLAIN: &str = "explain";

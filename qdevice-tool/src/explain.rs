@@ -1,7 +1,7 @@
 //! Explains in sentences whether this node has the vote, and why.
 
 use libqdevice::base::Vote;
-use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange};
+use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange, judge};
 use tool_common::words;
 
 /// Explains what vote a node casts and why.
@@ -26,28 +26,20 @@ pub(super) fn device(report: &DeviceReport) -> String {
             format!("it is in ring {ring} with nodes {members}")
         },
     );
-    let quorate = if report.quorate {
-        "quorate"
-    } else {
-        "not quorate"
-    };
-    let why = report.history.last().map(|last| {
-        format!(
-            " since {}, because {}",
-            words::local(last.at_ms),
-            words::why(last)
-        )
-    });
+    let since = report.history.last();
+    let since = since.map(|last| format!(" since {}", words::local(last.at_ms)));
     let failure = report.link.last_failure.as_ref();
     let failure = failure.map(|failure| words::failure(failure, report.heading.at_ms) + ".\n");
+    let health = judge(report, None).finding;
+    let fix = health.remedy.map(|remedy| format!("Fix: {remedy}\n"));
     let mut text = format!(
-        "{} of cluster \"{}\" {link}; {ring}.\n{}{cast}{}.\nThis partition is {quorate}, with {} \
-         expected votes.\n",
+        "{}.\n{}\n{} of cluster \"{}\" {link}; {ring}.\n{}{cast}{}.\n",
+        health.text,
+        fix.unwrap_or_default(),
         words::sentence(&names.phrase(report.node)),
         report.cluster,
         failure.unwrap_or_default(),
-        why.unwrap_or_default(),
-        report.expected_votes
+        since.unwrap_or_default(),
     );
     text.extend(report.servers.iter().map(backing_server));
     let shown = report.history.len().saturating_sub(LAST);
@@ -64,7 +56,12 @@ fn backing_server(server: &BackingServer) -> String {
         (_, Vote::Ack) => "not connected, its last vote is still valid",
         (_, _) => "not connected",
     };
-    format!("    Server {}: {state}\n", server.host)
+    let counts = if server.counts {
+        ""
+    } else {
+        " (this server does not count)"
+    };
+    format!("    Server {}: {state}{counts}\n", server.host)
 }
 
 /// Lists the changes of a node's vote.

@@ -85,42 +85,8 @@ fn sentences(names: &NodeNames, forecast: &Forecast) -> Vec<String> {
 
 /// Describes what does not work already, and the failures that must not follow. `None` if everything works.
 fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
-    if !forecast.quorate {
-        let text =
-            "Now: this node has no quorum. corosync-qdevice-tool --doctor shows what to repair";
-        return Some(text.to_owned());
-    }
-    let (absent, unreachable) = (&forecast.absent, forecast.unreachable.join(" and "));
-    let mut faults = Vec::new();
-    let mut fixes = Vec::new();
-    if !absent.is_empty() {
-        let nodes = words::nodes(names, absent);
-        faults.push(format!(
-            "{nodes} {} down or cut off",
-            words::verb(absent, "is", "are")
-        ));
-        fixes.push(format!(
-            "start {nodes}, or repair {} network",
-            words::verb(absent, "its", "their")
-        ));
-    }
-    if !unreachable.is_empty() {
-        let is_server = |one: &Prediction| matches!(one.failure, SingleFailure::Server { .. });
-        let is_only =
-            forecast.unreachable.len() == 1 && !forecast.predictions.iter().any(is_server);
-        faults.push(if is_only {
-            "this node does not reach the arbiter".to_owned()
-        } else {
-            format!("this node does not reach arbiter {unreachable}")
-        });
-        fixes.push("run corosync-qdevice-tool --doctor".to_owned());
-    } else if !forecast.has_vote {
-        faults.push("this node does not have the vote of the arbiter".to_owned());
-        fixes.push("run corosync-qdevice-tool --doctor".to_owned());
-    }
-    if faults.is_empty() {
-        return None;
-    }
+    let health = &forecast.health.as_ref()?.finding;
+    let remedy = health.remedy.as_ref()?;
     let fatal = forecast.predictions.iter();
     let fatal = fatal.filter(|one| one.go_on.is_empty() && !one.stop.is_empty());
     let fatal: Vec<String> = fatal
@@ -133,8 +99,7 @@ fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
             format!(" If {} or {last} fails, everything stops.", some.join(", "))
         }
     };
-    let (faults, fixes) = (faults.join(", and "), fixes.join(", and "));
-    Some(format!("Now: {faults}.{fatal} Fix: {fixes}"))
+    Some(format!("Now: {}.{fatal} Fix: {remedy}", health.text))
 }
 
 /// Describes a failure, such as `If node 1 fails`.
@@ -175,6 +140,11 @@ fn effect(names: &NodeNames, prediction: &Prediction) -> String {
     };
     let go_on = |nodes: &[NodeId]| words::verb(nodes, "goes on", "go on");
     let stop = |nodes: &[NodeId]| words::verb(nodes, "stops", "stop");
+    let serves = |part: &&Vec<NodeId>| part.iter().any(|node| prediction.go_on.contains(node));
+    if matches!(&prediction.failure, SingleFailure::Split { parts } if parts.iter().filter(serves).count() > 1)
+    {
+        return "both halves go on: split brain".to_owned();
+    }
     match (&prediction.go_on[..], &prediction.stop[..]) {
         ([], []) => "no node is left".to_owned(),
         ([], all) => format!(
@@ -228,7 +198,11 @@ mod tests {
     use serde_json::{Value, json};
 
     fn shown(absent: &Value, predictions: &Value) -> String {
-        let forecast = json!({"schema": 1, "report": "qdevice-forecast", "version": "1", "at_ms": 1, "node": 1,
+        let health = (absent != &json!([])).then(|| {
+            json!({"state": "node-missing", "severity": "warning", "text": "node 3 is down or cut off",
+                "remedy": "start node 3, or repair its network"})
+        });
+        let forecast = json!({"health": health, "schema": 1, "report": "qdevice-forecast", "version": "1", "at_ms": 1, "node": 1,
             "cluster": "K", "quorate": true, "has_vote": true, "absent": absent, "unreachable": [],
             "predictions": predictions, "sentences": [], "findings": []});
         // Node 3 has the name of node 4.

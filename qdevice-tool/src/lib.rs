@@ -18,7 +18,7 @@ use command_line::{Invocation, Task};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::io::help;
 use libqdevice::ipc::{Command, QdeviceJson};
-use libqdevice::report::DeviceReport;
+use libqdevice::report::{DeviceReport, judge};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use tool_common::answer::{Failed, Source};
@@ -76,7 +76,7 @@ fn execute(invocation: &Invocation, votequorum: Votequorum) -> Exit {
         (Task::Plain(Command::Heuristics), Form::Json) => {
             tool.print_json(daemon, Ok(QdeviceJson::Heuristics.line()))
         }
-        (_, Form::Json) => tool.print_json(daemon, Ok(QdeviceJson::Status.line())),
+        (_, Form::Json) => tool.show(status_json(daemon)),
         (Task::History, Form::Text) => {
             tool.show(status(daemon).map(|it| explain::history(&it.history)))
         }
@@ -105,6 +105,19 @@ fn read_metrics(daemon: Source<'_>) -> Result<String, Failed> {
         status: status(daemon)?,
         run: daemon.read(&QdeviceJson::Heuristics.line())?,
     }))
+}
+
+/// Returns the status as the daemon sends it. Adds the health for an older daemon.
+fn status_json(daemon: Source<'_>) -> Result<String, Failed> {
+    let mut text = Vec::new();
+    daemon.pass_on(&QdeviceJson::Status.line(), &mut text)?;
+    let text = String::from_utf8_lossy(&text).into_owned();
+    let report = serde_json::from_str::<DeviceReport>(&text).ok();
+    let Some(older) = report.filter(|report| report.health.is_none()) else {
+        return Ok(text);
+    };
+    let health = serde_json::to_string(&judge(&older, None)).map_err(Failed::NotRead)?;
+    Ok(text.replacen('{', &format!("{{\"health\":{health},"), 1))
 }
 
 fn status(daemon: Source<'_>) -> Result<DeviceReport, Failed> {

@@ -1,7 +1,9 @@
 //! Formats the reports of the daemon as metrics.
 
 use libqdevice::base::{Heuristics, Vote};
-use libqdevice::report::{ConnectionState, DeviceReport, HeuristicsRun, Moment};
+use libqdevice::report::{
+    ConnectionState, DeviceReport, HealthState, HeuristicsRun, Moment, judge,
+};
 use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 
 /// Reports of a node.
@@ -18,6 +20,14 @@ pub(crate) fn page(node: &Reports) -> String {
     page.gauge("corosync_qdevice_up", UP).add(&[], 1);
     page.gauge("corosync_qdevice_build_info", VERSION)
         .add(&[("version", &status.heading.version)], 1);
+    let health = judge(status, None).state;
+    let mut family = page.gauge(
+        "corosync_qdevice_health",
+        "Most urgent problem of the node, or healthy.",
+    );
+    for state in HealthState::ALL {
+        family.add(&[("state", &state.word())], u8::from(state == health));
+    }
     link(&mut page, status);
     servers(&mut page, status);
     vote(&mut page, status);

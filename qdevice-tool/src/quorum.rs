@@ -32,18 +32,20 @@ pub(super) fn run(tool: Tool, votequorum: Votequorum, form: Form) -> Exit {
 }
 
 /// The votequorum that the tool asks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub enum Votequorum {
     /// That of the corosync on this host.
     Local,
     /// None, for a daemon that runs without a real corosync.
     Absent,
+    /// A simulated one, whose state this function returns.
+    Simulated(fn() -> Result<QuorumView, String>),
 }
 
 impl Votequorum {
     /// Returns the state of votequorum as a table, for the status of a node.
     pub(super) fn table(self, names: &NodeNames, width: u16) -> String {
-        if self == Self::Absent {
+        if matches!(self, Self::Absent) {
             return String::new();
         }
         match self.view() {
@@ -54,8 +56,10 @@ impl Votequorum {
 
     /// Reads the state of votequorum. Has a time limit, because a hanging corosync never replies.
     pub(super) fn view(self) -> Result<QuorumView, String> {
-        if self == Self::Absent {
-            return Err("This tool cannot ask votequorum".to_owned());
+        match self {
+            Self::Local => {}
+            Self::Absent => return Err("This tool cannot ask votequorum".to_owned()),
+            Self::Simulated(view) => return view(),
         }
         let heading = clock::heading("qdevice-quorum");
         let (sender, answer) = channel();

@@ -3,7 +3,7 @@
 use libqdevice::base::{NodeId, NodeNames, NodeState, Vote};
 use libqdevice::report::{
     CommandEnd, CommandResult, DeviceReport, HeuristicsRun, Moment, QuorumView, VoteChange,
-    VoterReport,
+    VoterReport, judge,
 };
 use tool_common::table::{certificates, pairs, result, table};
 use tool_common::words;
@@ -21,6 +21,7 @@ pub(crate) fn node(report: &DeviceReport, width: u16) -> String {
     let node = words::cell(report.node, report.names().get(report.node));
     let mut rows = vec![
         ("Node", format!("{node} of cluster {}", report.cluster)),
+        ("Health", judge(report, None).state.word().to_owned()),
         (
             "Server",
             format!("{}:{}", report.server.host, report.server.port),

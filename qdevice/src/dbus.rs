@@ -11,7 +11,7 @@ use libqdevice::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, authorize, instance_id,
     reload_certificates,
 };
-use libqdevice::report::{ConnectionState, DeviceReport};
+use libqdevice::report::{ConnectionState, DeviceReport, Health, judge};
 use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
 use zbus::fdo::{self, Error};
@@ -116,6 +116,9 @@ impl Qdevice {
             Quorate::No
         };
         let is_connected = report.link.state == ConnectionState::Connected;
+        let Health { state, finding } = judge(report, None);
+        let remedy = finding.remedy.unwrap_or_default();
+        let health = (state.word(), finding.text, remedy);
         vec![
             Interface {
                 name: HEURISTICS,
@@ -149,7 +152,7 @@ impl Qdevice {
                     ("Ring", (ring.node.0, ring.seq).into()),
                     ("Quorum", quorum.word().into()),
                 ],
-                unsignalled: Vec::new(),
+                unsignalled: vec![("Health", health.into())],
             },
         ]
     }

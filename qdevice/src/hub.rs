@@ -5,6 +5,7 @@
 use crate::corosync::{Corosync, CsError, Event as CorosyncEvent, Poll};
 use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
+use crate::health_log::HealthLog;
 use crate::heuristics::{Heuristics, RunRequest};
 use crate::ipc::{self, Answer, State};
 use crate::keys::Keys;
@@ -22,10 +23,11 @@ use libqdevice::client::{
 use libqdevice::events::Source;
 use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::detach::Readiness;
-use libqdevice::io::ipc_server::{Ipc, IpcEvent, Question};
+use libqdevice::io::ipc_server::{Ipc, IpcEvent, Question, Then};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::{self, Watchdog};
+use libqdevice::ipc::Reply;
 use libqdevice::notify::{Incoming, Requests, lines};
 use libqdevice::tls::Connector;
 use libqdevice::wire::Message;
@@ -40,6 +42,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) node: Node,
     pub(crate) last_vote: LastVote,
     pub(crate) last_servers: LastServers,
+    pub(crate) health_log: HealthLog,
     pub(crate) links: Links,
     pub(crate) heuristics: Heuristics,
     pub(crate) keys: Keys,
@@ -118,10 +121,7 @@ impl<C: Corosync> Hub<'_, C> {
                 }
                 Wakeup::Corosync(event) => self.on_corosync(event).await,
                 Wakeup::Resolved(snapshot) => self.on_config(&snapshot).await,
-                Wakeup::Ipc(IpcEvent::Asked(question)) => {
-                    self.answer(question);
-                    None
-                }
+                Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
                     (self.event_publisher)
                         .publish(|builder, events| builder.heuristics(result, events));
@@ -138,7 +138,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Link(server, event) => self.handle_for(server, Event::Link(event)).await,
                 Wakeup::Request(Incoming::Request(HubRequest::Report(answer))) => {
                     // The receiver may have been dropped.
-                    let _ = answer.send(ipc::report(&self.node));
+                    let _ = answer.send(ipc::report(self.state()));
                     None
                 }
                 Wakeup::Request(Incoming::Request(HubRequest::RunHeuristics(answer))) => {
@@ -161,6 +161,7 @@ impl<C: Corosync> Hub<'_, C> {
                 return ended;
             }
             self.corosync.set_text(vote_text(&self.node));
+            self.log_health();
             (self.watchdog).beat_if_due_soon(clock::now(), || summary(&self.node));
         }
     }
@@ -175,7 +176,11 @@ impl<C: Corosync> Hub<'_, C> {
             }
         };
         // Not a timer of the runtime: it would wake the process more often than needed.
-        let deadlines = [self.node.next_deadline(), self.watchdog.next()];
+        let deadlines = [
+            self.node.next_deadline(),
+            self.watchdog.next(),
+            self.health_log.next_deadline(),
+        ];
         let deadline = deadlines.into_iter().flatten().min();
         tokio::select! {
             biased;
@@ -407,19 +412,36 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    fn answer(&self, question: Question) {
-        let state = State {
+    fn state(&self) -> State<'_> {
+        State {
             node: &self.node,
             last_run: self.heuristics.last(),
             certificates: &self.keys.certificates,
-        };
-        match ipc::answer(state, question.line()) {
+            server_file: &self.settings.server_file,
+            store_error: self.last_servers.error(),
+        }
+    }
+
+    fn log_health(&mut self) {
+        if let Some(health) = ipc::report(self.state()).health {
+            (self.health_log).update(clock::now(), &health, self.node.config().timeout);
+        }
+    }
+
+    async fn answer(&mut self, question: Question) -> Option<Ended> {
+        match ipc::answer(self.state(), question.line()) {
             Answer::Reply(reply, then) => question.answer(reply, then),
             Answer::Events => {
                 let records = self.event_publisher.feed().subscribe();
                 question.answer_lines(lines(Source::Qdevice, records));
             }
+            Answer::TakeOver => {
+                tell!(Notice, "An administrator requested a take-over");
+                question.answer(Reply::done(), Then::Close);
+                return self.handle(Event::TakeOver).await;
+            }
         }
+        None
     }
 }
 

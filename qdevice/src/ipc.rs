@@ -4,7 +4,8 @@ use libqdevice::client::{self, Node, RunReport};
 use libqdevice::io::clock::{self, heading, wall_moment};
 use libqdevice::io::ipc_server::Then;
 use libqdevice::ipc::{QdeviceJson, QdeviceRequest, Reply};
-use libqdevice::report::{Certificate, DeviceReport};
+use libqdevice::report::{Certificate, DeviceReport, NoTakeOver, check_take_over, judge};
+use std::fmt::Write as _;
 
 /// State that `corosync-qdevice-tool` can show.
 #[derive(Debug, Clone, Copy)]
@@ -13,6 +14,10 @@ pub(crate) struct State<'a> {
     pub(crate) last_run: Option<&'a RunReport>,
     /// Certificates in use.
     pub(crate) certificates: &'a [Certificate],
+    /// File with the agreement of the nodes.
+    pub(crate) server_file: &'a str,
+    /// Why the last attempt to store the agreement has failed.
+    pub(crate) store_error: Option<&'a str>,
 }
 
 /// Answer to a request.
@@ -22,13 +27,22 @@ pub(crate) enum Answer {
     Reply(Reply, Then),
     /// Stream of all events from now on.
     Events,
+    /// The node must take over. The reply is empty.
+    TakeOver,
 }
 
 /// Answers a request line.
 pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
     let reply = match QdeviceRequest::parse(line) {
         Ok(QdeviceRequest::Status(verbosity)) => {
-            let text = client::servers_text(state.node, verbosity, &clock::wall_text);
+            let mut text = client::servers_text(state.node, verbosity, &clock::wall_text);
+            // The lines of the C program would not show that a connected server does not count.
+            let report = report(state);
+            let is_changing = report.agreement.is_some_and(|one| !one.is_configured);
+            if let Some(health) = report.health.filter(|_| is_changing) {
+                // Writing to a String does not fail.
+                let _ = writeln!(text, "\nProblem:\t\t{health}");
+            }
             Reply::ok(text, "Can't get QDevice status")
         }
         Ok(QdeviceRequest::Heuristics) => {
@@ -38,11 +52,14 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             };
             Reply::ok(text, "Can't get heuristics")
         }
-        Ok(QdeviceRequest::Json(QdeviceJson::Status)) => {
-            let mut report = report(state.node);
-            report.certificates = state.certificates.to_vec();
-            Reply::json(&report)
-        }
+        Ok(QdeviceRequest::TakeOver) => match check_take_over(&report(state)) {
+            Ok(()) => return Answer::TakeOver,
+            Err(why @ NoTakeOver::Unnecessary(_)) => {
+                Reply::ok(format!("{why}\n"), "Nothing to take over")
+            }
+            Err(why) => Reply::error(&why.to_string()),
+        },
+        Ok(QdeviceRequest::Json(QdeviceJson::Status)) => Reply::json(&report(state)),
         Ok(QdeviceRequest::Json(QdeviceJson::Heuristics)) => {
             let heading = heading("qdevice-heuristics");
             Reply::json(&RunReport::report(state.last_run, heading, &wall_moment))
@@ -55,6 +72,14 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
 }
 
 /// Returns the state of the node, its servers and its vote.
-pub(crate) fn report(node: &Node) -> DeviceReport {
-    client::device_report(node, heading("qdevice-status"), &wall_moment)
+pub(crate) fn report(state: State<'_>) -> DeviceReport {
+    let mut report = client::device_report(state.node, heading("qdevice-status"), &wall_moment);
+    report.certificates = state.certificates.to_vec();
+    if let Some(storage) = &mut report.storage {
+        state.server_file.clone_into(&mut storage.file);
+        let is_failing = storage.failing.contains(&report.node);
+        storage.error = state.store_error.filter(|_| is_failing).map(str::to_owned);
+    }
+    report.health = Some(judge(&report, None));
+    report
 }

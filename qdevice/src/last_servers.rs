@@ -4,7 +4,7 @@ use crate::signals::SHUTDOWN_TIMEOUT;
 use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::client::{self, CmapSnapshot, StoredAgreement};
 use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
+use libqdevice::io::os_error::{Numbered, Plain};
 use libqdevice::io::stored_file::{self, READABLE};
 use std::fs::File;
 use std::future::pending;
@@ -22,6 +22,7 @@ pub(crate) struct LastServers {
     writing: Option<(JoinHandle<io::Result<()>>, Change)>,
     /// Change since the start of that write.
     unwritten: Option<Change>,
+    error: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +49,7 @@ impl LastServers {
             path,
             writing: None,
             unwritten: None,
+            error: None,
         }
     }
 
@@ -97,6 +99,11 @@ impl LastServers {
         self.path.is_some().then_some(stored)
     }
 
+    /// Returns why the last write has failed.
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
     /// Stores the id of the server at `host`.
     pub(crate) fn store(&mut self, host: &str, id: u64, configured: &[&str]) {
         self.list.store(host, id, configured);
@@ -133,6 +140,7 @@ impl LastServers {
                 .unwrap_or_else(|error| Err(io::Error::other(error)));
             let change = *change;
             self.writing = None;
+            self.error = result.as_ref().err().map(|error| Plain(error).to_string());
             if let Some(next) = self.unwritten.take() {
                 self.write(next);
             }

@@ -9,6 +9,7 @@ pub mod corosync;
 mod dbus;
 mod debug;
 mod event_publisher;
+mod health_log;
 mod heuristics;
 mod hub;
 mod ipc;

@@ -6,6 +6,7 @@ use crate::cli::Options;
 use crate::corosync::Corosync;
 use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
+use crate::health_log::HealthLog;
 use crate::heuristics::Heuristics;
 use crate::hub::{Ended, Hub, report_ready};
 use crate::keys::{KeySource, Keys};
@@ -154,6 +155,7 @@ impl Start<'_> {
             node,
             last_vote: LastVote::default(),
             last_servers,
+            health_log: HealthLog::default(),
             links,
             heuristics: Heuristics::new(settings),
             keys,

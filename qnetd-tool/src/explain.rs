@@ -22,7 +22,9 @@ pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> Str
         holders(names, cluster, history),
     ];
     let mut newest_first = history.decisions.iter().rev();
-    if let Some(decision) = newest_first.clone().find(|decision| is_judgement(decision)) {
+    if cluster.awaits_nodes {
+        lines.push(format!("Fix: {}", words::take_over(cluster)));
+    } else if let Some(decision) = newest_first.clone().find(|decision| is_judgement(decision)) {
         lines.push(why(names, cluster, decision));
     }
     if let Some(decision) = newest_first.next() {
@@ -61,6 +63,9 @@ fn introduction(names: &NodeNames, cluster: &ClusterReport) -> String {
 
 /// States which nodes may cast the vote, and when one of them last got ACK.
 fn holders(names: &NodeNames, cluster: &ClusterReport, history: &History) -> String {
+    if cluster.awaits_nodes {
+        return "The vote of this server does not count yet, because the cluster had another server before.".to_owned();
+    }
     let holders: Vec<NodeId> = match cluster.algorithm {
         Algorithm::Test => nodes_where(cluster, |node| node.ruling == Some(Vote::Ack)),
         Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => {
@@ -89,10 +94,6 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
         Finding::Unsettled => format!(
             "No decision yet, because the reports of the nodes do not match: {}.",
             disagreement(names, &decision.inputs)
-        ),
-        Finding::Nobody if cluster.awaits_nodes => format!(
-            "No partition gets the vote, because the cluster had another server before. {}",
-            words::take_over(cluster)
         ),
         Finding::Nobody => {
             "No partition can get the vote: each has less than half of the configured nodes, or too \

@@ -97,11 +97,16 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     }
     let mut holders = page.gauge(
         "corosync_qnetd_cluster_vote_holders",
-        "Nodes of the cluster that have the vote.",
+        "Nodes of the cluster that have the vote; 0 while they do not count this server.",
     );
     for cluster in clusters {
         let holding = cluster.nodes.iter().filter(|node| has_vote(cluster, node));
-        holders.add_of(cluster, &[], holding.count());
+        let counted = if cluster.awaits_nodes {
+            0
+        } else {
+            holding.count()
+        };
+        holders.add_of(cluster, &[], counted);
     }
     let mut configured = page.gauge(
         "corosync_qnetd_cluster_configured_nodes",

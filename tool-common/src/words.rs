@@ -6,44 +6,12 @@ use libqdevice::report::{ClusterReport, LinkFailure, Moment, Trigger, VoteChange
 use libqdevice::vote::Finding;
 use std::collections::BTreeSet;
 
-/// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives `no node`.
-pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
-    let [some @ .., last] = ids else {
-        return "no node".to_owned();
-    };
-    if some.is_empty() {
-        return names.phrase(*last);
-    }
-    if ids.iter().all(|id| names.unique(*id).is_none()) {
-        return format!("nodes {} and {last}", names.list(some));
-    }
-    let some: Vec<String> = some.iter().map(|id| names.phrase(*id)).collect();
-    format!("{} and {}", some.join(", "), names.phrase(*last))
-}
+pub use libqdevice::report::phrases::{nodes, sentence, verb};
 
 /// Formats the cell of a node in a table: `1 db1`. Omits the domain, because tables are narrow.
 pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
     let host = name.and_then(|name| name.as_str().split('.').next());
     host.map_or_else(|| id.to_string(), |host| format!("{id} {host}"))
-}
-
-/// Selects the singular or the plural of a verb.
-pub const fn verb<'a>(ids: &[NodeId], one: &'a str, many: &'a str) -> &'a str {
-    if ids.len() == 1 { one } else { many }
-}
-
-/// Begins a sentence with a list of nodes. Names keep their case.
-pub fn sentence(nodes: &str) -> String {
-    match nodes.strip_prefix("no") {
-        Some(rest)
-            if ["", "de", "des"]
-                .map(Some)
-                .contains(&rest.split(' ').next()) =>
-        {
-            format!("No{rest}")
-        }
-        _ => nodes.to_owned(),
-    }
 }
 
 /// Returns the configured nodes of a cluster that are not connected.
@@ -207,24 +175,6 @@ mod tests {
         let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
             "took_ms": 1, "stderr": []});
         assert!(from_value::<CommandResult>(ended).is_ok());
-    }
-
-    #[test]
-    fn joins_nodes_with_and() {
-        let names = NodeNames::from_iter([(NodeId(2), NodeName::new(b"db2"))]);
-        let of = |ids: &[u32]| nodes(&names, &ids.iter().copied().map(NodeId).collect::<Vec<_>>());
-        assert_eq!(of(&[]), "no node");
-        assert_eq!(of(&[7]), "node 7");
-        assert_eq!(of(&[1, 2]), "node 1 and db2");
-        assert_eq!(of(&[1, 2, 3]), "node 1, db2 and node 3");
-        assert_eq!(of(&[1, 3]), "nodes 1 and 3");
-        for (nodes, start) in [
-            ("nodes 1 and 2", "Nodes 1 and 2"),
-            ("no node", "No node"),
-            ("node1 and north", "node1 and north"),
-        ] {
-            assert_eq!(sentence(nodes), start);
-        }
     }
 
     #[test]

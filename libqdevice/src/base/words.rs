@@ -122,8 +122,6 @@ mod tests {
     fn cockpit_explains_only_known_words() {
         let script = read("cockpit/qdevice/node.js") + &read("cockpit/qnetd/model.js");
         for (name, table) in [
-            ("VOTE", Vote::TABLE),
-            ("WHY", VoteReason::TABLE),
             ("HEURISTICS", Heuristics::TABLE),
             ("BECAUSE", VoteReason::TABLE),
         ] {

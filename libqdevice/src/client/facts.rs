@@ -58,15 +58,12 @@ impl Notice {
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
             | Self::HeartbeatTooBig { .. } => (Level::Warning, none),
-            Self::ServersAgreed(agreed) if !agreed.is_configured => (Level::Warning, none),
             Self::Connected { .. } | Self::ServersBack { .. } => (Level::Notice, none),
             Self::NoHeuristicsExecs
             | Self::HeartbeatRefused
             | Self::OldRingPolled
             | Self::VoteKept(_) => (Level::Info, none),
-            Self::ServersAgreed(_) | Self::Connecting { .. } | Self::Sleeping(_) => {
-                (Level::Debug, none)
-            }
+            Self::Connecting { .. } | Self::Sleeping(_) => (Level::Debug, none),
         }
     }
 

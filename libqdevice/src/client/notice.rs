@@ -1,6 +1,5 @@
 use super::{ConfigFault, LinkFault, Reason};
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
-use crate::report::AgreementReport;
 
 /// Notice for the operator. `Display` is the log line.
 ///
@@ -86,8 +85,6 @@ pub enum Notice {
         ring: RingId,
         cast: bool,
     },
-    #[error("{0}")]
-    ServersAgreed(AgreementReport),
     #[error("Vote {} is for old ring {ring}. Ignoring", .vote.as_str())]
     VoteForOldRing { vote: Vote, ring: RingId },
     #[error(

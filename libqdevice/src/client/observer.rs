@@ -61,8 +61,6 @@ impl View<'_> {
 pub(super) struct Observer {
     /// Last changes of the node's vote. Their `at_ms` has the node's time, not calendar time.
     changes: VecDeque<VoteChange>,
-    /// Last logged agreement.
-    agreement: Option<AgreementReport>,
     /// Last seen values of the keys that the daemon reads only at start.
     start_keys: Option<StartKeys>,
     /// Members of this partition that are connected to none of this node's servers, and since when.
@@ -101,7 +99,6 @@ impl Observer {
             }
         }
         if let Some(agreeing) = agreeing {
-            self.log_agreement(agreeing, turn);
             self.find_apart(servers, agreeing, turn);
         }
     }
@@ -147,24 +144,6 @@ impl Observer {
             reason,
         });
         true
-    }
-
-    /// Logs the servers that count, if that or the configuration has changed.
-    fn log_agreement(&mut self, agreeing: &Agreeing, turn: &mut Turn<'_>) {
-        let consensus = agreeing.consensus();
-        // During a change, the next step follows at once.
-        if consensus.own().agreement.sets.len() > 1 {
-            return;
-        }
-        let awaited = Vec::new();
-        let agreed = consensus
-            .report()
-            .map(|report| AgreementReport { awaited, ..report });
-        if agreed != self.agreement {
-            self.agreement.clone_from(&agreed);
-            turn.actions
-                .extend(agreed.map(|one| (0, Action::Tell(Notice::ServersAgreed(one)))));
-        }
     }
 
     fn find_apart(&mut self, servers: &Servers, agreeing: &Agreeing, turn: &Turn<'_>) {

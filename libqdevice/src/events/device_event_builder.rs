@@ -87,7 +87,6 @@ impl DeviceEventBuilder {
             | Notice::Connecting { .. }
             | Notice::NotEncrypted
             | Notice::EvenNumberOfServers(_)
-            | Notice::ServersAgreed(_)
             | Notice::Hint(_)
             | Notice::Sleeping(_)
             | Notice::VoteKept(_)

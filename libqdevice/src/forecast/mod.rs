@@ -13,8 +13,8 @@ mod times;
 
 use crate::base::{Heuristics, NodeId, Vote};
 use crate::report::{
-    ConnectionState, DeviceReport, Forecast, Heading, HeuristicsMode, HeuristicsRun, Prediction,
-    QuorumView, SingleFailure,
+    DeviceReport, Forecast, Heading, HeuristicsMode, HeuristicsRun, Prediction, QuorumView,
+    SingleFailure, judge,
 };
 use state::{Cluster, State};
 use std::collections::BTreeSet;
@@ -29,11 +29,12 @@ pub fn forecast(
     heuristics: &HeuristicsRun,
     heading: Heading,
 ) -> Forecast {
-    let servers = servers(status);
-    let cluster = Cluster::new(status, quorum, servers.len());
+    let servers = status.all_servers();
+    let counting = servers.iter().filter(|server| server.counts);
+    let cluster = Cluster::new(status, quorum, counting.clone().count());
     let times = Times::new(status, quorum, heuristics);
-    let reachable = servers.iter().filter(|(_, is_connected)| *is_connected);
-    let reachable: Vec<&String> = reachable.map(|(host, _)| host).collect();
+    let reachable = counting.filter(|server| server.is_connected());
+    let reachable: Vec<&String> = reachable.map(|server| &server.host).collect();
     let reached = reachable.len();
     let now = State::now(status, quorum, reached, |_| status.heuristics.latest);
     // The other nodes do not report their results to this one, and every split runs the heuristics again.
@@ -72,16 +73,16 @@ pub fn forecast(
     if !quorum.quorate {
         failures.clear();
     }
-    let configured = status.configured.iter().map(|node| node.id);
-    let unreachable = servers.iter().filter(|(_, is_connected)| !is_connected);
+    let unreachable = servers.iter().filter(|server| !server.is_connected());
     Forecast {
         heading,
         node: status.node,
         cluster: status.cluster.clone(),
+        health: Some(judge(status, Some(quorum))),
         quorate: quorum.quorate,
         has_vote: status.cast.vote == Vote::Ack,
-        absent: configured.filter(|node| !members.contains(node)).collect(),
-        unreachable: unreachable.map(|(host, _)| host.clone()).collect(),
+        absent: status.absent(),
+        unreachable: unreachable.map(|server| server.host.clone()).collect(),
         predictions: failures
             .into_iter()
             .map(|failure| Prediction {
@@ -92,18 +93,6 @@ pub fn forecast(
         sentences: Vec::new(),
         findings: Vec::new(),
     }
-}
-
-/// Returns the servers, and whether each is connected.
-fn servers(status: &DeviceReport) -> Vec<(String, bool)> {
-    let is_connected = |state| state == ConnectionState::Connected;
-    if status.servers.is_empty() {
-        return vec![(status.server.host.clone(), is_connected(status.link.state))];
-    }
-    let servers = status.servers.iter();
-    servers
-        .map(|server| (server.host.clone(), is_connected(server.link.state)))
-        .collect()
 }
 
 fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure) -> Prediction {

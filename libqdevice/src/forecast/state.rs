@@ -27,6 +27,8 @@ pub(super) struct State {
     servers: usize,
     /// Every server decides like this one.
     simulation: Simulation,
+    /// Nodes that get their vote from another server than this node, and the decisions of that one.
+    elsewhere: (BTreeSet<NodeId>, Simulation),
     /// Nodes that keep their vote without a server.
     kept: BTreeSet<NodeId>,
 }
@@ -40,12 +42,9 @@ impl State {
         heuristics: impl Fn(NodeId) -> Heuristics,
     ) -> Self {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
-        let has_vote = |node: &NodeId| {
-            let mut nodes = quorum.nodes.iter();
-            let node = nodes.find(|known| known.id == *node);
-            node.is_some_and(|node| node.device.iter().any(|flag| flag == "cast-vote"))
-        };
-        let devices: BTreeSet<NodeId> = members.iter().copied().filter(has_vote).collect();
+        let apart = status.long_apart();
+        let voters = members.iter().filter(|node| quorum.has_vote(**node));
+        let (elsewhere, devices) = voters.partition(|node| apart.contains(node));
         let server = &status.server;
         let arbiter = Arbiter::new(server.algorithm, server.tie_breaker, VoteState::default());
         let configured: NodeList = status.configured.iter().map(|node| node.id).collect();
@@ -66,15 +65,20 @@ impl State {
             member.heuristics = heuristics(node);
             (node, member)
         };
-        let connected: Members = devices.iter().map(of_node).collect();
-        let mut simulation = Simulation::new(arbiter, connected, Finding::NotJudged);
         let parts = vec![members];
-        simulation.split(&parts, &devices);
+        let simulate = |devices: &BTreeSet<NodeId>| {
+            let connected: Members = devices.iter().map(of_node).collect();
+            let mut simulation = Simulation::new(arbiter.clone(), connected, Finding::NotJudged);
+            simulation.split(&parts, devices);
+            simulation
+        };
+        let (simulation, other) = (simulate(&devices), simulate(&elsewhere));
         Self {
             parts,
             devices,
             servers,
             simulation,
+            elsewhere: (elsewhere, other),
             kept: BTreeSet::new(),
         }
     }
@@ -94,6 +98,9 @@ impl State {
         self.parts = parts;
         self.devices = self.nodes().filter(|node| self.has_device(*node)).collect();
         self.simulation.split(&self.parts, &self.devices);
+        let (devices, simulation) = &mut self.elsewhere;
+        devices.retain(|node| self.parts.iter().any(|part| part.contains(node)));
+        simulation.split(&self.parts, devices);
         self.kept.clear();
     }
 }
@@ -145,7 +152,8 @@ impl Cluster {
     }
 
     pub(super) fn quorate(&self, state: &State) -> BTreeSet<NodeId> {
-        let backed = self.voters(state);
+        let mut backed = self.voters(state);
+        backed.extend(backed_by(&state.elsewhere.1));
         let mut quorate = BTreeSet::new();
         for part in &state.parts {
             let known = part.iter().map(|node| self.votes.get(node));
@@ -175,8 +183,11 @@ impl Cluster {
         if !self.has_arbiter(state) {
             return state.kept.clone();
         }
-        let votes = state.simulation.votes();
-        let backed = votes.filter(|(_, vote)| *vote == Some(Vote::Ack));
-        backed.map(|(node, _)| node).collect()
+        backed_by(&state.simulation)
     }
+}
+
+fn backed_by(server: &Simulation) -> BTreeSet<NodeId> {
+    let backed = server.votes().filter(|(_, vote)| *vote == Some(Vote::Ack));
+    backed.map(|(node, _)| node).collect()
 }

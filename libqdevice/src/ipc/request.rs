@@ -73,6 +73,8 @@ pub enum QdeviceRequest {
     Status(Verbosity),
     /// Shows the last run of the heuristics commands. The C program does not have this request.
     Heuristics,
+    /// Counts the arbiters in corosync.conf without the absent nodes. The C program does not have this request.
+    TakeOver,
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QdeviceJson),
     /// Stops the daemon after the reply.
@@ -92,6 +94,8 @@ impl QdeviceRequest {
             Ok(Self::Status(verbosity(&words.next_word())))
         } else if command.eq_ignore_ascii_case(b"heuristics") {
             Ok(Self::Heuristics)
+        } else if command.eq_ignore_ascii_case(b"take-over") {
+            Ok(Self::TakeOver)
         } else if command.eq_ignore_ascii_case(b"json") {
             QdeviceJson::parse(&mut words).map(Self::Json)
         } else {

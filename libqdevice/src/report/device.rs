@@ -1,11 +1,10 @@
-use super::{Certificate, ConfiguredNode, Heading, Moment};
+use super::{Certificate, ConfiguredNode, Heading, Health, Moment};
 use crate::base::words::words;
 use crate::base::{
     AboutNode, Algorithm, Heuristics, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker,
     TlsSupport, Vote, VoteReason,
 };
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Output of `corosync-qdevice-tool -s --json`: the node, its server and its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +14,9 @@ pub struct DeviceReport {
     pub node: NodeId,
     /// Cluster name; bytes that are not UTF-8 are replaced.
     pub cluster: String,
+    /// Result of [`judge`](super::judge) for this report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// Time after which votequorum discards the vote if the device does not renew it.
     pub timeout_ms: u64,
     /// How long votequorum waits for the vote of the device after a membership change.
@@ -43,6 +45,18 @@ pub struct DeviceReport {
     /// Servers on which all nodes have agreed. `null` if they have not: each node then counts those in its corosync.conf.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<AgreementReport>,
+    /// Nodes that are known to be connected to enough of the servers that count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reaching: Option<Vec<NodeId>>,
+    /// Failure to store the agreement. `null` if no node has reported one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageReport>,
+    /// Nodes that have another `cluster_name`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_name: Vec<NodeId>,
+    /// Nodes that get a vote under another cluster name. This node then casts none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub yields_to: Vec<NodeId>,
     /// Nodes of this partition that are connected to none of this node's servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apart: Vec<ApartNode>,
@@ -69,19 +83,15 @@ pub struct AgreementReport {
     pub awaited: Vec<AwaitedNode>,
 }
 
-/// Line of the log.
-impl fmt::Display for AgreementReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let servers = self.servers.join(", ");
-        if self.is_configured {
-            return write!(f, "All nodes count the vote of {servers}");
-        }
-        write!(
-            f,
-            "The nodes count the vote of {servers}, not yet of {} as in corosync.conf. corosync-qdevice-tool --doctor says why",
-            self.configured.join(", ")
-        )
-    }
+/// Failure to store the agreement.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct StorageReport {
+    /// Nodes that cannot store it.
+    pub failing: Vec<NodeId>,
+    /// Path of the file on this node.
+    pub file: String,
+    /// Error of the system, if this node is one of them.
+    pub error: Option<String>,
 }
 
 /// Node of this partition that is connected to none of this node's servers.
@@ -116,26 +126,42 @@ pub enum AwaitedFor {
     Unknown,
 }
 
-impl AwaitedNode {
-    /// Describes the missing condition.
-    pub fn text(&self, names: &NodeNames) -> String {
-        let lacks = match self.reason {
-            AwaitedFor::Connection => "is not connected",
-            AwaitedFor::Configuration => "has not loaded this list",
-            AwaitedFor::NewServers => "does not get its vote from these servers",
-            AwaitedFor::Disk => "cannot write to its disk",
-            AwaitedFor::Unknown => "lacks a condition that this version does not know",
-        };
-        format!("{} {lacks}", names.phrase(self.node))
-    }
-}
-
 impl DeviceReport {
     /// Returns the known names of the configured nodes.
     pub fn names(&self) -> NodeNames {
         let configured = self.configured.iter();
         let named = configured.filter_map(|node| Some((node.id, node.name.clone()?)));
         named.collect()
+    }
+
+    /// Returns the configured nodes that are not in this partition.
+    pub fn absent(&self) -> Vec<NodeId> {
+        let configured = self.configured.iter().map(|node| node.id);
+        let absent = configured.filter(|node| !self.membership.contains(node));
+        absent.collect()
+    }
+
+    /// Returns the nodes that have been apart for longer than they need to connect.
+    pub fn long_apart(&self) -> Vec<NodeId> {
+        let now = self.heading.at_ms.0;
+        let is_long = |one: &&ApartNode| now.saturating_sub(one.since_ms.0) > self.timeout_ms;
+        let apart = self.apart.iter().filter(is_long);
+        apart.map(|one| one.node).collect()
+    }
+
+    /// Returns the servers of the node, also if there is only one.
+    pub fn all_servers(&self) -> Vec<BackingServer> {
+        if !self.servers.is_empty() {
+            return self.servers.clone();
+        }
+        vec![BackingServer {
+            host: self.server.host.clone(),
+            port: self.server.port,
+            vote: self.cast.vote,
+            counts: true,
+            same_as: None,
+            link: self.link.clone(),
+        }]
     }
 }
 
@@ -147,10 +173,23 @@ pub struct BackingServer {
     pub port: u16,
     /// Last decision of the server.
     pub vote: Vote,
+    /// Whether the vote of this server counts. Older daemons do not say it: `agreement` then names those that count.
+    #[serde(default = "yes")]
+    pub counts: bool,
     pub link: LinkReport,
     /// Another name of the same server, under which the node is connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<String>,
+}
+
+const fn yes() -> bool {
+    true
+}
+
+impl BackingServer {
+    pub fn is_connected(&self) -> bool {
+        self.link.state == ConnectionState::Connected
+    }
 }
 
 /// Node as votequorum reports it.
@@ -394,6 +433,20 @@ pub struct QuorumView {
     /// Time that corosync then waits for a silent node. `null` if corosync does not say it.
     #[serde(default)]
     pub consensus_ms: Option<u64>,
+}
+
+impl QuorumView {
+    /// Whether the device of a node casts its vote.
+    pub fn has_vote(&self, node: NodeId) -> bool {
+        let mut voters = self.nodes.iter().filter(|voter| voter.id == node);
+        voters.any(|voter| voter.device.iter().any(|flag| flag == "cast-vote"))
+    }
+
+    /// Whether this partition has enough votes, but no quorum until it has seen all nodes.
+    pub fn waits_for_all(&self) -> bool {
+        let has_flag = self.flags.iter().any(|flag| flag == "wait-for-all");
+        has_flag && !self.quorate && self.total_votes >= self.quorum
+    }
 }
 
 /// Votes of one node.

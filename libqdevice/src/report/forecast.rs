@@ -1,5 +1,5 @@
-use super::Heading;
 use super::checks::Finding;
+use super::{Heading, Health};
 use crate::base::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,9 @@ pub struct Forecast {
     pub heading: Heading,
     pub node: NodeId,
     pub cluster: String,
+    /// Most urgent problem of this node now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// Whether this partition is quorate now. If not, `predictions` is empty.
     pub quorate: bool,
     /// Whether this node has the vote of the device now.

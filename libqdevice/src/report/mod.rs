@@ -9,6 +9,9 @@ mod decision;
 mod device;
 mod forecast;
 mod heading;
+mod health;
+mod judgement;
+pub mod phrases;
 mod server;
 
 pub use crate::base::{Protection, Trigger};
@@ -16,10 +19,13 @@ pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
     AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport, CommandEnd,
     CommandResult, ConnectionState, DeviceReport, HeuristicsMode, HeuristicsReport, HeuristicsRun,
-    LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, VoteChange, VoterReport,
+    LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, StorageReport, VoteChange,
+    VoterReport,
 };
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
 pub use heading::{Heading, Moment, SCHEMA};
+pub use health::{Health, HealthState, NoTakeOver};
+pub use judgement::{CANCEL_WAIT, check_take_over, judge};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,
     HeuristicsResults, NodeReport, ServerReport, VotesSent, WaitsFor,

@@ -5,14 +5,12 @@
 //! timing        compares the timeouts with each other and with the SBD watchdog
 //! combinations  finds clusters that a quorum device harms
 //! commands      checks the heuristics commands
-//! apart         finds nodes that get their vote elsewhere
-//! quorum        explains a missing quorum, and finds dangerous states of votequorum
+//! quorum        finds dangerous states of votequorum, and explains a missing quorum if the daemon cannot
 //! proxmox       finds what Proxmox VE cannot read, or would delete
 //! reach         checks the server and the certificates
 //! running       checks the daemon and compares its settings with corosync.conf
 //! ```
 
-mod apart;
 mod combinations;
 mod commands;
 mod conf;
@@ -120,14 +118,18 @@ fn examine(
     let cmap = cmap_of(&conf);
     let names = &client::node_names(&cmap);
     let status = running::status(daemon);
-    let blocked = quorum::check_quorum(names, quorum, &status);
-    let mut findings: Vec<Finding> = blocked.into_iter().collect();
+    let is_stopped = matches!(status, Err(Failed::Connect(_)));
+    let votequorum = quorum.as_ref().ok();
+    let first = match &status {
+        Ok(report) => running::urgent(report, votequorum),
+        Err(_) => votequorum.and_then(|view| quorum::without_report(names, view, is_stopped)),
+    };
+    let mut findings: Vec<Finding> = first.into_iter().collect();
     // The first finding then says whether the daemon runs.
     let is_blocked = worst(&findings) == Severity::Error;
     let settings: QdeviceSettings = DaemonOptions::of(daemon, DAEMON).settings();
     let syntax = conf::check_syntax(&conf, (places.corosync_test)(&bytes), edit);
     let device_votes = quorum.as_ref().map(|view| view.device_votes);
-    let votequorum = quorum.as_ref().ok();
     let quorum = quorum::check_state(quorum, edit);
     if conf.fault().is_some() {
         return findings.into_iter().chain(syntax).chain(quorum).collect();
@@ -192,12 +194,10 @@ fn examine(
     );
     let is_explained = worst(&network) == Severity::Error;
     findings.extend(network);
-    let is_stopped = matches!(status, Err(Failed::Connect(_)));
     if !(is_stopped && is_blocked) {
         findings.extend(running::check(&status, &config, is_explained));
     }
     if let Ok(status) = &status {
-        findings.extend(apart::check(names, status, votequorum));
         let ring = votequorum.and_then(|view| Some(view.token_ms? + view.consensus_ms?));
         findings.extend(ring.and_then(|ring| timing::check_c_nodes(status, ring, edit)));
     }

@@ -1,11 +1,10 @@
-//! Checks the running daemon: its connection, its settings and the servers that count.
+//! Checks the running daemon: its health and its settings.
 
-use libqdevice::base::NodeNames;
 use libqdevice::client::ClientConfig;
 use libqdevice::io::os_error::Plain;
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{AgreementReport, ConnectionState, DeviceReport};
+use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
 use std::collections::BTreeSet;
 use tool_common::answer::{Failed, Source};
 use tool_common::words;
@@ -15,7 +14,15 @@ pub(crate) fn status(source: Source<'_>) -> Result<DeviceReport, Failed> {
     source.read(&QdeviceJson::Status.line())
 }
 
-/// Checks that the daemon runs with the settings in corosync.conf and is connected to the server.
+/// Returns the problem of the node, unless later checks may find a more exact cause while the services still run.
+pub(crate) fn urgent(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Option<Finding> {
+    let health = judge(report, votequorum);
+    let is_link = [HealthState::NoArbiter, HealthState::ArbiterMissing].contains(&health.state);
+    let can_wait = health.is_ok() || is_link && report.quorate;
+    (!can_wait).then_some(health.finding)
+}
+
+/// Checks that the daemon runs with the settings in corosync.conf. Adds its health if that was not [`urgent`].
 ///
 /// `is_explained` says whether an error was found that prevents the connection.
 pub(crate) fn check(
@@ -43,41 +50,19 @@ pub(crate) fn check(
             )];
         }
     };
-    let names = &config.names;
     let old = old_settings(report, config);
-    if let (None, Some(finding)) = (&old, named_twice(report, config)) {
-        return vec![finding];
-    }
-    let connection = match report.link.state {
-        ConnectionState::Connected => Some(Finding::ok(format!(
-            "corosync-qdevice is connected to {}:{} as {} of cluster \"{}\"",
-            report.server.host.escape_debug(),
-            report.server.port,
-            names.phrase(report.node),
-            report.cluster.escape_debug()
-        ))),
-        ConnectionState::Disconnected
-        | ConnectionState::Connecting
-        | ConnectionState::ConnectFailed
-            if is_explained || old.is_some() =>
-        {
-            None
-        }
-        ConnectionState::Disconnected
-        | ConnectionState::Connecting
-        | ConnectionState::ConnectFailed => Some(Finding::error(
-            format!(
-                "corosync-qdevice is not connected to {}:{}{}",
-                report.server.host.escape_debug(),
-                report.server.port,
-                last_failure(report)
-            ),
-            "run corosync-qnetd-tool --doctor on the server: it shows why it rejects this node",
-        )),
-    };
-    let agreement = report.agreement.as_ref();
-    let agreement = agreement.map(|one| agreed(names, one));
-    old.into_iter().chain(connection).chain(agreement).collect()
+    let health = judge(report, None);
+    let agreed = report.agreement.as_ref().filter(|_| health.is_ok());
+    let agreed = agreed.map(|one| {
+        Finding::ok(format!(
+            "All nodes count the vote of {}",
+            one.servers.join(", ")
+        ))
+    });
+    let is_new =
+        urgent(report, None).is_none() && (health.is_ok() || !is_explained && old.is_none());
+    let health = is_new.then_some(health.finding);
+    old.into_iter().chain(health).chain(agreed).collect()
 }
 
 /// Finds settings in corosync.conf that the daemon reads only when it starts.
@@ -132,56 +117,15 @@ fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding>
     })
 }
 
-/// Finds two names in corosync.conf that lead to the same server. It accepts only one connection of a node.
-fn named_twice(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
-    let servers = config.each_server();
-    let is_configured = |host: &str| servers.iter().any(|server| server.host == host);
-    let (one, other) = report.servers.iter().find_map(|server| {
-        let connected = server.same_as.as_deref()?;
-        (is_configured(connected) && is_configured(&server.host))
-            .then_some((connected.escape_debug(), server.host.escape_debug()))
-    })?;
-    Some(Finding::error(
-        format!(
-            "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
-        ),
-        "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. In host and more_hosts, replace both \
-         by that name. Run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
-    ))
-}
-
-/// Checks that the nodes count the servers in corosync.conf.
-fn agreed(names: &NodeNames, report: &AgreementReport) -> Finding {
-    let hosts = |servers: &[String]| servers.join(", ").escape_debug().to_string();
-    let (servers, configured) = (hosts(&report.servers), hosts(&report.configured));
-    if report.is_configured {
-        return Finding::ok(format!("All nodes count the vote of {servers}"));
-    }
-    let awaited: Vec<String> = report.awaited.iter().map(|one| one.text(names)).collect();
-    Finding::error(
-        format!(
-            "The nodes count the vote of {servers}, not yet of {configured} as in corosync.conf: {}",
-            awaited.join("; ")
-        ),
-        "set the same servers in corosync.conf of every node, then restart corosync-qdevice there. If a node is down and the old \
-         server is lost, run corosync-qnetd-tool --take-over -c CLUSTER on the new server",
-    )
-}
-
-/// Returns the last failure of the connection as the end of a sentence. Empty if there was none.
-fn last_failure(report: &DeviceReport) -> String {
-    let failure = report.link.last_failure.as_ref();
-    let failure = failure.map(|failure| words::failure(failure, report.heading.at_ms));
-    failure.map_or_else(String::new, |text| format!(". {text}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::doctor::cmap_of;
     use crate::fixture;
+    use libqdevice::base::NodeId;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
+    use libqdevice::report::ConnectionState;
 
     /// Returns the findings about the daemon of the fixture, for a server in corosync.conf.
     fn findings(host: &str, is_connected: bool, is_explained: bool) -> Vec<String> {
@@ -192,6 +136,7 @@ mod tests {
         let mut config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
         config.host = host.to_owned();
         let mut status = fixture::device();
+        status.membership.push(NodeId(2));
         if !is_connected {
             status.link.state = ConnectionState::ConnectFailed;
         }
@@ -206,7 +151,7 @@ mod tests {
             panic!("one finding");
         };
         assert!(
-            connected.starts_with("corosync-qdevice is connected to"),
+            connected.starts_with("This node has the vote of"),
             "{connected}"
         );
         assert_eq!(
@@ -218,7 +163,7 @@ mod tests {
     #[test]
     fn lost_connection_has_one_finding() {
         let used = "qnetd.example.org";
-        assert!(findings(used, false, false)[0].starts_with("corosync-qdevice is not connected"));
+        assert!(findings(used, false, false)[0].starts_with("This node is not connected"));
         assert_eq!(findings(used, false, true), [""; 0]);
         assert_eq!(findings("new.example.org", false, false).len(), 1);
     }

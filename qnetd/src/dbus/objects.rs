@@ -5,6 +5,7 @@ use libqdevice::base::{ClusterName, TieBreaker, Vote, VoteReason};
 use libqdevice::events::NO_VOTE;
 use libqdevice::notify::bus::{Interface, Objects, numbers, path};
 use libqdevice::report::{ClusterReport, NodeReport};
+use libqdevice::vote::Finding;
 
 const CLUSTER: &str = "org.corosync.Qnetd1.Cluster";
 const NODE: &str = "org.corosync.Qnetd1.Node";
@@ -26,7 +27,13 @@ pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects 
     let names = report.names();
     let names = names.iter().map(|(id, name)| (id.0, name.to_string()));
     let names: Vec<(u32, String)> = names.collect();
-    let reason = report.finding.vote_reason();
+    // The nodes would not cast a vote of this server.
+    let finding = if report.awaits_nodes {
+        &Finding::Nobody
+    } else {
+        &report.finding
+    };
+    let reason = finding.vote_reason();
     let reason = reason.unwrap_or(VoteReason::Unsettled);
     let interface = Interface {
         name: CLUSTER,
@@ -36,7 +43,7 @@ pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects 
             ("TieBreaker", tie_breaker.into()),
         ],
         variables: vec![
-            ("Chosen", numbers(&report.finding.nodes()).into()),
+            ("Chosen", numbers(&finding.nodes()).into()),
             ("NodeNames", names.into()),
             ("Reason", reason.word().into()),
         ],

@@ -56,6 +56,11 @@ fn command() -> Command {
         .arg(needed("server", "Address and port of the arbiter").value_parser(value_parser!(SocketAddr)))
         .arg(needed("dir", "Directory for its lock file and its socket").value_parser(value_parser!(PathBuf)))
         .arg(
+            Arg::new("server-file")
+                .long("server-file")
+                .help("File with the agreement, instead of one in the directory"),
+        )
+        .arg(
             Arg::new("timeout")
                 .long("timeout")
                 .help("quorum.device.timeout in milliseconds")
@@ -118,7 +123,7 @@ fn options(matches: &ArgMatches) -> Options {
         group: None,
         settings: QdeviceSettings {
             lock_file: path(LOCK),
-            server_file: path("servers.json"),
+            server_file: (matches.get_one("server-file").cloned()).unwrap_or(path("servers.json")),
             local_socket_file: path(SOCKET),
             ..QdeviceSettings::default()
         },

@@ -2,16 +2,16 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "support/authority.rs"]
+mod authority;
+
+use authority::{TLS, new_authority};
 use e2e::stage::{LEFT, Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::{Millis, RingId};
-use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Authority, Database, KeyKind, SERVER_NICKNAME, Side, generate_key,
-    key_number,
-};
 use libqdevice::io::clock;
 use std::fs;
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
@@ -103,28 +103,6 @@ fn with_authority() -> Testbed {
     testbed
 }
 
-/// Makes the database of the arbiter anew. Returns its identity.
-fn new_authority() -> u64 {
-    let dir = Path::new("/run/qnetd/nssdb");
-    let _ = fs::remove_dir_all(dir);
-    fs::create_dir_all(dir).unwrap();
-    let new_key = || generate_key(KeyKind::P256).unwrap();
-    let (key, begin) = (new_key(), "2026-01-01T00:00:00Z".parse().unwrap());
-    let authority = Authority::new(new_key(), begin).unwrap();
-    let (root, own) = (
-        authority.certificate(),
-        authority.certify_server(&key, begin).unwrap(),
-    );
-    let database = Database::create(dir).unwrap();
-    database
-        .import_certificate(root, AUTHORITY_NICKNAME)
-        .unwrap();
-    database.trust_authority(root, Side::Server).unwrap();
-    database.import_key(&key).unwrap();
-    database.import_certificate(&own, SERVER_NICKNAME).unwrap();
-    key_number(root).unwrap()
-}
-
 /// Whether a node has stored an agreement on just this identity.
 fn counts_only(testbed: &Testbed, node: u32, identity: u64) -> bool {
     let file = testbed.node_socket(node).with_file_name("servers.json");
@@ -164,8 +142,6 @@ fn pause(testbed: &mut Testbed, time: Millis) {
     let end = clock::now().after(time);
     while testbed.follow(end).unwrap().is_some() {}
 }
-
-const TLS: &str = "-s on -S nss_db_dir=/run/qnetd/nssdb";
 
 /// Returns the command of an arbiter whose last options are these.
 fn arbiter(options: &str) -> Vec<PathBuf> {

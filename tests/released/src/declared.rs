@@ -74,6 +74,7 @@ const COMMANDS: [(&str, &[&str]); 2] = [
             "status",
             "status verbose",
             "heuristics",
+            "take-over",
             "shutdown",
             "json status",
             "json heuristics",

@@ -153,11 +153,25 @@ fn tools_understand_older_daemons() {
                 let shown = run_tool(Path::new(TODAY), tool, &socket);
                 if tool == SERVER {
                     quorum_is_never_invented(&replies["json list"], &shown);
+                } else {
+                    health_is_added(&shown);
                 }
             }
         }
     }
     assert!(count > 10, "only {count} daemons are recorded");
+}
+
+/// The check for Nagios needs the health, which older daemons do not send.
+fn health_is_added(shown: &Replies) {
+    let status: Value = serde_json::from_str(&shown["-s --json"]).unwrap();
+    let health = &status["health"];
+    assert_eq!(
+        health["state"] == "healthy",
+        status["membership"][1] == 2,
+        "{status}"
+    );
+    assert!(shown["--explain"].starts_with(health["text"].as_str().unwrap()));
 }
 
 /// The first release does not report whether a node is quorate.

@@ -1,7 +1,7 @@
 //! JSON reports of the client.
 
 use super::run_report::Wall;
-use crate::base::{KeepActivePartition, Quorate, Time, Vote};
+use crate::base::{KeepActivePartition, NodeId, Quorate, Time, Vote};
 use crate::client::arbiters::Agreeing;
 use crate::client::config::ClientConfig;
 use crate::client::link::{ServerLink, Session};
@@ -9,8 +9,9 @@ use crate::client::node::Node;
 use crate::client::observer::View;
 use crate::report::{
     ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, Heading, LinkFailure,
-    LinkReport, QuorumNode, ServerChoice, VoteChange,
+    LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
 };
+use crate::wire::Announcement;
 
 /// Returns the reply to the IPC command `json status`. The daemon adds the values that the node does not know.
 pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceReport {
@@ -22,6 +23,16 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
     );
     let consensus = view.agreeing.map(Agreeing::consensus);
     let silent = consensus.iter().flat_map(|consensus| consensus.silent());
+    let mut reaching = announcers(&view, |node, one| {
+        // A node announces its connections only while its corosync.conf differs from the agreement.
+        node != config.node && !one.counts_wanted() && one.has_agreed_arbiters
+    });
+    reaching.extend(view.reaches_majority().then_some(config.node));
+    reaching.sort_unstable();
+    let failing = announcers(&view, |_, one| one.cannot_store);
+    let name = config.cluster_name.to_string();
+    let has_other_name = |_, one: &Announcement| !one.cluster.is_empty() && one.cluster != name;
+    let yields_to = consensus.iter().flat_map(|all| all.yields_to());
     let apart = view.observer.apart().iter().map(|(node, since)| ApartNode {
         node: *node,
         since_ms: wall(*since),
@@ -45,6 +56,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         heading,
         node: config.node,
         cluster: config.cluster_name.to_text().0,
+        health: None,
         timeout_ms: config.timeout.0.into(),
         sync_timeout_ms: config.sync_timeout.0.into(),
         about: config.about.clone(),
@@ -59,12 +71,33 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         cast: cast_report(&view, wall),
         servers: backing_servers(&view, wall),
         agreement: view.agreement(),
+        reaching: Some(reaching),
+        storage: (!failing.is_empty()).then(|| StorageReport {
+            failing,
+            ..StorageReport::default()
+        }),
+        other_name: announcers(&view, has_other_name),
+        yields_to: yields_to.copied().collect(),
         apart: apart.collect(),
         other_programs: silent.copied().collect(),
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         history: changes.collect(),
     }
+}
+
+/// Returns the nodes whose announcements match. Ignores unreachable nodes, because theirs may be outdated.
+fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) -> Vec<NodeId> {
+    let Some(agreeing) = view.agreeing else {
+        return Vec::new();
+    };
+    let is_member = |node| view.local.membership.nodes.ids().any(|one| one == node);
+    let is_wanted = |node: &NodeId| {
+        let announcement = agreeing.consensus().announcement(*node);
+        (is_member(*node) || agreeing.reaches(*node))
+            && announcement.is_some_and(|one| matches(*node, one))
+    };
+    view.local.config.nodes.ids().filter(is_wanted).collect()
 }
 
 /// Returns a link that is connected if more than half of them are, and otherwise one that is not.
@@ -93,10 +126,18 @@ fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
 /// Returns a report for each server. Empty if the node has only one server.
 fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
     let same_as = |host| view.servers.other_names().find(|(other, _)| *other == host);
+    let counts = |link: &ServerLink| {
+        let index = view
+            .servers
+            .iter()
+            .position(|one| one.host() == link.host());
+        view.quorum.counts(index.as_slice())
+    };
     let report = |link: &'a ServerLink| BackingServer {
         host: link.host().to_owned(),
         port: view.local.config.port,
         vote: link.vote(),
+        counts: counts(link),
         link: link_report(link, wall),
         same_as: same_as(link.host()).map(|(_, connected)| connected.to_owned()),
     };
@@ -146,7 +187,7 @@ pub(super) fn current_vote(view: &View<'_>) -> Vote {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{NodeId, NodeState, Protection, Vote, VoteReason};
+    use crate::base::{NodeState, Protection, Vote, VoteReason};
     use crate::client::tests::harness::{Bench, RING, vote_info};
     use crate::client::{Link, LinkFault};
     use crate::report::{ConnectionState, Moment};

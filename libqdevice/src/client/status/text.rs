@@ -3,8 +3,8 @@
 
 use super::report::current_vote;
 use crate::base::{
-    Algorithm, KeepActivePartition, NodeNames, NodeState, Protection, Quorate, TieBreaker, Time,
-    Verbosity, Vote,
+    Algorithm, KeepActivePartition, NodeState, Protection, Quorate, TieBreaker, Time, Verbosity,
+    Vote,
 };
 use crate::client::config::AddressFamily;
 use crate::client::link::{ServerLink, Session};
@@ -33,20 +33,6 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let cast = cast_vote(view.is_cast());
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
-    }
-    if let Some(agreement) = view.agreement().filter(|one| !one.is_configured) {
-        let awaited: Vec<String> = agreement
-            .awaited
-            .iter()
-            .map(|one| one.text(&NodeNames::default()))
-            .collect();
-        let _ = writeln!(
-            text,
-            "\nServers that count:\t{}, not yet {}: {}",
-            agreement.servers.join(", "),
-            agreement.configured.join(", "),
-            awaited.join(", ")
-        );
     }
     text
 }

@@ -6,6 +6,7 @@
 //! node. Their tools are `loopback-demo qnetd-tool` and `loopback-demo qdevice-tool`.
 
 use anyhow::{Context, Result, ensure};
+use corosync_qdevice_tool::Votequorum;
 use e2e::report::ReportKind;
 use e2e::stage::{LEFT, Programs, RIGHT, TOGETHER, TestEvent, Testbed, VoteState};
 use libqdevice::base::{Millis, RingId, Time};
@@ -20,10 +21,7 @@ fn main() -> ExitCode {
     match args.get(1).and_then(|part| part.to_str()) {
         Some("qnetd") => qnetd::main(args.into_iter().skip(1)),
         Some("qnetd-tool") => corosync_qnetd_tool::run(args.into_iter().skip(1)),
-        Some("qdevice-tool") => corosync_qdevice_tool::run(
-            args.into_iter().skip(1),
-            corosync_qdevice_tool::Votequorum::Absent,
-        ),
+        Some("qdevice-tool") => corosync_qdevice_tool::run(args.into_iter().skip(1), votequorum()),
         Some("node") => e2e::node::main(args.into_iter().skip(1)),
         _ => match show() {
             Ok(()) => ExitCode::SUCCESS,
@@ -33,6 +31,17 @@ fn main() -> ExitCode {
             }
         },
     }
+}
+
+/// Returns the votequorum of the tool. A test may pass its state in the variable `VOTEQUORUM`, as JSON.
+fn votequorum() -> Votequorum {
+    if std::env::var_os("VOTEQUORUM").is_none() {
+        return Votequorum::Absent;
+    }
+    Votequorum::Simulated(|| {
+        let text = std::env::var("VOTEQUORUM").unwrap_or_default();
+        serde_json::from_str(&text).map_err(|error| error.to_string())
+    })
 }
 
 const INTRODUCTION: &str = "\

@@ -140,6 +140,7 @@ fn hide_changing(value: &mut Value) {
                 let is_changing = [
                     "Address",
                     "ConnectedSince",
+                    "Health",
                     "Host",
                     "InstanceId",
                     "LastHeard",

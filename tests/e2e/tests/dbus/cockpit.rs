@@ -155,30 +155,29 @@ fn node_page_shows_vote_and_problems() {
     boot(&mut testbed);
     wait_for("the name", || has_owner(QDEVICE));
     let (mut browser, _cockpit) = open("qdevice", "");
-    browser.until(
-        "document.getElementById('why').textContent.startsWith('This partition has the vote')",
-    );
+    browser.until(&why("This node has the vote of 127."));
     browser.until("document.querySelector('#findings .error code') !== null");
 
     let arbiter = |host: &str, state: &str, vote: &str| json!({"host": host, "port": 5403, "vote": vote, "link": {"state": state}});
-    let agreement = json!({"servers": ["one", "two"], "configured": ["one", "two", "three"],
-        "is_configured": false, "awaited": [{"node": 2, "reason": "connection"}]});
-    let servers = json!([
+    let mut servers = json!([
         arbiter("one", "connected", "ack"),
         arbiter("two", "connected", "nack"),
         arbiter("three", "disconnected", "nack"),
     ]);
-    let status = json!({"servers": servers, "agreement": agreement, "heuristics": {"mode": "off"}});
+    servers[1]["counts"] = json!(false);
+    let status = json!({"servers": servers, "findings": [], "heuristics": {"mode": "off"}});
     fs::write("/run/status", status.to_string()).unwrap();
     fs::write("/run/corosync-qdevice-tool", "#!/bin/sh\ncat /run/status\n").unwrap();
     testbed.kill_arbiter().unwrap();
     let text = "document.getElementById('arbiters').innerText";
     browser.until(&format!("{text}.includes('one:5403, gives its vote')"));
-    browser.until(&format!("{text}.includes('two:5403, gives no vote')"));
-    browser.until(&format!("{text}.includes('three:5403, not connected')"));
     browser.until(&format!(
-        "{text}.includes('one, two, three, which wait for node 2')"
+        "{text}.includes('two:5403, gives no vote, does not count')"
     ));
+    browser.until(&format!("{text}.includes('three:5403, not connected')"));
+    browser.until(&why("This node is not connected to 127."));
+    browser
+        .until("document.getElementById('cure').innerText.startsWith('Fix: start corosync-qnetd')");
     browser.until("document.getElementById('run').hidden");
 }
 

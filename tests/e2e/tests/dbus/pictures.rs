@@ -218,7 +218,7 @@ fn of_a_node() {
     style(&mut browser, "light");
     save(&mut browser, "phone", PHONE);
 
-    let now = "Now: this node has no quorum. corosync-qdevice-tool --doctor shows what to repair";
+    let now = "Now: No quorum";
     answer("--forecast", &json!({"sentences": [now], "quorate": false}));
     let error = json!({"severity": "error",
         "text": "No quorum: node1 has 1 of 2 necessary votes, and the arbiter does not answer",

@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "../support/authority.rs"]
+mod authority;
+mod health;
 mod json;
 mod metrics;
 mod monitoring;

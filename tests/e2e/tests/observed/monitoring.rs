@@ -34,7 +34,7 @@ fn alert_rules_use_existing_metrics() {
 }
 
 /// Runs the Nagios check. Returns its output and exit code, or `None` if Python is not installed.
-fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
+pub(crate) fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/monitoring");
     let mut command = Command::new("python3");
     command
@@ -73,7 +73,7 @@ fn nagios_check_returns_exit_codes() {
     assert_eq!(asked(&testbed, &["--qnetd"]), Some((well, Some(0))));
     let (text, code) = check("qdevice-tool", &testbed.node_socket(1), &[]).unwrap();
     assert!(
-        text.starts_with("OK: connected to ") && code == Some(0),
+        text.starts_with("OK: This node has the vote of ") && code == Some(0),
         "{text}"
     );
 

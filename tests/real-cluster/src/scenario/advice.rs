@@ -66,7 +66,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
             now.node(2).in_service() && now.node(2).total == 2 && !now.node(1).has(Flag::Quorate)
         })?;
         let shown = examine(cluster, &["--doctor"])?;
-        let first = "ERROR    No quorum: n1 has 1 of 2 necessary votes. The arbiter has given its vote to n2\n";
+        let first = "ERROR    No quorum. This partition does not get the vote of ";
         ensure!(shown.stdout.starts_with(first) && shown.code == Some(2), "{shown:?}");
         cluster.node(1)?.host().succeed("corosync-cfgtool", &["-s"])?;
         let server = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
@@ -74,7 +74,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         ensure!(server.contains(found), "{server}");
         says(cluster, "--history", "does not have the vote, because the arbiter has not chosen")?;
         says(cluster, "--explain", "because the arbiter has not chosen the partition of this node")?;
-        says(cluster, "--forecast", "Now: this node has no quorum.")?;
+        says(cluster, "--forecast", "Now: No quorum. This partition does not get the vote of ")?;
         // The only cluster needs no name.
         cluster.qnetd_tool(Side::Ours, &["--explain"])?.success("--explain")?;
         let asked = cluster.qnetd_tool(Side::Ours, &["--what-if", "1"])?.success("--what-if")?;
@@ -87,7 +87,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.votes().settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
             now.node(1).in_service() && now.node(1).members.len() == 1
         })?;
-        says(cluster, "--doctor", "WARNING  n2 is down or cut off.")?;
+        says(cluster, "--doctor", "WARNING  n2 is down or cut off\n")?;
         let now = "Now: n2 is down or cut off. If the arbiter fails, everything stops. Fix: start n2, or repair its network\n";
         says(cluster, "--forecast", now)
     })

@@ -58,8 +58,9 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
         let name = "Test";
         cluster.node(2)?.configure(&Conf { name, ..conf })?;
         cluster.start_cluster()?;
-        cluster.wait_for_all_votes()?;
-        wait_until_both_are_apart(cluster)?;
+        let yields = "n1 has another cluster_name than this node. This node casts no vote";
+        wait_for_finding(cluster, 2, yields)?;
+        wait_for_finding(cluster, 1, "ERROR    n2 has another cluster_name")?;
         let text = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
         let finding = "seem to be one cluster with two names";
         ensure!(text.contains(finding), "{text}");
@@ -72,12 +73,16 @@ pub(super) fn wait_until_both_are_apart(cluster: &Cluster) -> Result<()> {
     for (id, other) in [(1, 2), (2, 1)] {
         let finding =
             format!("n{other} is connected to none of the arbiters of this node, but has a vote");
-        interrupt::until(&finding, EVENT_TIMEOUT, || {
-            let report = cluster.qdevice_tool(id, Side::Ours, &["--doctor"])?;
-            Ok(report.stdout.contains(&finding).then_some(()))
-        })?;
+        wait_for_finding(cluster, id, &finding)?;
     }
     Ok(())
+}
+
+fn wait_for_finding(cluster: &Cluster, id: u32, finding: &str) -> Result<()> {
+    interrupt::until(finding, EVENT_TIMEOUT, || {
+        let report = cluster.qdevice_tool(id, Side::Ours, &["--doctor"])?;
+        Ok(report.stdout.contains(finding).then_some(()))
+    })
 }
 
 fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {

@@ -1,0 +1,475 @@
+//! Judges the health of a node from its report, which may come from an older daemon.
+
+use super::checks::{Finding, Severity};
+use super::device::{
+    AgreementReport, AwaitedFor, BackingServer, ConnectionState, DeviceReport, QuorumView,
+};
+use super::health::{Health, HealthState, NoTakeOver};
+use super::phrases::{nodes, sentence, verb};
+use crate::base::{Heuristics, NodeId, NodeNames, Vote};
+
+/// Returns the most urgent problem of a node.
+///
+/// `votequorum` confirms two causes that the daemon can only suspect. It never changes the state.
+pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
+    let case = Case::new(report, votequorum);
+    let rules = [
+        Case::other_name,
+        Case::named_twice,
+        Case::cannot_store,
+        Case::vote_not_counted,
+        Case::no_arbiter,
+        Case::no_vote,
+        Case::no_quorum,
+        Case::node_apart,
+        Case::changing_arbiters,
+        Case::node_missing,
+        Case::arbiter_missing,
+        Case::heuristics_fail,
+    ];
+    let found = rules.iter().find_map(|rule| rule(&case));
+    let (state, mut finding) = found.unwrap_or_else(|| case.healthy());
+    if !report.quorate {
+        finding.severity = Severity::Error;
+        finding.text.insert_str(0, "No quorum. ");
+    }
+    // Parts of the text may come from the server.
+    finding.text = finding.text.replace(char::is_control, " ");
+    Health { state, finding }
+}
+
+/// Checks whether an administrator may let the arbiters in corosync.conf count without the other nodes.
+pub fn check_take_over(report: &DeviceReport) -> Result<(), NoTakeOver> {
+    Case::new(report, None).check_take_over()
+}
+
+type Problem = Option<(HealthState, Finding)>;
+
+/// A report, and the facts that several rules need.
+struct Case<'a> {
+    report: &'a DeviceReport,
+    votequorum: Option<&'a QuorumView>,
+    names: NodeNames,
+    servers: Vec<BackingServer>,
+    /// Configured nodes that are not in this partition.
+    absent: Vec<NodeId>,
+    /// The agreement, if it differs from corosync.conf.
+    change: Option<&'a AgreementReport>,
+}
+
+impl<'a> Case<'a> {
+    fn new(report: &'a DeviceReport, votequorum: Option<&'a QuorumView>) -> Self {
+        Self {
+            report,
+            votequorum,
+            names: report.names(),
+            servers: report.all_servers(),
+            absent: report.absent(),
+            change: report.agreement.as_ref().filter(|one| !one.is_configured),
+        }
+    }
+
+    fn healthy(&self) -> (HealthState, Finding) {
+        let text = format!("This node has the vote of {}", self.hosts(|one| one.counts));
+        (HealthState::Healthy, Finding::ok(text))
+    }
+
+    fn other_name(&self) -> Problem {
+        let yields = !self.report.yields_to.is_empty();
+        let others = if yields {
+            &self.report.yields_to
+        } else {
+            &self.report.other_name
+        };
+        let who = self.nodes(others);
+        let text = format!(
+            "{} {} another cluster_name than this node{}",
+            sentence(&who),
+            verb(others, "has", "have"),
+            if yields {
+                ". This node casts no vote, because both halves could serve after a split"
+            } else {
+                ""
+            }
+        );
+        let mut remedy = "make cluster_name the same in corosync.conf on all nodes, and restart corosync where it has changed".to_owned();
+        if yields && self.check_take_over().is_ok() {
+            remedy = format!("{remedy}. Or, if {who} will stay off, {TAKE_OVER}");
+        }
+        (!others.is_empty()).then(|| (HealthState::OtherName, Finding::error(text, remedy)))
+    }
+
+    /// A server accepts only one connection of a node.
+    fn named_twice(&self) -> Problem {
+        let is_configured = |host| {
+            self.report
+                .agreement
+                .iter()
+                .all(|all| all.configured.contains(host))
+        };
+        let (one, other) = self.servers.iter().find_map(|server| {
+            let connected = server.same_as.as_ref()?;
+            (is_configured(connected) && is_configured(&server.host))
+                .then_some((connected, &server.host))
+        })?;
+        let finding = Finding::error(
+            format!(
+                "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
+            ),
+            "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. In host and more_hosts, replace \
+             both by that name. Run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
+        );
+        Some((HealthState::NamedTwice, finding))
+    }
+
+    /// A full disk comes first only if a change waits for it, or if everything else works.
+    fn cannot_store(&self) -> Problem {
+        let storage = self.report.storage.as_ref()?;
+        let is_alone = self.report.quorate && self.has_vote() && self.absent.is_empty();
+        let is_the_cause = self.change.is_some() || !self.has_vote() && self.is_backed();
+        if storage.failing.is_empty() || !is_alone && !is_the_cause {
+            return None;
+        }
+        let who = self.nodes(&storage.failing);
+        let file = &storage.file;
+        let (what, remedy) = match &storage.error {
+            Some(error) => (
+                format!("{file}: {error}"),
+                format!("on {who}, free space on that disk or make it writable"),
+            ),
+            None => (
+                "its server_file: its disk is full or read-only".to_owned(),
+                format!(
+                    "on {who}, free space on that disk or make it writable. On this node, the file is {file}"
+                ),
+            ),
+        };
+        let text = format!(
+            "{} cannot write {what}. So the nodes cannot change the arbiter{}",
+            sentence(&who),
+            if self.has_vote() {
+                ""
+            } else {
+                ", and this node has no vote"
+            }
+        );
+        let mut finding = Finding::error(text, remedy);
+        if !is_the_cause {
+            finding.severity = Severity::Warning;
+        }
+        Some((HealthState::CannotStore, finding))
+    }
+
+    fn vote_not_counted(&self) -> Problem {
+        let change = self.change?;
+        let is_so = !self.has_vote() && !self.reaches_agreed() && self.reaches_configured();
+        is_so.then(|| (HealthState::VoteNotCounted, self.unfinished(change)))
+    }
+
+    fn no_arbiter(&self) -> Problem {
+        if self.reaches_agreed() {
+            return None;
+        }
+        // An arbiter that corosync.conf no longer names is not the one to repair.
+        let is_needed = |one: &BackingServer| match self.change {
+            Some(change) => change.configured.contains(&one.host),
+            None => one.counts,
+        };
+        let (text, remedy) = self.lost(|one| is_needed(one) && !one.is_connected())?;
+        let remedy = if self.report.quorate || self.absent.is_empty() {
+            remedy
+        } else {
+            format!("start {}, or {remedy}", self.nodes(&self.absent))
+        };
+        Some((HealthState::NoArbiter, Finding::error(text, remedy)))
+    }
+
+    fn no_vote(&self) -> Problem {
+        if self.has_vote() {
+            return None;
+        }
+        let refusing = |one: &BackingServer| one.counts && one.vote == Vote::Nack;
+        let refusing = |one: &BackingServer| refusing(one) && one.is_connected();
+        if !self.servers.iter().any(refusing) {
+            let hosts = self.hosts(|one| one.counts && one.is_connected());
+            let finding = Finding::warning(
+                format!("This node waits for the vote of {hosts}"),
+                format!(
+                    "wait some seconds. If it lasts, run corosync-qnetd-tool --explain on {hosts}"
+                ),
+            );
+            return Some((HealthState::Waiting, finding));
+        }
+        let hosts = self.hosts(refusing);
+        let text = format!("This partition does not get the vote of {hosts}");
+        let finding = if self.absent.is_empty() {
+            Finding::error(
+                text + ", although all nodes are in it",
+                format!("run corosync-qnetd-tool --doctor on {hosts}"),
+            )
+        } else {
+            let heuristics = match self.report.heuristics.latest {
+                Heuristics::Fail => ". The heuristics of this node fail",
+                Heuristics::Pass | Heuristics::Undefined => "",
+            };
+            Finding::error(
+                format!("{text}, and {}{heuristics}", self.down()),
+                self.start_absent() + ": corosync-cfgtool -s shows the links",
+            )
+        };
+        Some((HealthState::NotChosen, finding))
+    }
+
+    fn no_quorum(&self) -> Problem {
+        let waits_for_all = self.votequorum.is_some_and(QuorumView::waits_for_all);
+        let finding = if self.report.quorate {
+            return None;
+        } else if self.absent.is_empty() {
+            Finding::error(
+                "All nodes are here and this node has the vote, but votequorum expects more votes",
+                "run corosync-quorumtool -s and compare the votes with corosync.conf",
+            )
+        } else if waits_for_all {
+            Finding::error(
+                format!("This node has the vote, but {} (wait_for_all)", self.down()),
+                format!("start {}. {CANCEL_WAIT}", self.nodes(&self.absent)),
+            )
+        } else {
+            let text = format!("This node has the vote, but {}", self.down());
+            Finding::error(text, self.start_absent())
+        };
+        Some((HealthState::NoQuorum, finding))
+    }
+
+    fn node_apart(&self) -> Problem {
+        let apart = self.report.long_apart();
+        let who = self.nodes(&apart);
+        let text = format!(
+            "{} {} connected to none of the arbiters of this node",
+            sentence(&who),
+            verb(&apart, "is", "are")
+        );
+        let has_vote = |node: &NodeId| self.votequorum.is_some_and(|view| view.has_vote(*node));
+        let finding = if apart.is_empty() {
+            return None;
+        } else if apart.iter().any(has_vote) {
+            Finding::error(
+                text + ", but has a vote. After a split, both halves could serve",
+                "make cluster_name and quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a \
+                 copy of an arbiter runs: corosync-qnetd-tool -l on each machine shows the nodes that use it",
+            )
+        } else {
+            let risk = match self.votequorum {
+                Some(_) => "",
+                None => ". With a vote from elsewhere, both halves could serve after a split",
+            };
+            let remedy = format!("run corosync-qdevice-tool --doctor on {who}");
+            Finding::warning(text + risk, remedy)
+        };
+        Some((HealthState::NodeApart, finding))
+    }
+
+    fn changing_arbiters(&self) -> Problem {
+        Some((HealthState::ChangingArbiters, self.unfinished(self.change?)))
+    }
+
+    fn node_missing(&self) -> Problem {
+        let finding = Finding::warning(sentence(&self.down()), self.start_absent());
+        (!self.absent.is_empty()).then_some((HealthState::NodeMissing, finding))
+    }
+
+    fn arbiter_missing(&self) -> Problem {
+        let (text, remedy) = self.lost(|one| one.counts && !one.is_connected())?;
+        Some((HealthState::ArbiterMissing, Finding::warning(text, remedy)))
+    }
+
+    /// The result of a passive node is undefined.
+    fn heuristics_fail(&self) -> Problem {
+        let finding = Finding::warning(
+            "The heuristics of this node fail. In a split, a half whose nodes pass goes on instead",
+            "run corosync-qdevice-tool --heuristics to see which command fails",
+        );
+        let fails = self.report.heuristics.latest == Heuristics::Fail;
+        fails.then_some((HealthState::HeuristicsFail, finding))
+    }
+
+    /// Says why the arbiters in corosync.conf do not count yet.
+    fn unfinished(&self, change: &AgreementReport) -> Finding {
+        let (old, new) = (change.servers.join(", "), change.configured.join(", "));
+        let state = if old == new {
+            let other = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
+            let other = if other.is_empty() { new } else { other };
+            format!("The vote of {other} does not count, because it has another CA than before")
+        } else if self.reaches_agreed() {
+            format!("The nodes count the vote of {old}, not yet of {new} as in corosync.conf")
+        } else {
+            format!(
+                "The vote of {new} does not count yet, and the earlier arbiter {old} does not answer"
+            )
+        };
+        let (obstacle, mut remedy) = self.obstacle(change);
+        if let (Some(_), Ok(())) = (&obstacle, self.check_take_over()) {
+            remedy = format!("{remedy}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}");
+        }
+        let obstacle = obstacle.map(|text| format!(". All nodes must agree, but {text}"));
+        Finding::error(state + &obstacle.unwrap_or_default(), remedy)
+    }
+
+    /// Returns what keeps the nodes from changing their arbiters, and the fix.
+    fn obstacle(&self, change: &AgreementReport) -> (Option<String>, String) {
+        let awaited = |reason| {
+            let awaited = change.awaited.iter().filter(|one| one.reason == reason);
+            let ids: Vec<NodeId> = awaited.map(|one| one.node).collect();
+            (!ids.is_empty()).then(|| self.nodes(&ids))
+        };
+        let is_lost =
+            |one: &BackingServer| change.configured.contains(&one.host) && !one.is_connected();
+        // The new name of a connected arbiter has no connection of its own, but the node does not wait for that.
+        let is_unready = change
+            .awaited
+            .iter()
+            .any(|one| one.node == self.report.node);
+        let lost = self
+            .lost(is_lost)
+            .filter(|_| is_unready && !self.reaches_configured());
+        let (text, remedy) = if let Some((_, remedy)) = lost {
+            (
+                format!("this node cannot connect to {}", self.hosts(is_lost)),
+                remedy,
+            )
+        } else if !self.absent.is_empty() {
+            (self.down(), self.start_absent())
+        } else if let Some(who) = awaited(AwaitedFor::Configuration) {
+            (
+                format!("corosync-qdevice on {who} has started with other arbiters"),
+                "make quorum.device.net.host the same in corosync.conf on all nodes, run corosync-cfgtool -R, and restart \
+                 corosync-qdevice where it has changed"
+                    .to_owned(),
+            )
+        } else if let Some(who) = awaited(AwaitedFor::Connection) {
+            (
+                format!("this node gets no message from corosync-qdevice on {who}"),
+                format!("run systemctl restart corosync-qdevice on {who}"),
+            )
+        } else if let Some(who) = awaited(AwaitedFor::NewServers) {
+            (
+                format!(
+                    "the vote of {} does not reach {who}",
+                    change.configured.join(", ")
+                ),
+                format!(
+                    "run corosync-qnetd-tool --doctor on {}",
+                    change.configured.join(", ")
+                ),
+            )
+        } else {
+            return (
+                None,
+                "wait some seconds: the nodes are changing the arbiter".to_owned(),
+            );
+        };
+        (Some(text), remedy)
+    }
+
+    fn check_take_over(&self) -> Result<(), NoTakeOver> {
+        if let [_, ..] = &self.report.yields_to[..] {
+            let mut others = self.report.yields_to.iter();
+            let present = others.find(|node| !self.absent.contains(node));
+            return present.map_or(Ok(()), |node| {
+                Err(NoTakeOver::OtherName(self.names.phrase(*node)))
+            });
+        }
+        let Some(change) = self.change else {
+            return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));
+        };
+        let own = self.reaches_agreed().then_some(self.report.node);
+        let reaching = (self.report.reaching.clone()).unwrap_or_else(|| Vec::from_iter(own));
+        if !reaching.is_empty() {
+            return Err(NoTakeOver::OldArbiter {
+                nodes: sentence(&self.nodes(&reaching)),
+                arbiters: change.servers.join(", "),
+            });
+        }
+        if !self.reaches_configured() {
+            return Err(NoTakeOver::NotConnected(change.configured.join(", ")));
+        }
+        Ok(())
+    }
+
+    fn has_vote(&self) -> bool {
+        self.report.cast.vote == Vote::Ack
+    }
+
+    /// Whether a connected server gives this node its vote.
+    fn is_backed(&self) -> bool {
+        let mut servers = self.servers.iter();
+        servers.any(|one| one.is_connected() && one.vote == Vote::Ack)
+    }
+
+    /// Whether the connected servers that count suffice for the vote.
+    fn reaches_agreed(&self) -> bool {
+        if let Some(reaching) = &self.report.reaching {
+            return reaching.contains(&self.report.node);
+        }
+        // Older daemons also call a server connected that only has the name of the agreed one.
+        let is_other = self.change.is_some_and(|one| one.servers == one.configured);
+        self.report.link.state == ConnectionState::Connected && (self.has_vote() || !is_other)
+    }
+
+    /// Whether more than half of the servers in corosync.conf are connected, during a change.
+    fn reaches_configured(&self) -> bool {
+        let configured = self.change.map_or(&[][..], |change| &change.configured);
+        let connected = self.servers.iter().filter(|one| one.is_connected());
+        let connected = connected.filter(|one| configured.contains(&one.host));
+        connected.count() * 2 > configured.len()
+    }
+
+    /// Describes servers that are not connected, and the fix. `None` if no server matches.
+    fn lost(&self, matches: impl Fn(&BackingServer) -> bool) -> Option<(String, String)> {
+        let first = self.servers.iter().find(|one| matches(one))?;
+        let hosts = self.hosts(matches);
+        let failure = first.link.last_failure.as_ref();
+        let failure = failure.map(|one| format!(": {}", one.text.trim_end_matches('.')));
+        Some((
+            format!(
+                "This node is not connected to {hosts}{}",
+                failure.unwrap_or_default()
+            ),
+            format!(
+                "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool --doctor \
+                 there shows why it rejects this node"
+            ),
+        ))
+    }
+
+    fn hosts(&self, matches: impl Fn(&BackingServer) -> bool) -> String {
+        let servers = self.servers.iter().filter(|one| matches(one));
+        let hosts: Vec<&str> = servers.map(|one| one.host.as_str()).collect();
+        hosts.join(", ")
+    }
+
+    fn nodes(&self, ids: &[NodeId]) -> String {
+        nodes(&self.names, ids)
+    }
+
+    fn down(&self) -> String {
+        let verb = verb(&self.absent, "is", "are");
+        format!("{} {verb} down or cut off", self.nodes(&self.absent))
+    }
+
+    fn start_absent(&self) -> String {
+        let whose = verb(&self.absent, "its", "their");
+        format!(
+            "start {}, or repair {whose} network",
+            self.nodes(&self.absent)
+        )
+    }
+}
+
+const TAKE_OVER: &str = "run corosync-qdevice-tool --take-over";
+
+/// Second fix for a partition that waits for all nodes.
+pub const CANCEL_WAIT: &str = "If the missing nodes are certainly down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
+
+#[cfg(test)]
+mod tests;

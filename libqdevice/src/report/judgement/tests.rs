@@ -1,0 +1,173 @@
+//! Cases that running daemons show only for a moment, or only in earlier releases. `e2e/tests/observed/health.rs` has the others.
+
+use super::*;
+use serde_json::{Value, from_value, json};
+
+/// Returns the report of a healthy node n1, with these fields replaced.
+fn report(changes: &Value) -> DeviceReport {
+    let node = |id: u32| json!({"id": id, "name": format!("n{id}"), "data_center": 0});
+    let mut report = json!({"schema": 1, "report": "qdevice-status", "version": "1", "at_ms": 60_000, "node": 1,
+        "cluster": "K", "timeout_ms": 10_000, "sync_timeout_ms": 30_000, "configuration_version": 1,
+        "configured": [node(1), node(2)], "ring": {"node": 1, "seq": 4}, "membership": [1, 2],
+        "quorate": true, "quorum_nodes": [], "expected_votes": 3,
+        "server": {"host": "a", "port": 5403, "tls": "supported", "algorithm": "ffsplit",
+            "tie_breaker": {"rule": "lowest"}, "keep_active_partition": true, "connect_timeout_ms": 1, "heartbeat_ms": 1},
+        "link": link("connected"), "cast": cast("ack"),
+        "heuristics": {"mode": "off", "latest": "undefined", "regular": "undefined", "membership": "undefined",
+            "connect": "undefined"},
+        "certificates": [], "history": []});
+    for (key, value) in changes.as_object().unwrap() {
+        report[key] = value.clone();
+    }
+    from_value(report).unwrap()
+}
+
+fn link(state: &str) -> Value {
+    json!({"state": state, "connects": 1})
+}
+
+fn cast(vote: &str) -> Value {
+    json!({"vote": vote, "active": true, "interval_ms": 1})
+}
+
+fn server(host: &str, state: &str, vote: &str) -> Value {
+    json!({"host": host, "port": 5403, "vote": vote, "link": link(state)})
+}
+
+fn change(old: &str, new: &str, reason: &str) -> Value {
+    json!({"servers": [old], "configured": [new], "is_configured": false, "awaited": [{"node": 2, "reason": reason}]})
+}
+
+fn votequorum(flag: &str) -> QuorumView {
+    let voter = json!({"id": 2, "state": "member", "votes": 1, "device": [flag]});
+    let view = json!({"schema": 1, "report": "qdevice-quorum", "version": "1", "at_ms": 1, "node": 1, "quorate": false,
+        "expected_votes": 3, "highest_expected": 3, "total_votes": 2, "quorum": 2, "flags": [flag], "nodes": [voter],
+        "device_votes": 1});
+    from_value(view).unwrap()
+}
+
+#[track_caller]
+fn expect(changes: &Value, state: HealthState, part: &str) {
+    let health = judge(&report(changes), None);
+    assert_eq!(health.state, state, "{health}");
+    assert!(health.to_string().contains(part), "{health}");
+}
+
+#[test]
+fn undecided_arbiter_has_not_refused() {
+    let changes = json!({"cast": cast("wait-for-reply")});
+    expect(&changes, HealthState::Waiting, "waits for the vote of a");
+    let changes = json!({"cast": cast("nack")});
+    expect(
+        &changes,
+        HealthState::NotChosen,
+        "although all nodes are in it",
+    );
+}
+
+#[test]
+fn kept_vote_without_connection_is_a_problem() {
+    let changes = json!({"link": link("connecting")});
+    expect(&changes, HealthState::NoArbiter, "not connected to a");
+}
+
+#[test]
+fn member_is_not_called_disconnected() {
+    let changes = json!({"cast": cast("nack"), "link": link("connecting"), "agreement": change("old", "c", "connection"),
+        "servers": [server("c", "connected", "ack"), server("old", "connecting", "nack")]});
+    let cause = "gets no message from corosync-qdevice on n2";
+    expect(&changes, HealthState::VoteNotCounted, cause);
+}
+
+#[test]
+fn older_daemon_shows_another_ca() {
+    let changes = json!({"cast": cast("nack"), "membership": [1], "quorate": false,
+        "agreement": change("a", "a", "configuration"), "servers": [server("a", "connected", "ack")]});
+    let cause = "The vote of a does not count, because it has another CA than before. All nodes must agree, but n2 is down";
+    expect(&changes, HealthState::VoteNotCounted, cause);
+}
+
+#[test]
+fn new_name_of_connected_arbiter_is_not_lost() {
+    let changes = json!({"agreement": change("old", "new", "configuration"),
+        "servers": [server("new", "disconnected", "nack"), server("old", "connected", "ack")]});
+    expect(
+        &changes,
+        HealthState::ChangingArbiters,
+        "n2 has started with other arbiters",
+    );
+}
+
+#[test]
+fn only_two_configured_names_are_a_problem() {
+    let mut changes = json!({"agreement": change("old", "new", "configuration"),
+        "servers": [server("new", "disconnected", "nack"), server("old", "connected", "ack")]});
+    changes["servers"][0]["same_as"] = json!("old");
+    expect(&changes, HealthState::ChangingArbiters, "not yet of new");
+    changes["agreement"] = Value::Null;
+    expect(
+        &changes,
+        HealthState::NamedTwice,
+        "old and new are one arbiter",
+    );
+}
+
+#[test]
+fn no_take_over_while_old_arbiter_answers() {
+    let mut changes = json!({"cast": cast("nack"), "agreement": change("old", "new", "configuration"), "reaching": [2],
+        "servers": [server("new", "connected", "ack"), server("old", "connecting", "nack")]});
+    let refusal = check_take_over(&report(&changes)).unwrap_err().to_string();
+    assert!(refusal.starts_with("n2 can still reach old."), "{refusal}");
+    assert!(
+        !judge(&report(&changes), None)
+            .to_string()
+            .contains("--take-over")
+    );
+    changes["reaching"] = json!([]);
+    assert_eq!(check_take_over(&report(&changes)), Ok(()));
+}
+
+#[test]
+fn node_yields_to_other_cluster_name() {
+    let cause = "n2 has another cluster_name than this node. Fix";
+    expect(&json!({"other_name": [2]}), HealthState::OtherName, cause);
+    let mut changes = json!({"yields_to": [2], "cast": cast("nack"), "reaching": []});
+    expect(&changes, HealthState::OtherName, "This node casts no vote");
+    let refusal = NoTakeOver::OtherName("n2".into());
+    assert_eq!(check_take_over(&report(&changes)), Err(refusal));
+    changes["membership"] = json!([1]);
+    expect(&changes, HealthState::OtherName, "--take-over");
+}
+
+#[test]
+fn full_disk_does_not_hide_lost_arbiter() {
+    let mut changes = json!({"storage": {"failing": [2], "file": "/f", "error": null}});
+    expect(
+        &changes,
+        HealthState::CannotStore,
+        "n2 cannot write its server_file",
+    );
+    (changes["link"], changes["cast"]) = (link("connecting"), cast("nack"));
+    expect(&changes, HealthState::NoArbiter, "not connected to a");
+}
+
+#[test]
+fn votequorum_confirms_vote_from_elsewhere() {
+    let apart = |since: u64| report(&json!({"apart": [{"node": 2, "since_ms": since}]}));
+    let severity = |since, flag| {
+        judge(&apart(since), Some(&votequorum(flag)))
+            .finding
+            .severity
+    };
+    assert_eq!(severity(0, "cast-vote"), Severity::Error);
+    assert_eq!(severity(0, "alive"), Severity::Warning);
+    assert_eq!(severity(59_000, "cast-vote"), Severity::Ok);
+}
+
+#[test]
+fn votequorum_confirms_wait_for_all() {
+    let alone = report(&json!({"membership": [1], "quorate": false}));
+    let text = |flag| judge(&alone, Some(&votequorum(flag))).to_string();
+    assert!(text("wait-for-all").ends_with("quorum.cancel_wait_for_all u8 1"));
+    assert!(text("qdevice").ends_with("Fix: start n2, or repair its network"));
+}
