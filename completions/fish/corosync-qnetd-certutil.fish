@@ -19,7 +19,7 @@ rsa2048\t''
 rsa4096\t''
 p256\t''"
 complete -c corosync-qnetd-certutil -l database -d 'Use the database in this directory' -r -f
-complete -c corosync-qnetd-certutil -s i -d 'Create the authority and the server\'s certificate'
+complete -c corosync-qnetd-certutil -s i -d 'Create the CA and the server\'s certificate'
 complete -c corosync-qnetd-certutil -s s -d 'Sign a cluster\'s request (with -c and -n)'
 complete -c corosync-qnetd-certutil -l token -d 'Print a command that enrols a node (with -n)'
 complete -c corosync-qnetd-certutil -l revoke-tokens -d 'End all tokens of a cluster (-n)'

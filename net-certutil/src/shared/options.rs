@@ -13,7 +13,7 @@ pub fn server_command() -> Command {
         .next_help_heading("Operations")
         .arg(flag(
             "i",
-            "Create the authority and the server's certificate",
+            "Create the CA and the server's certificate",
         ))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
@@ -169,7 +169,7 @@ pub fn node_command() -> Command {
 const DATABASE: &str = "Use the database in this directory";
 
 const SERVER_EXAMPLES: &str = "\
-# Create the authority and the server's certificate, once
+# Create the CA and the server's certificate, once
 corosync-qnetd-certutil -i
 # Print a command to run on each node of a cluster
 corosync-qnetd-certutil --token -n CLUSTER

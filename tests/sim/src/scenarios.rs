@@ -1,4 +1,4 @@
-//! Scenarios: steps of administrators and failures after which two halves of a cluster could serve, or none.
+//! Scenarios: steps of administrators and failures that could cause split brain or a loss of quorum.
 
 use crate::plan::{Fault, FaultKind, Plan};
 use libqdevice::base::Algorithm;

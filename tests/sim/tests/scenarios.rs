@@ -2,7 +2,7 @@
 
 use sim::{Flaw, World, scenarios};
 
-/// Scenarios in which two halves still serve, or nobody serves for too long.
+/// Scenarios that still cause split brain, or too long a loss of quorum.
 const OPEN: [&str; 1] = ["arbiter-cloned"];
 
 /// Returns the longest time for which nobody may serve, in milliseconds.
