@@ -46,17 +46,35 @@ echo "== apt"
 
 echo "== container"
 umask 022
-source/dist/container/image target image
-same_times image
-image=oci:localhost/corosync-qnetd:latest
-umoci init --layout oci
-umoci new --image $image
 time=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
-umoci insert --image $image --history.created "$time" image /
-umoci config --image $image --no-history --created "$time" \
-    --config.user 5403:5403 --config.env PATH=/usr/bin --config.exposedports 5403/tcp --config.volume /data \
-    --config.entrypoint /usr/bin/start --config.cmd=-s --config.cmd=req --config.stopsignal SIGTERM
+umoci init --layout oci
+for package in files/apt/corosync-qnetd_*.deb; do
+    debian=$(dpkg-deb -f "$package" Architecture)
+    rm -rf programs image
+    dpkg-deb -x "$package" programs
+    mv programs/usr/bin programs/release
+    [ "$debian" = amd64 ] && tools=/bin || tools=/opt/$debian/bin
+    source/dist/container/image programs image "$tools"
+    same_times image
+    processor=${debian%hf}
+    image=oci:$processor
+    umoci new --image "$image"
+    umoci insert --image "$image" --history.created "$time" image /
+    umoci config --image "$image" --no-history --created "$time" --architecture "$processor" \
+        --config.user 5403:5403 --config.env PATH=/usr/bin --config.exposedports 5403/tcp --config.volume /data \
+        --config.entrypoint /usr/bin/start --config.cmd=-s --config.cmd=req --config.stopsignal SIGTERM
+done
 umoci gc --layout oci
+# One name for all images: an index with their platforms, which umoci cannot write.
+type=application/vnd.oci.image.index.v1+json tag=org.opencontainers.image.ref.name
+jq -c --arg type $type --arg tag $tag '{schemaVersion, mediaType: $type, manifests: [.manifests[] | {mediaType, digest, size,
+    platform: {os: "linux", architecture: .annotations[$tag]}} | select(.platform.architecture == "arm").platform.variant = "v7"]}' \
+    oci/index.json >platforms
+digest=$(sha256sum <platforms | cut -d ' ' -f 1)
+jq -c -n --arg type $type --arg tag $tag --arg digest "sha256:$digest" --argjson size "$(wc -c <platforms)" \
+    --arg name localhost/corosync-qnetd:latest '{schemaVersion: 2, manifests: [{mediaType: $type, $digest, $size,
+    annotations: {($tag): $name, "io.containerd.image.name": $name}}]}' >oci/index.json
+mv platforms "oci/blobs/sha256/$digest"
 same_times oci
 name=$(basename files/*.tar.xz .tar.xz)
 tar --sort=name --owner=0 --group=0 --numeric-owner -C oci -cf "files/corosync-qnetd-${name#corosync-qdevice-}.oci.tar" .

@@ -4,7 +4,8 @@ services:
     image: localhost/corosync-qnetd
     pull_policy: never
     container_name: qnetd
-    restart: unless-stopped
+    # At boot, podman starts no container with "unless-stopped".
+    restart: always
     ports: ["5403:5403"]
     environment:
       INITIALIZE: ${INITIALIZE:-}

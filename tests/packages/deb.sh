@@ -25,21 +25,15 @@ build() {
     rm -rf "$root/build"
 }
 
-# The same packages for ARM. An emulator runs their programs.
+# With 32 bits only the server: no test runs a node's calls into corosync there.
 build_for_arm() {
-    in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc -aarm64 -d -Pnocheck' >"$work/deb/build-arm.log" 2>&1 ||
-        { tail -n 20 "$work/deb/build-arm.log"; return 1; }
-    check "the programs for ARM make certificates, and the server starts" in_build_root sh -eu -c '
-        cd /build/corosync-*/target/aarch64-unknown-linux-gnu/release
-        run() { qemu-aarch64-static "$@"; }
-        rm -rf /etc/corosync/qnetd
-        mkdir -p /run/corosync-qnetd
-        run ./corosync-qnetd-certutil -i
-        run ./corosync-qnetd -f -s req &
-        for _ in $(seq 100); do run ./corosync-qnetd-tool -s && break; sleep 0.2; done
-        run ./corosync-qnetd-tool -s | grep "TLS:.*Required"
-        kill $!
-        rm -r /etc/corosync/qnetd'
+    local arm profiles
+    for arm in $arms; do
+        profiles=nocheck
+        [ $arm != armhf ] || profiles+=,pkg.corosync-qdevice.server-only
+        in_build_root sh -c "cd /build/corosync-*/ && dpkg-buildpackage -b -us -uc -a$arm -d -P$profiles" >"$work/deb/build-$arm.log" 2>&1 ||
+            { tail -n 20 "$work/deb/build-$arm.log"; return 1; }
+    done
 }
 # What is left of the files and folders of both packages.
 leftovers() {
@@ -56,7 +50,7 @@ has_debug_information() {
     rm -rf "$work/x"
     dpkg-deb -x "$(ours qnetd)" "$work/x" || return
     build=$(readelf -n "$work/x/usr/bin/corosync-qnetd" | sed -n 's/.*Build ID: //p')
-    dpkg-deb -f "$work"/deb/corosync-qnetd-dbgsym_*.deb Build-Ids | grep -w "$build"
+    dpkg-deb -f "$work"/deb/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
 }
 is_bus_name() { inside busctl --system status "$1"; }
 
@@ -241,7 +235,7 @@ trial_root
 c_packages
 for trial in ${TRIALS:-installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
     guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
-    guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container}; do
+    guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container guide_compose}; do
     "$trial" || check "the machines of $trial boot" false
 done
 summary

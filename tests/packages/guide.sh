@@ -28,7 +28,7 @@ HOOK
         ip -n "$lan-$name" address add "10.0.0.$n/24" dev lan
         ip -n "$lan-$name" link set lan up
         ip -n "$lan-$name" route add default via 10.0.0.254
-        [ "$name" = server ] && root=${server_root:-$work/root} || root=$work/root
+        [[ $name = server* ]] && root=${server_root:-$work/root} || root=$work/root
         SB_HOOK=$work/names "$here/sysboot.sh" up "$name" "$root" "$lan-$name" || return
     done
     for name in node1 node2; do

@@ -377,23 +377,30 @@ becomes_new() {
         rm -rf /etc/corosync/qnetd /var/lib/corosync-qnetd' >/dev/null
 }
 
-# The server runs podman of Debian 13: podman of Debian 12 has no Quadlet units.
-guide_container() {
-    local folder=$here/../../dist/container archive=corosync-qnetd-VERSION.oci.tar run='podman run --rm -v qnetd:/data'
-    say "Container"
+# Machines whose servers have podman, and the archive of an image as in a release.
+container_machines() {
+    local folder=$here/../../dist/container archive=corosync-qnetd-VERSION.oci.tar name
     podman_root || return
     server_root=$work/podman-root fresh_machines || return
     rm -rf "$work/x" "$work/image"
     dpkg-deb -x "$(ours qnetd)" "$work/x" && mv "$work/x/usr/bin" "$work/x/release"
     check "the file system is made" "$folder/image" "$work/x" "$work/image"
     tar -C "$work/image" -cf "$work/image.tar" .
-    machine=server give "$work/image.tar" "$folder/corosync-qnetd.container"
-    # A release has this archive.
-    check "the archive is made" runs server "podman import -c 'ENTRYPOINT [\"/usr/bin/start\"]' -c 'CMD [\"-s\", \"req\"]' \
-        -c USER=5403:5403 -c ENV=PATH=/usr/bin image.tar corosync-qnetd &&
-        podman save --format oci-archive -o $archive corosync-qnetd && podman rmi corosync-qnetd"
-    on server 'printf "#!/bin/sh\nexec podman exec qnetd corosync-qnetd-tool \"\$@\"\n" >/usr/local/bin/corosync-qnetd-tool
-        chmod 755 /usr/local/bin/corosync-qnetd-tool'
+    for name in $machines; do
+        [[ $name = server* ]] || continue
+        machine=$name give "$work/image.tar" "$folder"/{corosync-qnetd.container,compose.yaml}
+        check "the archive is made" runs "$name" "podman import -c 'ENTRYPOINT [\"/usr/bin/start\"]' -c 'CMD [\"-s\", \"req\"]' \
+            -c USER=5403:5403 -c ENV=PATH=/usr/bin image.tar corosync-qnetd &&
+            podman save --format oci-archive -o $archive corosync-qnetd && podman rmi corosync-qnetd"
+        on "$name" 'printf "#!/bin/sh\nexec podman exec qnetd corosync-qnetd-tool \"\$@\"\n" >/usr/local/bin/corosync-qnetd-tool
+            chmod 755 /usr/local/bin/corosync-qnetd-tool'
+    done
+}
+
+guide_container() {
+    local run='podman run --rm -v qnetd:/data'
+    say "Container"
+    container_machines || return
     leads_to_vote dist/container/README.md Start
     follow dist/container/README.md 'Start at boot'
     soon "systemd runs it" on server 'systemctl is-active corosync-qnetd && podman ps | grep qnetd'
@@ -421,12 +428,38 @@ container_made_anew() {
     on node2 'systemctl start corosync corosync-qdevice'
     soon "both nodes have the vote" votes 2
 }
-# Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
-podman_root() {
-    [ -e "$work/podman-root/etc/containers/storage.conf" ] && return
-    rm -rf "$work/podman-root"
-    "$here/mkroot.sh" "$work/podman-root" trixie podman,crun,netavark,aardvark-dns,nftables,iptables,openssh-server || return
-    printf '[containers]\npids_limit = 0\n' >"$work/podman-root/etc/containers/containers.conf"
-    printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/lib/containers/storage"\n' \
-        >"$work/podman-root/etc/containers/storage.conf"
+
+# Three arbiters from compose.yaml. The second and third start from a backup of the first.
+guide_compose() {
+    local machines="server node1 node2 node3 server2 server3" guide=dist/container/README.md name node
+    say "Compose"
+    container_machines || return
+    for name in server server2 server3; do
+        documented $name 'podman load -i corosync-qnetd-VERSION.oci.tar' $guide
+    done
+    follow $guide 'With Compose'
+    soon "the first arbiter serves" on server 'corosync-qnetd-tool -s'
+    documented server 'podman exec qnetd corosync-qnetd-certutil --token -n CLUSTER --host qnetd.example.org' $guide
+    token=$(grep -o -m 1 -- '--join .*' "$work/output" | cut -d ' ' -f 2)
+    step server 'podman exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar'
+    for node in server2 server3; do
+        on server 'cat /root/give/qnetd.tar' | on $node 'cat >/root/give/qnetd.tar'
+        follow $guide 'A second and third arbiter'
+    done
+    for name in node1 node2; do
+        step $name "apt-get install -y -q corosync-qdevice && corosync-qdevice-net-certutil --join $token &&
+            corosync-qdevice-net-certutil --configure qnetd1 qnetd2 qnetd3"
+    done
+    step node1 'corosync-cfgtool -R'
+    for name in node1 node2; do step $name 'systemctl start corosync-qdevice'; done
+    have_three_arbiters node1 node2
+    check "its health check passes" on server 'podman healthcheck run qnetd'
+    step server 'podman-compose down && podman-compose up -d'
+    check "an arbiter starts again as at boot, without the backup" runs server2 \
+        'rm restore/qnetd.tar && podman stop qnetd && systemctl restart podman-restart'
+    for name in server server2 server3; do
+        soon "$name serves both nodes" on $name 'corosync-qnetd-tool -s | grep "Connected clients:.*2$"'
+    done
+    have_three_arbiters node1 node2
+    lan_down
 }

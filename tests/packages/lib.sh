@@ -5,6 +5,8 @@ work=${WORK:?a folder for roots and packages}
 export SB_DIR=$work/boot
 packages=$work/deb
 passed=0 failed=0
+# Debian's names of the processors that a release has beside x86-64.
+arms='arm64 armhf'
 
 say() { printf '\n== %s\n' "$*"; }
 
@@ -66,20 +68,46 @@ trial_root() {
     echo "$packages" >"$work/root.made"
 }
 
+# A root with podman of Debian 13, made once: that of Debian 12 has no Quadlet units.
+#
+# Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
+podman_root() {
+    local packages=podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools
+    [ "$(cat "$work/podman-root.made" 2>/dev/null)" = "$packages" ] && return
+    rm -rf "$work/podman-root" "$work/podman-root.made"
+    "$here/mkroot.sh" "$work/podman-root" trixie $packages || return
+    printf '[containers]\npids_limit = 0\n' >"$work/podman-root/etc/containers/containers.conf"
+    printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/lib/containers/storage"\n' \
+        >"$work/podman-root/etc/containers/storage.conf"
+    chroot "$work/podman-root" systemctl disable --quiet corosync
+    echo "$packages" >"$work/podman-root.made"
+}
+
 # A clean Debian root that builds packages, made once.
 build_root() {
-    local packages=debhelper,cargo-web,rustc-web,libssl-dev,pkg-config,fakeroot,libnss3,rpm,apt-utils,createrepo-c,umoci
-    local architectures
+    local packages=debhelper,cargo-web,rustc-web,libssl-dev,pkg-config,fakeroot,libnss3,rpm,apt-utils,createrepo-c,umoci,jq
+    local architectures arm
     architectures=$(dpkg --print-architecture)
     if [ -n "${ARM:-}" ]; then
-        architectures+=,arm64
-        packages+=,gcc-aarch64-linux-gnu,libc6-dev:arm64,libssl-dev:arm64,libstd-rust-web-dev:arm64,libnss3:arm64,qemu-user-static
+        packages+=,gcc-aarch64-linux-gnu,gcc-arm-linux-gnueabihf
+        for arm in $arms; do
+            architectures+=,$arm
+            packages+=,libc6-dev:$arm,libssl-dev:$arm,libstd-rust-web-dev:$arm,libnss3:$arm,libselinux1:$arm
+        done
     fi
     [ "$(cat "$work/build-root.made" 2>/dev/null)" = "$packages" ] && return
     rm -rf "$work/build-root" "$work/build-root.made"
-    apt-get indextargets --format 'deb $(SITE) $(RELEASE) main' | sort -u |
-        mmdebstrap --mode=root --variant=buildd --components=main --architectures="$architectures" --include="$packages" bookworm "$work/build-root" - || return
+    bootstrap bookworm "$work/build-root" --variant=buildd --architectures="$architectures" --include="$packages" || return
+    # The container needs these programs, which cannot be installed for two processors.
+    for arm in ${ARM:+$arms}; do
+        bootstrap bookworm "$work/build-root/opt/$arm" --variant=extract --architectures=$arm --include=dash,coreutils || return
+    done
     echo "$packages" >"$work/build-root.made"
+}
+# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine.
+bootstrap() {
+    apt-get indextargets --format 'deb $(SITE) $(RELEASE) main' | sed "s/bookworm/$1/" | sort -u |
+        mmdebstrap --mode=root --components=main "${@:3}" "$1" "$2" -
 }
 # in_build_root COMMAND...: runs a command there, without a network. No process is left behind.
 in_build_root() {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # repository.sh FILES: signs the files of a release, serves them over HTTP and installs from them.
 #
-# A running cluster with the C packages changes to ours and back, as docs/upgrade.md says.
+# A running cluster with the C packages changes to ours and back, as docs/upgrade.md says. Then processors.sh runs.
 set -u
 files=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
@@ -164,4 +164,4 @@ c_packages
 from_repository
 gpgconf --kill all
 rm -rf "$GNUPGHOME" "$site"
-summary
+summary && "$here/processors.sh" "$files"
