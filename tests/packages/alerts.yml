@@ -10,6 +10,10 @@ tests:
         values: 0x5
       - series: corosync_qdevice_server_connected{instance="node1",server="qnetd3"}
         values: 1x5
+      - series: corosync_qdevice_health{instance="node1",state="vote-not-counted"}
+        values: 1x5
+      - series: corosync_qdevice_health{instance="node2",state="healthy"}
+        values: 1x5
       - series: corosync_qnetd_cluster_vote_holders{instance="qnetd",cluster="Anna's lab"}
         values: 0x5
       # The clock of the test starts at 0: one week and one year from there.
@@ -24,6 +28,12 @@ tests:
           - exp_labels: {severity: critical, instance: node1}
             exp_annotations:
               summary: node1 is in a part of the cluster that may not go on
+      - eval_time: 5m
+        alertname: CorosyncQdeviceUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node1, state: vote-not-counted}
+            exp_annotations:
+              summary: node1 is in state vote-not-counted; corosync-qdevice-tool --explain says why and what to do
       - eval_time: 5m
         alertname: CorosyncQdeviceServerLost
         exp_alerts:
