@@ -44,9 +44,9 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
             warn_of_ignored(env, call.ignored.as_deref());
             match call.operation {
                 ServerOperation::Bundle => server::bundle::print(env, &call),
-                ServerOperation::Backup => server::arbiter_file::backup(env, &call),
-                ServerOperation::Restore => server::arbiter_file::restore(env, &call),
-                ServerOperation::Move => server::arbiter_file::relocate(env, &call),
+                ServerOperation::Backup => server::backup::backup(env, &call),
+                ServerOperation::Restore => server::backup::restore(env, &call),
+                ServerOperation::Move => server::backup::relocate(env, &call),
                 ServerOperation::Token => server::tokens::create(env, &call),
                 ServerOperation::RevokeTokens => server::tokens::revoke(env, &call),
                 ServerOperation::Init => server::ca::init(env, &call),

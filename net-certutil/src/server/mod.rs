@@ -1,8 +1,8 @@
 //! `corosync-qnetd-certutil`: the CA and the certificates of the server.
 
 pub(crate) mod answer_join;
-pub(crate) mod arbiter_file;
 mod archive;
+pub(crate) mod backup;
 pub(crate) mod bundle;
 pub(crate) mod ca;
 pub(crate) mod check;
