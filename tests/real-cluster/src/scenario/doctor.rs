@@ -95,8 +95,7 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
         let other_authority = TestCertificates::new(KeyKind::P256)?;
         certificates.install_nodes(cluster, Some(&certificates.cluster))?;
         serve(cluster, &certificates, &certificates.server)?;
-        cluster.start_corosync()?;
-        cluster.start_qdevice(1)?;
+        cluster.start_cluster()?;
         ends_with(cluster, 0)?;
         finds(cluster, 0, "ok       The certificate is for cluster \"test\"")?;
         finds(
