@@ -1,12 +1,14 @@
 //! End-to-end tests with the real daemons on the loopback interface. They need neither root nor corosync.
 //!
 //! ```text
-//! fake    simulated corosync, controlled through stdin
-//! node    the program fake-node: corosync-qdevice with a simulated corosync
-//! report  lines that fake-node prints
-//! stage   starts an arbiter and nodes, observes them and stops them at the end
+//! authority  certificates of an arbiter
+//! fake       simulated corosync, controlled through stdin
+//! node       the program fake-node: corosync-qdevice with a simulated corosync
+//! report     lines that fake-node prints
+//! stage      starts an arbiter and nodes, observes them and stops them at the end
 //! ```
 
+pub mod authority;
 pub mod fake;
 pub mod node;
 pub mod report;

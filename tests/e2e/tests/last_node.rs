@@ -2,10 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "support/authority.rs"]
-mod authority;
-
-use authority::{TLS, new_authority};
+use e2e::authority::{TLS, new_authority};
 use e2e::stage::{LEFT, Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::{Millis, RingId};
 use libqdevice::io::clock;
@@ -55,7 +52,7 @@ fn nodes_follow_new_authority_of_running_server() {
         return;
     }
     let mut testbed = with_authority();
-    let new = new_authority();
+    let new = new_authority().unwrap();
     wait_for(&mut testbed, "the new identity", |testbed| {
         [1, 2].iter().all(|node| counts_only(testbed, *node, new))
     });
@@ -71,7 +68,7 @@ fn new_authority_waits_for_missing_node() {
     }
     let mut testbed = with_authority();
     stop_node_2(&mut testbed);
-    let new = new_authority();
+    let new = new_authority().unwrap();
     wait_for(&mut testbed, "the reload", |testbed| {
         testbed.logs().contains("Certificates reloaded")
     });
@@ -93,7 +90,7 @@ fn new_authority_waits_for_missing_node() {
 
 /// Starts an arbiter with certificates, and two nodes that have agreed on it.
 fn with_authority() -> Testbed {
-    let old = new_authority();
+    let old = new_authority().unwrap();
     let mut testbed = testbed(arbiter(TLS));
     testbed.start_arbiter().unwrap();
     testbed.start_two().unwrap();

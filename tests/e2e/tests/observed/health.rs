@@ -1,8 +1,8 @@
 //! Leads clusters into trouble. Checks that all outputs of a node name the same cause and fix, and that the fix works.
 
-use super::authority::{TLS, new_authority};
 use super::monitoring::check;
 use super::{ALL, json, tool};
+use e2e::authority::{TLS, new_authority};
 use e2e::stage::{Programs, Signal, Testbed, upstream_arbiter};
 use libqdevice::base::Millis;
 use libqdevice::io::clock;
@@ -75,12 +75,12 @@ fn arbiter_with_another_ca() {
     let Some(mut cluster) = Cluster::inside("arbiter_with_another_ca") else {
         return;
     };
-    new_authority();
+    new_authority().unwrap();
     let old = arbiter(A, TLS);
     cluster.agree_on(A);
     cluster.stop(2);
     drop(old);
-    new_authority();
+    new_authority().unwrap();
     let new = arbiter(A, TLS);
     let cause = "No quorum. The vote of 127.0.0.11 does not count, because it has another CA than before. All nodes must \
                  agree, but node2 is down or cut off";

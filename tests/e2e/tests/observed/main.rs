@@ -2,8 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../support/authority.rs"]
-mod authority;
 mod health;
 mod json;
 mod metrics;
