@@ -11,10 +11,7 @@ pub fn server_command() -> Command {
     script("corosync-qnetd-certutil", about)
         .after_help(SERVER_EXAMPLES)
         .next_help_heading("Operations")
-        .arg(flag(
-            "i",
-            "Create the CA and the server's certificate",
-        ))
+        .arg(flag("i", "Create the CA and the server's certificate"))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
             "token",
