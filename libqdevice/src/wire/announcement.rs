@@ -101,6 +101,11 @@ impl Announcement {
         sets.all(|set| !set.is_empty()) && hosts.all(is_name)
     }
 
+    /// Whether the node is known to have another cluster name than this one.
+    pub fn has_other_name(&self, cluster: &str) -> bool {
+        !self.cluster.is_empty() && self.cluster != cluster
+    }
+
     /// Whether just the arbiters in the node's corosync.conf count.
     pub fn counts_wanted(&self) -> bool {
         let mut sets = self.agreement.sets.iter();

@@ -100,15 +100,12 @@ impl Consensus {
         self.yields_to.clear();
     }
 
-    fn has_other_name(&self, one: &Announcement) -> bool {
-        !one.cluster.is_empty() && one.cluster != self.own.cluster
-    }
-
     /// Whether another node may get its vote from servers that do not know of this one.
     pub(super) fn may_be_judged_apart(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
         self.others().any(|one| {
-            self.has_other_name(one) || is_open && !is_same(&one.wanted, &self.own.wanted)
+            one.has_other_name(&self.own.cluster)
+                || is_open && !is_same(&one.wanted, &self.own.wanted)
         })
     }
 
@@ -156,7 +153,7 @@ impl Consensus {
         if node == self.node || known.is_some_and(|known| known.number >= announcement.number) {
             return;
         }
-        if !self.has_other_name(&announcement) {
+        if !announcement.has_other_name(&self.own.cluster) {
             self.yields_to.remove(&node);
         } else if node < self.node && !announcement.runs.is_empty() {
             self.yields_to.insert(node);

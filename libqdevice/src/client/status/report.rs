@@ -31,7 +31,6 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
     reaching.sort_unstable();
     let failing = announcers(&view, |_, one| one.cannot_store);
     let name = config.cluster_name.to_string();
-    let has_other_name = |_, one: &Announcement| !one.cluster.is_empty() && one.cluster != name;
     let yields_to = consensus.iter().flat_map(|all| all.yields_to());
     let apart = view.observer.apart().iter().map(|(node, since)| ApartNode {
         node: *node,
@@ -76,7 +75,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
             failing,
             ..StorageReport::default()
         }),
-        other_name: announcers(&view, has_other_name),
+        other_name: announcers(&view, |_, one| one.has_other_name(&name)),
         yields_to: yields_to.copied().collect(),
         apart: apart.collect(),
         other_programs: silent.copied().collect(),
