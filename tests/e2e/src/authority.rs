@@ -14,6 +14,11 @@ pub const TLS: &str = "-s on -S nss_db_dir=/run/qnetd/nssdb";
 pub fn new_authority() -> anyhow::Result<u64> {
     let dir = Path::new("/run/qnetd/nssdb");
     let _ = fs::remove_dir_all(dir);
+    Ok(key_number(create_database(dir)?.certificate())?)
+}
+
+/// Creates the database of an arbiter in a folder. Returns its new CA.
+pub fn create_database(dir: &Path) -> anyhow::Result<Authority> {
     fs::create_dir_all(dir)?;
     let new_key = || generate_key(KeyKind::P256);
     let (key, begin) = (new_key()?, "2026-01-01T00:00:00Z".parse()?);
@@ -27,5 +32,5 @@ pub fn new_authority() -> anyhow::Result<u64> {
     database.trust_authority(root, Side::Server)?;
     database.import_key(&key)?;
     database.import_certificate(&own, SERVER_NICKNAME)?;
-    Ok(key_number(root)?)
+    Ok(authority)
 }

@@ -17,13 +17,10 @@ mod polkit;
 mod signals;
 
 use bus::{Heard, Monitor, Running, has_owner, property, shown, start_bus, wait_for};
+use e2e::authority::create_database;
 use e2e::stage::{Programs, Testbed};
 use inside::{is_inside, is_inside_with};
-use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Authority, Database, KeyKind, SERVER_NICKNAME, Side, generate_key,
-};
 use serde_json::{Value, json};
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -276,19 +273,7 @@ fn reload_announces_new_certificates() {
         return;
     }
     let _bus = start_bus();
-    let folder = Path::new("/run/nssdb");
-    fs::create_dir(folder).unwrap();
-    let new_key = || generate_key(KeyKind::P256).unwrap();
-    let (key, begin) = (new_key(), "2026-01-01T00:00:00Z".parse().unwrap());
-    let authority = Authority::new(new_key(), begin).unwrap();
-    let certificate = authority.certify_server(&key, begin).unwrap();
-    let database = Database::create(folder).unwrap();
-    let root = authority.certificate();
-    let import = |certificate, name| database.import_certificate(certificate, name).unwrap();
-    import(root, AUTHORITY_NICKNAME);
-    database.trust_authority(root, Side::Server).unwrap();
-    database.import_key(&key).unwrap();
-    import(&certificate, SERVER_NICKNAME);
+    create_database(Path::new("/run/nssdb")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
     command.args(["qnetd", "-f", "-s", "on"]);
     for setting in [

@@ -9,9 +9,9 @@ use crate::bus::{Running, has_owner, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::cockpit::{is_inside, open};
 use crate::{QDEVICE, QNETD, testbed};
+use e2e::authority::create_database;
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Authority, CertifiedName, Credential, Database, Key, KeyKind, Request,
-    SERVER_NAME, SERVER_NICKNAME, Side, generate_key,
+    Authority, CertifiedName, Credential, Key, KeyKind, Request, SERVER_NAME, generate_key,
 };
 use libqdevice::io::clock::wall_now;
 use libqdevice::tls::Connector;
@@ -34,18 +34,7 @@ struct Certificates(Authority);
 
 impl Certificates {
     fn new() -> Self {
-        let folder = Path::new("/run/nssdb");
-        fs::create_dir(folder).unwrap();
-        let authority = Authority::new(key(), wall_now().into()).unwrap();
-        let (own, database) = (key(), Database::create(folder).unwrap());
-        let certificate = authority.certify_server(&own, wall_now().into()).unwrap();
-        let root = authority.certificate();
-        let import = |certificate, name| database.import_certificate(certificate, name).unwrap();
-        import(root, AUTHORITY_NICKNAME);
-        database.trust_authority(root, Side::Server).unwrap();
-        database.import_key(&own).unwrap();
-        import(&certificate, SERVER_NICKNAME);
-        Self(authority)
+        Self(create_database(Path::new("/run/nssdb")).unwrap())
     }
 
     /// Issues a certificate for the nodes of a cluster.
