@@ -34,6 +34,18 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
     }
+    if let Some(agreement) = view.agreement().filter(|one| !one.is_configured) {
+        let (agreed, configured) = (
+            agreement.servers.join(", "),
+            agreement.configured.join(", "),
+        );
+        let _ = write!(text, "\nServers that count:\t{agreed}");
+        // The names are the same if only the CA has changed.
+        if configured != agreed {
+            let _ = write!(text, ", not yet {configured}");
+        }
+        text.push('\n');
+    }
     text
 }
 

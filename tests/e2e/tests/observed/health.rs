@@ -177,7 +177,9 @@ fn change_waits_for_other_node() {
     assert!(!remedy.contains(TAKE_OVER), "{remedy}");
     let status = cluster.tool(1, &["-s"]).0;
     assert!(
-        status.contains("\nProblem:\t\t") && status.contains(cause),
+        status.contains("\nServers that count:\t")
+            && status.contains("\nProblem:\t\t")
+            && status.contains(cause),
         "{status}"
     );
     cluster.start(2, B);
