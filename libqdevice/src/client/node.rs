@@ -14,7 +14,7 @@ use super::observer::{Observer, View};
 use super::reason::Reason;
 use super::turn::{Actions, Local, Turn};
 use super::voter::Voter;
-use crate::base::{Diagnostic, NodeList, RingId, Time, Vote};
+use crate::base::{Diagnostic, NodeList, Quorate, RingId, Time, Vote};
 use crate::vote::{StrategyFault, VoteFacts};
 
 /// One cluster node with the links to its servers.
@@ -328,12 +328,11 @@ impl Node {
         match event {
             Corosync::Membership { ring, nodes } => self.on_membership(now, ring, nodes, actions),
             Corosync::Quorum { quorate, nodes } => {
+                let is_lost = (membership.quorate, quorate) == (Quorate::Yes, Quorate::No);
                 (membership.forming, membership.quorate) = (false, quorate);
                 membership.quorum_nodes = nodes;
-                self.servers.each(
-                    &mut Turn::new(now, &self.local, actions),
-                    ServerLink::on_quorum,
-                );
+                let turn = &mut Turn::new(now, &self.local, actions);
+                (self.servers).each(turn, |link, turn| link.on_quorum(is_lost, turn));
                 self.voter.on_quorum(now);
             }
             Corosync::ExpectedVotes { votes, facts } => {

@@ -255,7 +255,11 @@ impl ServerLink {
         self.lengthen_heartbeat(turn);
     }
 
-    pub(super) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
+    /// Handles a quorum notification. `is_lost`: whether it ends the quorum.
+    pub(super) fn on_quorum(&mut self, is_lost: bool, turn: &mut Turn<'_>) {
+        if is_lost {
+            self.connect_by(turn.now.after(RETRY_WITHOUT_QUORUM));
+        }
         self.lengthen_heartbeat(turn);
         self.renew_if_late(turn);
         self.report(turn, Session::report_quorum);
@@ -360,7 +364,7 @@ impl ServerLink {
     }
 }
 
-/// Delay after a failed attempt to connect while the node has no quorum.
+/// Longest delay of the next attempt to connect, after a failed one without quorum or after the loss of quorum.
 const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Stands for a server without an id, such as a C server.

@@ -341,6 +341,20 @@ fn failed_connect_waits_only_with_quorum() {
 }
 
 #[test]
+fn lost_quorum_shortens_wait() {
+    let mut bench = Bench::connecting();
+    bench.quorum(Quorate::Yes);
+    let fault = LinkFault::ConnectFailed("(111): Connection refused".into());
+    bench.link(Link::Down(fault));
+    bench.wait(500);
+    bench.quorum(Quorate::No);
+    bench.wait(999);
+    assert!(!bench.actions().contains(&Action::Connect));
+    bench.wait(1);
+    assert!(bench.actions().contains(&Action::Connect));
+}
+
+#[test]
 fn connect_timeout_covers_handshake() {
     let mut bench = Bench::init_sent(config());
     bench.wait(8_000);
