@@ -104,6 +104,17 @@ fn idle_nodes_keep_their_connections() {
 }
 
 #[test]
+fn other_address_saves_the_vote() {
+    let keeps_vote = |node| {
+        let log = log(1, FfSplit, 2, &[(10, 0, FaultKind::Vanish(node))]);
+        let mut times = (10_000..40_000).step_by(100);
+        times.all(|at| voters_at(&log, at).len() == 2)
+    };
+    // One of the two connections has an odd number, and so another address.
+    assert_ne!(keeps_vote(0), keeps_vote(1));
+}
+
+#[test]
 fn lowest_node_keeps_vote_after_split() {
     let split = (10, 20, Partition(vec![0, 1]));
     let voters: [(u64, &[usize]); 3] = [(15, &[1]), (29, &[1]), (35, &[1, 2])];
