@@ -99,13 +99,29 @@ pub fn search<S: System>(system: &S, limit: usize) -> Search {
 ///
 /// The chance of a collision among a hundred million states is below 10^-20.
 fn fingerprint(state: &impl Hash) -> u128 {
+    let mut bytes = Bytes(Vec::with_capacity(16 * 1024));
+    state.hash(&mut bytes);
     let half = |salt: u64| {
         let mut hasher = DefaultHasher::new();
-        salt.hash(&mut hasher);
-        state.hash(&mut hasher);
+        (salt, bytes.finish()).hash(&mut hasher);
+        hasher.write(&bytes.0);
         u128::from(hasher.finish())
     };
     (half(1) << 64) | half(2)
+}
+
+/// Collects the bytes of a state. Hashing them in one piece is much faster than field by field.
+struct Bytes(Vec<u8>);
+
+impl Hasher for Bytes {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    /// Returns the number of bytes.
+    fn finish(&self) -> u64 {
+        self.0.len() as u64
+    }
 }
 
 fn path_to<T: Copy + Debug>(

@@ -86,7 +86,7 @@ pub fn worlds(algorithm: Algorithm) -> Vec<Small> {
         )));
     }
     // Each server multiplies the number of states.
-    if algorithm == Algorithm::FfSplit {
+    if matches!(algorithm, Algorithm::FfSplit | Algorithm::Lms) {
         let three = |name, faults| {
             let mut small = long(world(name, &TWO[..2], faults));
             small.size.servers = 3;

@@ -1,4 +1,6 @@
 //! Checks all clusters with `cargo run --profile campaign -p model` and prints the number of states.
+//!
+//! The first argument limits the states of a cluster. The second one selects the clusters whose names contain it.
 
 use libqdevice::base::{Algorithm, Handover};
 use model::{Small, c_rules, killed, search, worlds};
@@ -9,13 +11,16 @@ use std::time::Instant;
 fn main() -> ExitCode {
     let limit = std::env::args().nth(1).and_then(|word| word.parse().ok());
     let limit = limit.unwrap_or(20_000_000);
+    let part = std::env::args().nth(2).unwrap_or_default();
     let mut sound = true;
     for algorithm in Algorithm::ALL {
         let mut total = 0;
-        for Small { name, size, .. } in worlds(algorithm) {
+        let worlds = worlds(algorithm).into_iter();
+        for Small { name, size, .. } in worlds.filter(|one| one.name.contains(&part)) {
             let begun = Instant::now();
             let search = search(&size, limit);
             total += search.states;
+            sound &= search.complete;
             println!(
                 "{:<18} {name}: {} states, {} steps, {} ends, depth {}, {:.1} s{}",
                 algorithm.title(),

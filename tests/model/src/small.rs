@@ -1,8 +1,9 @@
 //! Implements [`System`] for small clusters.
 
 use crate::checker::System;
-use crate::world::{Node, Path, START, Size, State, Step};
+use crate::world::{Item, Node, Path, START, Size, State, Step};
 use libqdevice::base::Algorithm;
+use libqdevice::wire::{Message, NodeListKind};
 use sim::invariants::{ActiveNode, Checked, StablePartition, one_partition, vote_is_settled};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,23 +24,15 @@ impl System for Size {
     }
 
     fn steps(&self, state: &State) -> Vec<Step> {
-        let mut steps = Vec::new();
-        let mut pending = false;
+        let deliveries = self.deliveries().filter(|step| is_pending(state, *step));
+        let mut steps: Vec<Step> = deliveries.collect();
+        let pending = !steps.is_empty();
         let together = state
             .nodes
             .iter()
             .all(|node_state| node_state.at == state.nodes[0].at);
         let open = !together || state.now <= START + self.window;
-        for (node, node_state) in state.nodes.iter().enumerate() {
-            for step in (0..self.servers).flat_map(|server| deliveries(node, server)) {
-                if is_pending(state, step) {
-                    pending = true;
-                    steps.push(step);
-                }
-            }
-            if !open {
-                continue;
-            }
+        for (node, node_state) in state.nodes.iter().enumerate().filter(|_| open) {
             if node_state.at + 1 < self.rings.len() {
                 steps.push(Step::Enter(node));
             }
@@ -62,9 +55,13 @@ impl System for Size {
 
     fn take(&self, state: &State, step: Step) -> Result<State, String> {
         let mut next = state.clone();
-        next.apply(self, step)
-            .and_then(|()| self.check(&next))
-            .map_err(|violation| violation.to_string())?;
+        let mut due = Some(step);
+        while let Some(one) = due {
+            next.apply(self, one)
+                .and_then(|()| self.check(&next))
+                .map_err(|violation| violation.to_string())?;
+            due = self.joined_step(&next, step);
+        }
         Ok(next)
     }
 
@@ -93,6 +90,33 @@ impl System for Size {
 }
 
 impl Size {
+    /// Returns a delivery that belongs to `step`, and so is not tried in other orders.
+    ///
+    /// Three servers have too many orders of single messages. So a step reads all that waits on its connection, and
+    /// quorum reports, which change no decision, are answered at once. The clusters with one server try those orders.
+    fn joined_step(&self, state: &State, step: Step) -> Option<Step> {
+        if self.servers == 1 {
+            return None;
+        }
+        let is_about_quorum = |one: &Step| {
+            let kind = match next_item(state, *one) {
+                Some(Item::Message(Message::NodeList(report))) => report.kind,
+                Some(Item::Message(Message::NodeListReply(reply))) => reply.kind,
+                _ => None,
+            };
+            kind == Some(NodeListKind::Quorum)
+        };
+        let same = Some(step).filter(|step| is_pending(state, *step));
+        same.or_else(|| self.deliveries().find(is_about_quorum))
+    }
+
+    /// Returns the steps that deliver a message, for all connections.
+    fn deliveries(&self) -> impl Iterator<Item = Step> {
+        let links =
+            (0..self.count()).flat_map(|node| (0..self.servers).map(move |one| (node, one)));
+        links.flat_map(|(node, server)| [Step::Up(node, server), Step::Down(node, server)])
+    }
+
     fn check(&self, state: &State) -> Checked {
         if self.algorithm == Algorithm::Test {
             return Ok(());
@@ -125,7 +149,8 @@ fn fault_steps(state: &State, node: usize, steps: &mut Vec<Step>) {
         if remaining_faults.resets > 0 && runs && path.link.is_some() && !path.is_cut {
             steps.push(Step::Reset(node, server));
         }
-        if remaining_faults.cuts > 0 && !path.is_cut {
+        // The servers are alike, so one of them is enough.
+        if remaining_faults.cuts > 0 && !path.is_cut && server == 0 {
             steps.push(Step::Cut(node, server));
         }
     }
@@ -140,14 +165,14 @@ fn fault_steps(state: &State, node: usize, steps: &mut Vec<Step>) {
     }
 }
 
-/// Returns the steps that deliver a message between a node and a server.
-const fn deliveries(node: usize, server: usize) -> [Step; 2] {
-    [Step::Up(node, server), Step::Down(node, server)]
+fn is_pending(state: &State, step: Step) -> bool {
+    next_item(state, step).is_some()
 }
 
-fn is_pending(state: &State, step: Step) -> bool {
+/// Returns what a step would deliver.
+fn next_item(state: &State, step: Step) -> Option<&Item> {
     let (Step::Up(node, server) | Step::Down(node, server)) = step else {
-        return false;
+        return None;
     };
     let node_state = &state.nodes[node];
     let Path {
@@ -156,23 +181,18 @@ fn is_pending(state: &State, step: Step) -> bool {
         orphans,
         ..
     } = &node_state.paths[server];
-    let has_data = if matches!(step, Step::Up(..)) {
-        let link = orphans.front().or(link.as_ref());
-        link.is_some_and(|link| !link.up.is_empty())
+    let item = if matches!(step, Step::Up(..)) {
+        orphans.front().or(link.as_ref())?.up.front()
     } else {
-        let waits = link.as_ref().is_some_and(|link| !link.down.is_empty());
-        waits && !node_state.is_stopped
+        let link = link.as_ref().filter(|_| !node_state.is_stopped);
+        link?.down.front()
     };
-    has_data && !is_cut
+    item.filter(|_| !is_cut)
 }
 
 /// Delivers all messages in a fixed order.
 fn deliver_all(state: &mut State, size: &Size) {
-    let links = (0..size.count()).flat_map(|node| (0..size.servers).map(move |one| (node, one)));
-    let all: Vec<Step> = links
-        .flat_map(|(node, server)| deliveries(node, server))
-        .collect();
-    while let Some(&step) = all.iter().find(|step| is_pending(state, **step)) {
+    while let Some(step) = size.deliveries().find(|step| is_pending(state, *step)) {
         state
             .apply(size, step)
             .expect("no rule is broken at the start");
