@@ -56,6 +56,17 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(different_names),
         ),
         Scenario::new(
+            "stored-renamed",
+            "the stopped cluster gets another name: the vote counts, and the survivor serves",
+            only_ours(renamed),
+        ),
+        Scenario::new(
+            "stored-take-over",
+            "node 2 and the arbiter are lost; --take-over on node 1 lets a new C arbiter count, and node 2 follows",
+            only_ours(take_over),
+        )
+        .against_c(),
+        Scenario::new(
             "stored-setup-reloaded",
             "the steps of pvecm qdevice remove, then of setup with a C server at another address: its vote counts",
             unmixed(|stage| set_up_again(stage, Reload::First)),
@@ -331,6 +342,64 @@ fn disk_full(stage: &Stage<'_>) -> Result<Outcome> {
         wait_until_alone(cluster, 2)
     })
 }
+
+fn renamed(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(with_arbiter(OLD, Tls::Off), |cluster, _| {
+        cluster.start_qnetd(&[])?;
+        boot(cluster)?;
+        for id in cluster.ids() {
+            cluster.stop_node(id)?;
+        }
+        cluster.configure(Conf {
+            name: "renamed",
+            ..with_arbiter(OLD, Tls::Off)
+        })?;
+        for id in cluster.ids() {
+            cluster.start_node(id)?;
+        }
+        wait_for_vote(cluster.votes())?;
+        interrupt::pause(OBSERVED)?;
+        cluster.kill_node(1)?;
+        wait_until_alone(cluster, 2)
+    })
+}
+
+fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
+    let with_default_times = |index| {
+        let host = with_arbiter(index, Tls::Off).device.host;
+        let device = Device::with_default_times();
+        Conf::of_nodes(2, Device { host, ..device })
+    };
+    stage.with_cluster(with_default_times(OLD), |cluster, outcome| {
+        let mut arbiters = Arbiters::start_mixed(cluster, vec![Side::Ours, Side::C])?;
+        boot(cluster)?;
+        cluster.kill_node(2)?;
+        arbiters.kill(OLD)?;
+        cluster.configure(with_default_times(NEW))?;
+        reload(cluster, 1)?;
+        interrupt::pause(Duration::from_secs(1))?;
+        cluster.restart_qdevice(1, Duration::ZERO)?;
+        let waits = |now: &Present| !now.node(1).in_service() && !now.node(1).syncing;
+        (cluster.votes()).settle("node 1 has no quorum", EVENT_TIMEOUT, waits)?;
+
+        let asked = interrupt::until("the node to accept the take-over", RECOVERY, || {
+            let (asked, options) = (Moment::now(), ["--take-over"]);
+            let done = cluster.qdevice_tool(1, Side::Ours, &options)?;
+            Ok((done.code == Some(0)).then_some(asked))
+        })?;
+        wait_until_alone(cluster, 1)?;
+        let time = Moment::now().since(asked);
+        ensure!(time < TAKE_OVER, "quorum only after {time:?}");
+        outcome.add("quorum", time);
+
+        cluster.start_node(2)?;
+        wait_for_vote(cluster.votes())?;
+        wait_for_agreement(cluster, NEW)
+    })
+}
+
+/// Time from `--take-over` to quorum that docs/lost-arbiter.md promises.
+const TAKE_OVER: Duration = Duration::from_secs(20);
 
 fn with_arbiter(index: usize, tls: Tls) -> Conf {
     let device = Device {
