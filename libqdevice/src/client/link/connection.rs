@@ -2,7 +2,7 @@
 
 use super::handshake::Handshake;
 use super::session::{LastSeq, News, Session};
-use crate::base::{Millis, SplitMix64, Time};
+use crate::base::{Millis, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Next, Reason};
@@ -197,10 +197,23 @@ impl Connection {
         }
     }
 
+    /// Handles a failed attempt. Unless it `is_urgent` or the node has no quorum, the next one waits for the connect timeout.
+    pub(super) fn retry(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
+        if is_urgent {
+            self.back_off(true, turn);
+        } else if turn.local.membership.quorate == Quorate::No {
+            self.retry_without_quorum(turn.now);
+        }
+    }
+
+    pub(super) fn retry_without_quorum(&mut self, now: Time) {
+        self.connect_by(now.after(RETRY_WITHOUT_QUORUM));
+    }
+
     /// Schedules the next attempt to connect, after a random delay.
     ///
     /// The delay keeps many nodes from reconnecting at the same moment. It is short if the attempt `is_urgent`.
-    pub(super) fn back_off(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
+    fn back_off(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
         let interval = turn.local.config.cast_interval.0;
         let delay = Millis(if is_urgent {
             MIN_RECONNECT_DELAY + self.rng.below(MIN_RECONNECT_DELAY)
@@ -222,7 +235,7 @@ impl Connection {
     }
 
     /// Makes the next attempt at this time, unless it is due earlier.
-    pub(super) fn connect_by(&mut self, at: Time) {
+    fn connect_by(&mut self, at: Time) {
         if let Phase::Backoff(Some(until))
         | Phase::Connecting {
             until,
@@ -243,6 +256,9 @@ impl Connection {
 
 /// Shortest delay before reconnecting while this node still has the vote, in milliseconds. The longest is twice as long.
 const MIN_RECONNECT_DELAY: u32 = 300;
+
+/// Longest delay of the next attempt, after a failed one without quorum or after the loss of quorum.
+const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Delay before connecting again when the cluster needs a server.
 pub(super) const SOON: Millis = Millis(100);

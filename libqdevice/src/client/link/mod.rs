@@ -17,7 +17,7 @@ use super::event::{Action, Link};
 use super::heuristics::Outcome;
 use super::reason::{Next, Reason};
 use super::turn::{Local, Turn};
-use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason};
+use crate::base::{Diagnostic, Time, Vote, VoteReason};
 use crate::report::HeuristicsMode;
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
@@ -155,12 +155,7 @@ impl ServerLink {
         match &news {
             News::ConnectFailed(fault) => {
                 self.log.on_connect_failed(fault.clone(), turn);
-                // Otherwise the next attempt starts when the connect timeout expires.
-                if self.needs_server() {
-                    self.back_off(true, turn);
-                } else if turn.local.membership.quorate == Quorate::No {
-                    self.connect_by(turn.now.after(RETRY_WITHOUT_QUORUM));
-                }
+                self.connection.retry(self.needs_server(), turn);
             }
             // This server may give the vote to others without waiting for the end of the lease.
             News::Accepted
@@ -258,7 +253,7 @@ impl ServerLink {
     /// Handles a quorum notification. `is_lost`: whether it ends the quorum.
     pub(super) fn on_quorum(&mut self, is_lost: bool, turn: &mut Turn<'_>) {
         if is_lost {
-            self.connect_by(turn.now.after(RETRY_WITHOUT_QUORUM));
+            self.retry_without_quorum(turn.now);
         }
         self.lengthen_heartbeat(turn);
         self.renew_if_late(turn);
@@ -363,9 +358,6 @@ impl ServerLink {
         self.grant.revoke(reason, turn);
     }
 }
-
-/// Longest delay of the next attempt to connect, after a failed one without quorum or after the loss of quorum.
-const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Stands for a server without an id, such as a C server.
 const SERVER_WITHOUT_ID: u64 = u64::MAX;
