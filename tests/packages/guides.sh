@@ -128,7 +128,7 @@ two_more_arbiters() {
     for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' $guide; done
     have_three_arbiters node1 node2
 }
-have_three_arbiters() { # NODE...
+have_three_arbiters() { # NODE...: all nodes of the cluster
     local name
     for name; do
         tries=120 soon "$name has the vote of three arbiters" on "$name" "corosync-qdevice-tool -s | grep 'for the vote:.*3 of 3' &&
@@ -155,7 +155,7 @@ three_arbiters_pcs() {
         timeout 20 corosync-qdevice -f 2>&1 | grep "force_ip_version must be"'
     # pcs asks the leaving node for the votes of the device.
     step node3 'dpkg -i corosync-qdevice_4*.deb && systemctl restart corosync-qdevice'
-    have_three_arbiters node3
+    have_three_arbiters node1 node2 node3
     step node1 'pcs cluster node remove node3'
     have_three_arbiters node1 node2
     is_removed 'pcs quorum device remove'
