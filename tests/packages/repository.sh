@@ -129,11 +129,12 @@ reinstall() { echo "apt-get install -y -q --reinstall corosync-$1=\$(dpkg-query 
 
 # The same packages on Debian 13, which has a newer corosync and OpenSSL.
 on_debian_13() {
-    local commands=0 web url=http://127.0.0.1
+    # The machine cannot reach Debian's mirror, so it needs all dependencies from the start.
+    local commands=0 web url=http://127.0.0.1 needed=corosync,libnss3-tools,wget,gpg
     say "Debian 13"
-    if [ ! -e "$work/trixie.made" ]; then
+    if [ "$(cat "$work/trixie.made" 2>/dev/null)" != $needed ]; then
         rm -rf "$work/trixie"
-        "$here/mkroot.sh" "$work/trixie" trixie corosync,wget,gpg && touch "$work/trixie.made"
+        "$here/mkroot.sh" "$work/trixie" trixie $needed && echo $needed >"$work/trixie.made"
     fi
     up trixie "$work/trixie" || return
     nsenter -t "$(cat "$SB_DIR/trixie/init.pid")" -n \
