@@ -38,7 +38,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     vendor(&tree)?;
     let crates = crates::in_programs(root, &tree.join("vendor"))?;
     write(&tree.join("THIRD-PARTY.md"), &third_party::text(&crates)?)?;
-    fill_in(&tree, &version, &date)?;
+    fill_in(&tree, &version, &date, &crates)?;
 
     let path = folder.join(format!("{name}.tar.xz"));
     shell(
@@ -107,8 +107,10 @@ fn strip_crate(folder: &Path) -> Outcome {
     )
 }
 
-/// Writes the version into debian/changelog and the rpm spec file.
-fn fill_in(tree: &Path, version: &str, date: &str) -> Outcome {
+/// Writes the version into debian/changelog and the rpm spec file, which also gets the crates.
+///
+/// The spec must not read them from the tarball: `dnf builddep` and `rpmlint` parse it without its sources.
+fn fill_in(tree: &Path, version: &str, date: &str, crates: &[Crate]) -> Outcome {
     let package = package_version(version);
     write(
         &tree.join("debian/changelog"),
@@ -119,6 +121,12 @@ fn fill_in(tree: &Path, version: &str, date: &str) -> Outcome {
     )?;
     let spec = tree.join("rpm/corosync-qdevice.spec");
     let text = fs::read_to_string(spec.with_extension("spec.in")).unwrap_or_default();
+    let provides = |one: &Crate| {
+        let (name, version) = (&one.name, package_version(&one.version));
+        format!("Provides:       bundled(crate({name})) = {version}")
+    };
+    let bundled: Vec<String> = crates.iter().map(provides).collect();
+    let text = text.replace("@BUNDLED_CRATES@", &bundled.join("\n"));
     write(&spec, &text.replace("@VERSION@", &package))
 }
 
