@@ -5,11 +5,12 @@ use sim::{Flaw, Plan, World, simulate};
 
 /// Returns whether a flaw breaks a rule in a simulation that is correct without the flaw.
 fn breaks(flaw: Flaw, rule: Rule) -> bool {
-    breaks_in(Plan::of_seed, flaw, rule)
+    breaks_in(Plan::of_seed, 0, flaw, rule)
 }
 
-fn breaks_in(plan: fn(u64) -> Plan, flaw: Flaw, rule: Rule) -> bool {
-    (0..600).any(|seed| {
+/// Searches from the seed `first` on.
+fn breaks_in(plan: fn(u64) -> Plan, first: u64, flaw: Flaw, rule: Rule) -> bool {
+    (first..first + 600).any(|seed| {
         let plan = plan(seed);
         let broken = simulate(&plan, flaw).violation;
         broken.is_some_and(|(_, violation)| violation.rule == rule)
@@ -54,8 +55,10 @@ fn detects_forgotten_grant() {
 
 #[test]
 fn detects_nodes_that_talk_only_through_servers() {
-    for rule in [Rule::StoredState, Rule::OnePartition] {
-        assert!(breaks_in(Plan::with_stored_state, Flaw::SilentGroup, rule));
+    // Few simulations show this flaw. A search from 0 takes minutes.
+    for (first, rule) in [(81, Rule::StoredState), (516, Rule::OnePartition)] {
+        let plan = Plan::with_stored_state;
+        assert!(breaks_in(plan, first, Flaw::SilentGroup, rule));
     }
 }
 
