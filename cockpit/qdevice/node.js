@@ -42,7 +42,8 @@ async function showHealth() {
     const reply = await client.call(ROOT, "org.freedesktop.DBus.Properties", "Get", [`${NAME}.Net`, "Health"]).catch(() => null);
     if (!reply) return;
     const [state, text, remedy] = reply[0].v;
-    $("why").textContent = `${text}.`;
+    // The heading says that already.
+    $("why").textContent = `${text.replace(/^No quorum\. /, "")}.`;
     redraw($("cure"), remedy ? [remedy] : [], remedy => fix(remedy)[0]);
     if (health && health !== state) {
         update();

@@ -190,8 +190,8 @@ fn of_a_node() {
         &json!({"findings": [warning, passed, passed, passed]}),
     );
     let sentences = [
-        "If node1 fails: node2 goes on after about 3 s",
-        "If node2 fails: node1 goes on after about 3 s",
+        "If node1 fails: node2 goes on after about 12 s",
+        "If node2 fails: node1 goes on after about 12 s",
         "If the arbiter fails: both go on; the next failure stops the cluster",
         "If the nodes lose sight: node1 goes on after about 2 s, node2 stops",
     ];
@@ -219,6 +219,7 @@ fn of_a_node() {
     testbed.send_event(2, "ring 2/12 sees 2").unwrap();
     testbed.send_event(2, "quorum no 2").unwrap();
     browser.until("document.getElementById('quorum').textContent === 'No quorum'");
+    browser.until("document.getElementById('why').textContent.startsWith('This node is not')");
     browser.run("document.getElementById('again').click()");
     browser.until("document.querySelector('#findings .error') !== null");
     save(&mut browser, "blocked", LOW);
