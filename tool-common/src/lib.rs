@@ -1,4 +1,4 @@
-//! What `corosync-qnetd-tool` and `corosync-qdevice-tool` have in common. Each tool has its own tasks, tables,
+//! Common code of `corosync-qnetd-tool` and `corosync-qdevice-tool`. Each tool has its own tasks, tables,
 //! metrics and doctor.
 //!
 //! For the options of the C tools, output and exit codes are the same as theirs. All other options

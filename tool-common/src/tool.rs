@@ -1,4 +1,4 @@
-//! What a tool prints when it fails, and its exit codes.
+//! Error messages and exit codes of a tool.
 
 use crate::answer::{Failed, LINE_MAX, Source};
 use crate::command_line::{Invocation, UsageError};

@@ -1,4 +1,4 @@
-//! What a node tells the others about its arbiters: in a [`Relay`](super::Relay) message, and through corosync.
+//! A node's announcement of its arbiters to the others: in a [`Relay`](super::Relay) message, and through corosync.
 
 use crate::base::{Millis, NodeId};
 use serde::{Deserialize, Serialize};

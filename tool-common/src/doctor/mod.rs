@@ -1,4 +1,4 @@
-//! What both doctors check, and how they print their findings.
+//! Checks of both doctors, and the output of their findings.
 
 mod certificates;
 mod hooks;
