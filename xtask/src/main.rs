@@ -172,10 +172,16 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
         })
         .collect();
     lints(root, &mut results);
-    if is_ci() {
-        results.check("oldest Rust", || oldest_rust::check(root));
-    }
-    results.check_many("tests", tests, TestReader::default());
+    std::thread::scope(|scope| {
+        // Many tests wait, so this check uses their idle time.
+        let oldest = is_ci().then(|| scope.spawn(|| oldest_rust::check(root)));
+        results.check_many("tests", tests, TestReader::default());
+        if let Some(oldest) = oldest {
+            results.check("oldest Rust", || {
+                oldest.join().expect("the thread does not panic")
+            });
+        }
+    });
     for (name, started) in waiting {
         results.finish(name, started, ScenarioReader::default());
     }
