@@ -222,7 +222,13 @@ impl Server {
         }
         let to_disconnect = std::mem::take(&mut self.to_disconnect);
         out.extend(to_disconnect.iter().map(|&peer| Action::Close { peer }));
-        self.remove_peers(now, to_disconnect, ConnectionEnd::Broken, out);
+        let (peers, mut actions) = (to_disconnect.iter().copied(), Vec::new());
+        self.remove_peers(now, peers, ConnectionEnd::Broken, &mut actions);
+        // The departure of one client must not be relayed to another one that is closed too.
+        actions.retain(
+            |one| !matches!(one, Action::Send { peer, .. } if to_disconnect.contains(peer)),
+        );
+        out.append(&mut actions);
     }
 
     /// Removes clients, then decides on the votes of the remaining nodes.
