@@ -49,7 +49,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn with_hosts(host: String) -> Conf {
+/// Returns two nodes with these arbiters and the default times.
+pub(super) fn with_hosts(host: String) -> Conf {
     let device = Device::with_default_times();
     Conf::of_nodes(2, Device { host, ..device })
 }

@@ -2,6 +2,7 @@
 //!
 //! What our nodes have stored must not stop a cluster that the C programs would run.
 
+use super::changed_arbiters::with_hosts;
 use super::lease::time_without_quorum;
 use super::random_changes::reload;
 use super::{Outcome, Scenario, Stage, TOLERANCE, only_ours};
@@ -365,11 +366,7 @@ fn renamed(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
-    let with_default_times = |index| {
-        let host = with_arbiter(index, Tls::Off).device.host;
-        let device = Device::with_default_times();
-        Conf::of_nodes(2, Device { host, ..device })
-    };
+    let with_default_times = |index: usize| with_hosts(addresses(2)[index].to_string());
     stage.with_cluster(with_default_times(OLD), |cluster, outcome| {
         let mut arbiters = Arbiters::start_mixed(cluster, vec![Side::Ours, Side::C])?;
         boot(cluster)?;
