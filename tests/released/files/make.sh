@@ -95,3 +95,45 @@ until "$programs/corosync-qnetd-tool" -p "$work/socket4" --take-over -c loopback
 until grep -q '"former"' "$stored"; do sleep 0.1; done
 cp "$stored" "$folder/agreement-taken-over.json"
 stop_all
+
+# Node 1 starts with the first agreement on a real corosync, and adds its addresses.
+mount -t tmpfs tmpfs /dev/shm
+ip link add ring type veth peer name ring-peer
+ip address add 192.0.2.1/24 dev ring
+ip link set ring up
+ip link set ring-peer up
+cat > /etc/corosync/corosync.conf <<END
+totem {
+    version: 2
+    cluster_name: loopback
+}
+quorum {
+    provider: corosync_votequorum
+    device {
+        model: net
+        votes: 1
+        net {
+            host: 127.0.0.1, 127.0.0.2, 127.0.0.3
+        }
+    }
+}
+nodelist {
+    node {
+        nodeid: 1
+        ring0_addr: 192.0.2.1
+    }
+}
+END
+corosync -f &
+started=$!
+until corosync-quorumtool -l; do sleep 0.1; done
+stored=/var/lib/corosync/qdevice-servers.json
+cp "$folder/agreement.json" "$stored"
+"$programs/corosync-qdevice" -f -S "lock_file=$work/lock,local_socket_file=$work/socket" &
+device=$!
+until grep -q '"addresses"' "$stored"; do sleep 0.1; done
+cp "$stored" "$folder/agreement-with-addresses.json"
+kill "$device"
+wait "$device"
+kill $started
+wait

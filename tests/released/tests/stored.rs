@@ -6,7 +6,7 @@ use corosync_net_certutil::{Env, qdevice_net_certutil, qnetd_certutil};
 use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
-use libqdevice::client::{LastServers, LeftVote};
+use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
 use serde_json::Value;
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 3] = ["73f043d", "018da59", "d4d93e5"];
+const RELEASES: [&str; 4] = ["73f043d", "018da59", "d4d93e5", "a94682bf"];
 
 fn path(release: &str, name: &str) -> PathBuf {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("files");
@@ -139,6 +139,24 @@ fn agreement_is_written_as_before() {
             let text = read(release, name);
             let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
             assert_eq!(servers.unwrap().to_text(), text);
+        }
+    }
+}
+
+/// The node keeps its agreement at its own address. A clone at another address discards it.
+#[test]
+fn agreement_belongs_to_stored_addresses() {
+    for release in &RELEASES[3..] {
+        let text = read(release, "agreement-with-addresses.json");
+        for (address, is_clone) in [("192.0.2.1", false), ("192.0.2.2", true)] {
+            let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
+            let mut servers = servers.unwrap();
+            let mut cmap = CmapSnapshot::default();
+            let addresses = format!("r(0) ip({address}) ");
+            cmap.set("runtime.members.1.ip", addresses.as_str().into());
+            assert_eq!(servers.bind(&cmap, NodeId(1)), is_clone);
+            assert_eq!(servers.agreement.is_none(), is_clone);
+            assert_eq!(servers.to_text() != text, is_clone);
         }
     }
 }
