@@ -35,6 +35,8 @@ pub struct Conf {
     pub device: Device,
     /// `quorum.wait_for_all`; omitted from the file if off.
     pub wait_for_all: WaitForAll,
+    /// `quorum.expected_votes`; omitted from the file if `None`.
+    pub expected: Option<u32>,
     /// `logging.debug`.
     pub debug: Debug,
     /// `totem.config_version`; omitted from the file if `None`.
@@ -59,6 +61,8 @@ pub struct Device {
     pub host: String,
     /// `net.algorithm`.
     pub algorithm: Algorithm,
+    /// `votes`; if `None`, the file has what pcs writes for the algorithm.
+    pub votes: Option<u32>,
     /// `timeout`: how long a cast vote stays valid. The heartbeat interval depends on it.
     pub timeout: Duration,
     /// `sync_timeout`: how long corosync waits for a vote while the membership changes.
@@ -103,6 +107,7 @@ impl Default for Device {
         Self {
             host: QNETD.to_string(),
             algorithm: Algorithm::FfSplit,
+            votes: None,
             timeout: Duration::from_secs(5),
             sync_timeout: Duration::from_secs(15),
             tie_breaker: TieBreaker::Lowest,
@@ -134,6 +139,7 @@ impl Conf {
             nodes: (1..=count).map(NodeId).collect(),
             device,
             wait_for_all: WaitForAll::No,
+            expected: None,
             debug: Debug::Off,
             version: None,
             token: Duration::from_secs(1),
@@ -149,7 +155,7 @@ impl Conf {
     /// Returns the number of votes of the device. The default is one less than the number of nodes.
     #[must_use]
     pub fn device_votes(&self) -> u32 {
-        self.device.votes().unwrap_or(self.node_votes() - 1)
+        self.device.votes_key().unwrap_or(self.node_votes() - 1)
     }
 
     fn node_votes(&self) -> u32 {
@@ -171,6 +177,9 @@ impl fmt::Display for Conf {
         let version = self.version.map_or(String::new(), |version| {
             format!(" config_version: {version}\n")
         });
+        let expected = self
+            .expected
+            .map_or(String::new(), |votes| format!(" expected_votes: {votes}\n"));
         // With the default coefficient a larger cluster would detect a failed node later.
         write!(
             f,
@@ -178,7 +187,7 @@ impl fmt::Display for Conf {
              {version}{ENCRYPTION} token: {token}\n token_coefficient: 0\n}}\n\
              logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n \
              logfile: {LOG}\n timestamp: hires\n debug: {debug}\n}}\n\
-             quorum {{\n provider: corosync_votequorum\n{wait_for_all}{}}}\nnodelist {{\n",
+             quorum {{\n provider: corosync_votequorum\n{wait_for_all}{expected}{}}}\nnodelist {{\n",
             self.name, self.device
         )?;
         for &node in &self.nodes {
@@ -197,11 +206,11 @@ impl Device {
     ///
     /// Corosync's default is one vote less than the number of nodes. So one node and the device are
     /// a majority.
-    const fn votes(&self) -> Option<u32> {
-        match self.algorithm {
+    fn votes_key(&self) -> Option<u32> {
+        self.votes.or(match self.algorithm {
             Algorithm::FfSplit | Algorithm::Test => Some(1),
             Algorithm::Lms | Algorithm::TwoNodeLms => None,
-        }
+        })
     }
 }
 
@@ -219,7 +228,7 @@ impl fmt::Display for Device {
             Tls::Required => "required",
         };
         writeln!(f, " device {{\n  model: net")?;
-        if let Some(votes) = self.votes() {
+        if let Some(votes) = self.votes_key() {
             writeln!(f, "  votes: {votes}")?;
         }
         write!(
