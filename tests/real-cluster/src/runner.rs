@@ -1,7 +1,7 @@
 //! Runs several scenarios in parallel, because each of them spends most of its time waiting.
 
 use crate::clock::Moment;
-use crate::interrupt::{self, Interrupted};
+use crate::interrupt;
 use crate::pacemaker;
 use crate::program::{Pairing, Programs, Side, missing_system};
 use crate::report::{Report, Tally};
@@ -38,12 +38,26 @@ pub struct Plan {
 /// Runs a plan until it ends or is interrupted.
 pub fn run(plan: &Plan, programs: &Programs) -> Result<Tally> {
     let report = Report::default();
-    let queue = Mutex::new(job_queue(plan, programs, &report));
+    play_all(job_queue(plan, programs, &report), plan, programs, &report)?;
+    if plan.repeat > 1 {
+        print!("{}", report.summary());
+    }
+    Ok(report.tally())
+}
+
+/// Runs each job once. A failed job is not repeated: a second run could hide a split brain.
+fn play_all(
+    jobs: VecDeque<Job<'_>>,
+    plan: &Plan,
+    programs: &Programs,
+    report: &Report,
+) -> Result<()> {
+    let queue = Mutex::new(jobs);
     let folder = RunFolder::new()?;
     let starts = Mutex::new(());
     std::thread::scope(|threads| {
         for job in 0..plan.idle_jobs.max(plan.jobs) {
-            let (queue, starts, folder, report) = (&queue, &starts, &folder, &report);
+            let (queue, starts, folder) = (&queue, &starts, &folder);
             threads.spawn(move || {
                 let next = || {
                     if job >= plan.jobs {
@@ -60,27 +74,14 @@ pub fn run(plan: &Plan, programs: &Programs) -> Result<Tally> {
                         keep: plan.keep.as_deref(),
                     };
                     let began = Moment::now();
-                    let result = play(scenario, &stage).or_else(|error| {
-                        // If several nodes reconnect at once, for example after a stall of this machine, the C server
-                        // can leave one of them without its vote.
-                        let is_c = pairing.qnetd != Side::Ours;
-                        if is_c && !error.root_cause().is::<Interrupted>() {
-                            let cause = error.root_cause();
-                            println!("again {:<18} {pairing:<9} {cause}", scenario.name);
-                            return play(scenario, &stage);
-                        }
-                        Err(error)
-                    });
+                    let result = play(scenario, &stage);
                     let took = Moment::now().since(began);
                     report.ended(&scenario.name, pairing, took, result);
                 }
             });
         }
     });
-    if plan.repeat > 1 {
-        print!("{}", report.summary());
-    }
-    Ok(report.tally())
+    Ok(())
 }
 
 type Job<'a> = (&'a Scenario, Pairing);
@@ -188,4 +189,43 @@ fn next<'a>(queue: &Mutex<VecDeque<Job<'a>>>) -> Option<Job<'a>> {
 fn play(scenario: &Scenario, stage: &Stage<'_>) -> Result<Outcome> {
     catch_unwind(AssertUnwindSafe(|| scenario.play(stage)))
         .unwrap_or_else(|_| Err(anyhow!("the scenario panicked (see the message above)")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    #[test]
+    fn failure_counts_although_retry_would_pass() {
+        for pairing in Pairing::ALL {
+            let has_run = AtomicBool::new(false);
+            let scenario = Scenario::new("once", "fails in its first run", move |_| {
+                if has_run.swap(true, Ordering::Relaxed) {
+                    Ok(Outcome::default())
+                } else {
+                    Err(anyhow!("two partitions were quorate"))
+                }
+            });
+            let plan = Plan {
+                scenarios: vec![scenario],
+                pairings: vec![pairing],
+                jobs: 1,
+                idle_jobs: 0,
+                repeat: 1,
+                random: RandomRun::default(),
+                keep: None,
+                others: None,
+            };
+            let programs = Programs {
+                helper: PathBuf::new(),
+                ours: PathBuf::new(),
+            };
+            let report = Report::default();
+            let jobs = VecDeque::from([(&plan.scenarios[0], pairing)]);
+            play_all(jobs, &plan, &programs, &report).unwrap();
+            let tally = report.tally().to_string();
+            assert_eq!(tally, "0 passed, 1 failed, 0 skipped", "{pairing}");
+        }
+    }
 }

@@ -139,7 +139,7 @@ fn only_ours(
 }
 
 impl Scenario {
-    fn new(
+    pub(crate) fn new(
         name: impl Into<String>,
         about: &'static str,
         play: impl Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync + 'static,
