@@ -4,14 +4,30 @@
 
 use libqdevice::base::{Algorithm, Handover};
 use model::{Small, c_rules, killed, search, worlds};
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
 
 #[expect(clippy::disallowed_methods, reason = "prints the duration")]
 fn main() -> ExitCode {
-    let limit = std::env::args().nth(1).and_then(|word| word.parse().ok());
-    let limit = limit.unwrap_or(20_000_000);
+    let limit = match std::env::args().nth(1).map(|word| word.parse()) {
+        None => 20_000_000,
+        Some(Ok(limit)) => limit,
+        Some(Err(error)) => {
+            eprintln!("The limit of states is not a number: {error}. Usage: model [LIMIT [NAME]]");
+            return ExitCode::FAILURE;
+        }
+    };
     let part = std::env::args().nth(2).unwrap_or_default();
+    let all = Algorithm::ALL.into_iter().flat_map(worlds);
+    let names: BTreeSet<&str> = all.map(|small| small.name).collect();
+    if !names.iter().any(|name| name.contains(&part)) {
+        eprintln!("No cluster has '{part}' in its name. Fix: use a part of one of these names:");
+        for name in names {
+            eprintln!("  {name}");
+        }
+        return ExitCode::FAILURE;
+    }
     let mut sound = true;
     for algorithm in Algorithm::ALL {
         let mut total = 0;

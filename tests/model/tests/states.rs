@@ -2,6 +2,7 @@
 
 use libqdevice::base::{Algorithm, Handover};
 use model::{c_rules, killed, search, worlds};
+use std::process::Command;
 
 const LIMIT: usize = 2_000_000;
 
@@ -42,4 +43,19 @@ fn c_lms_tie_breaker_divides_partition() {
         c_rules::c_lms_tie_breaker(4, 1),
         Some(vec![(1, true), (2, false)])
     );
+}
+
+#[test]
+fn program_fails_if_arguments_select_nothing() {
+    let cases = [
+        (&["10", "9 nodes"][..], "No cluster has '9 nodes'"),
+        (&["3 nodes"], "The limit of states is not a number"),
+    ];
+    for (args, message) in cases {
+        let mut model = Command::new(env!("CARGO_BIN_EXE_model"));
+        let output = model.args(args).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{args:?}");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(error.starts_with(message), "{error}");
+    }
 }
