@@ -11,6 +11,7 @@ mod dist;
 mod layers;
 mod licences;
 mod machine;
+mod nightly;
 mod oldest_rust;
 mod packaging;
 mod results;
@@ -31,7 +32,9 @@ const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
   demo     set up and run a demo: a cluster gets its vote, splits and heals
-  test     set up and run all tests (same as CI); with a NAME or options of cargo test, only those tests
+  test     set up and run the tests of CI; with a NAME or options of cargo test, only those tests
+  nightly  set up and run the long campaigns and the other runs with C programs (needs root; takes hours);
+           with NAMEs, only those parts; --list shows the parts
   gates    check formatting, lints, layers, file sizes and more; no set-up, no tests
   oldest-rust  install the oldest supported Rust with micromamba or rustup, and check the code with it
   cluster  test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
@@ -58,6 +61,10 @@ fn main() -> ExitCode {
         Some("demo") => demo::run(&root),
         Some("test") => match test(&root, &words[1..]) {
             Ok(results) => return conclude(results),
+            Err(why) => Err(why),
+        },
+        Some("nightly") => match nightly::run(&root, &words[1..]) {
+            Ok(code) => return code,
             Err(why) => Err(why),
         },
         Some("gates") => return conclude(gates(&root)),
@@ -156,7 +163,7 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
     }
     let xtask = beside_xtask("xtask")?;
     let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
-    scenarios.args(["run", "--pairing", "ours"]);
+    scenarios.args(["run", "--suite", "quick"]);
     scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
     let mut trial = package_script(root, "quick")?;
     trial.args(xtask.parent());

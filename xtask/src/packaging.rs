@@ -56,7 +56,7 @@ fn verify(units: &[PathBuf]) -> Outcome {
 
 fn scripts(root: &Path) -> Result<Vec<PathBuf>, String> {
     let mut found = Vec::new();
-    for folder in ["debian", "dist", "dist/container", "tests/packages"] {
+    for folder in ["debian", "dist", "dist/container", "fuzz", "tests/packages"] {
         let entries = fs::read_dir(root.join(folder)).map_err(|e| format!("{folder}: {e}"))?;
         for entry in entries {
             let path = entry.map_err(|e| format!("{folder}: {e}"))?.path();

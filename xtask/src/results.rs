@@ -19,7 +19,12 @@ pub(crate) struct Results {
 impl Results {
     /// Runs and records one check. Returns whether it passed.
     pub(crate) fn check(&mut self, name: &str, check: impl FnOnce() -> Outcome) -> bool {
-        match step(name, check) {
+        self.record(name, step(name, check))
+    }
+
+    /// Records a check that has ended. Returns whether it passed.
+    pub(crate) fn record(&mut self, name: &str, outcome: Outcome) -> bool {
+        match outcome {
             Ok(()) => {
                 self.passed += 1;
                 true
@@ -47,7 +52,13 @@ impl Results {
         }
     }
 
-    fn skip(&mut self, name: &str, count: usize, reasons: impl IntoIterator<Item = String>) {
+    /// Records `count` skipped checks.
+    pub(crate) fn skip(
+        &mut self,
+        name: &str,
+        count: usize,
+        reasons: impl IntoIterator<Item = String>,
+    ) {
         self.skipped += count;
         for reason in reasons {
             self.reasons
@@ -106,8 +117,18 @@ impl Results {
         }
     }
 
+    /// Like [`conclude`](Self::conclude), but also fails if a check was skipped.
+    pub(crate) fn conclude_strictly(&self) -> ExitCode {
+        let code = self.conclude();
+        if self.skipped == 0 {
+            code
+        } else {
+            ExitCode::FAILURE
+        }
+    }
+
     /// Returns the reasons for skips, the failed checks and the closing line.
-    fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let mut text = String::new();
         if !self.reasons.is_empty() {
             text.push_str("\nskipped:\n");
@@ -196,7 +217,7 @@ impl Reader for TestReader {
 }
 
 /// Returns name and reason in `skip  NAME: REASON`. The line of an unfinished test may come first.
-fn skipped(line: &str) -> Option<(&str, &str)> {
+pub(crate) fn skipped(line: &str) -> Option<(&str, &str)> {
     line.split_once("skip  ")?.1.split_once(": ")
 }
 
@@ -214,7 +235,7 @@ fn ignored(line: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the count in `test result: ok. 12 passed; 0 failed; …`.
-fn passed(line: &str) -> Option<usize> {
+pub(crate) fn passed(line: &str) -> Option<usize> {
     let (_, counts) = line.strip_prefix("test result: ")?.split_once(". ")?;
     counts.split_once(" passed;")?.0.parse().ok()
 }

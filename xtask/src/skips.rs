@@ -5,7 +5,7 @@ use std::path::Path;
 
 /// Parts of the only reasons for which CI may skip, on a machine that permits everything.
 const EXPECTED: &[&str] = &[
-    // Run on demand: see "Longer campaigns" in tests/README.md.
+    // `cargo xtask nightly` runs these.
     "COCKPIT_PICTURES is not set",
     "beside.sh",
     "cargo xtask callers runs it",

@@ -4,8 +4,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use real_cluster::pacemaker::{self, campaign::Campaign, outage::Fault, writes};
 use real_cluster::program::{Pairing, Programs, missing_system};
+use real_cluster::report::Tally;
 use real_cluster::runner::{self, Plan};
 use real_cluster::scenario::{self, RandomRun, Scenario};
+use real_cluster::suite::Suite;
 use real_cluster::{demo, fake_server, idle, interrupt, namespaces, run_folder, watcher};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -40,6 +42,7 @@ fn command() -> Command {
                 .value_name("NAME")
                 .help("Only scenarios whose name starts with NAME (see `real-cluster list`)"),
         )
+        .arg(suite())
         .arg(number("jobs", "4", "Number of scenarios at a time"))
         .arg(
             number(
@@ -168,6 +171,16 @@ fn outages_command() -> Command {
         .arg(keep("Copies the files of runs that failed or stopped the service to this directory"))
 }
 
+fn suite() -> Arg {
+    let help = "Only the runs of a suite. quick: our programs and a few mixed runs; mixed: the other mixed runs; \
+                control: the C programs alone; long: the scenarios that otherwise need --scenario";
+    Arg::new("suite")
+        .long("suite")
+        .value_name("NAME")
+        .value_parser(Suite::ALL.map(Suite::name))
+        .help(help)
+}
+
 fn keep(help: &'static str) -> Arg {
     Arg::new("keep")
         .long("keep")
@@ -229,11 +242,15 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn play(words: &ArgMatches) -> Result<ExitCode> {
+fn plan(words: &ArgMatches) -> Result<Plan> {
+    let text = |name| words.get_one::<String>(name).map(String::as_str);
+    let is_chosen = |suite: &Suite| text("suite") == Some(suite.name());
+    let suite = Suite::ALL.into_iter().find(is_chosen);
     let minutes = words.get_one::<u32>("minutes");
-    let plan = Plan {
-        scenarios: chosen(words.get_one::<String>("scenario").map(String::as_str))?,
-        pairings: pairings(words.get_one::<String>("pairing").context("no pairing")?)?,
+    Ok(Plan {
+        scenarios: chosen(text("scenario"), suite)?,
+        pairings: pairings(text("pairing").context("no pairing")?)?,
+        suite,
         jobs: count(words, "jobs")?,
         idle_jobs: optional_count(words, "idle-jobs")?.unwrap_or_default(),
         repeat: count(words, "repeat")?,
@@ -243,11 +260,23 @@ fn play(words: &ArgMatches) -> Result<ExitCode> {
             seed: words.get_one("seed").copied(),
         },
         keep: words.get_one("keep").cloned(),
-    };
+    })
+}
+
+fn play(words: &ArgMatches) -> Result<ExitCode> {
+    let plan = plan(words)?;
     interrupt::listen()?;
     let tally = runner::run(&plan, &programs(words)?)?;
     println!("{tally}");
     interrupt::check()?;
+    verdict(tally)
+}
+
+fn verdict(tally: Tally) -> Result<ExitCode> {
+    ensure!(
+        tally != Tally::default(),
+        "nothing has run, because no selected scenario applies to these programs"
+    );
     Ok(if tally.failed == 0 {
         ExitCode::SUCCESS
     } else {
@@ -338,11 +367,11 @@ fn programs(words: &ArgMatches) -> Result<Programs> {
     Ok(Programs { helper, ours })
 }
 
-fn chosen(prefix: Option<&str>) -> Result<Vec<Scenario>> {
+fn chosen(prefix: Option<&str>, suite: Option<Suite>) -> Result<Vec<Scenario>> {
     let mut scenarios = scenario::all();
     scenarios.retain(|one| match prefix {
         Some(prefix) => one.name.starts_with(prefix),
-        None => !one.by_name_only,
+        None => suite.is_some() || !one.by_name_only,
     });
     ensure!(
         !scenarios.is_empty(),
@@ -368,4 +397,57 @@ fn count(words: &ArgMatches, name: &str) -> Result<usize> {
 fn optional_count(words: &ArgMatches, name: &str) -> Result<Option<usize>> {
     let number = words.get_one::<u32>(name);
     Ok(number.map(|&number| usize::try_from(number)).transpose()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// Returns the scenarios and pairings of `real-cluster run OPTIONS`.
+    fn runs(options: &str) -> BTreeSet<(String, Pairing)> {
+        let words = ["real-cluster", "run"].into_iter();
+        let words = command().try_get_matches_from(words.chain(options.split(' ')));
+        let plan = plan(words.unwrap().subcommand_matches("run").unwrap()).unwrap();
+        let runs = plan.runs().into_iter();
+        runs.map(|(scenario, pairing)| (scenario.name.clone(), pairing))
+            .collect()
+    }
+
+    /// Returns the runs of `cargo xtask nightly`, which takes its commands from this table.
+    fn nightly_runs() -> BTreeSet<(String, Pairing)> {
+        let (_, table) = include_str!("../../README.md")
+            .split_once("## Longer campaigns")
+            .unwrap();
+        let rows = table.lines().filter(|line| line.starts_with("| `"));
+        let commands = rows.filter_map(|row| row.split('`').nth(3));
+        let options = commands.filter_map(|it| it.strip_prefix("cargo xtask cluster run "));
+        options.flat_map(runs).collect()
+    }
+
+    #[test]
+    fn every_run_is_in_ci_or_nightly() {
+        let covered = &runs("--suite quick") | &nightly_runs();
+        let mut wanted = &runs("--pairing ours") | &runs("--pairing c-c");
+        let ours = Pairing::WITH_OURS[0];
+        wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
+        assert_eq!(&wanted - &covered, BTreeSet::new());
+    }
+
+    #[test]
+    fn ci_has_our_programs_and_ten_mixed_runs() {
+        let (quick, ours) = (runs("--suite quick"), runs("--pairing ours-ours"));
+        assert!(ours.is_subset(&quick));
+        assert_eq!((&quick - &ours).len(), 10);
+    }
+
+    #[test]
+    fn fails_if_nothing_has_run() {
+        assert!(verdict(Tally::default()).is_err());
+        let passed = Tally {
+            passed: 1,
+            ..Tally::default()
+        };
+        assert_eq!(verdict(passed).unwrap(), ExitCode::SUCCESS);
+    }
 }

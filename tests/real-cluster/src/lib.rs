@@ -6,6 +6,7 @@
 //! ```text
 //! demo        the demonstration
 //! scenario    the tests
+//! suite       which tests run in CI, and which nightly
 //! runner      runs the tests in parallel
 //! report      prints the results of the tests
 //! pacemaker   Pacemaker, fencing and a service on a cluster
@@ -63,6 +64,7 @@ pub mod reports;
 pub mod run_folder;
 pub mod runner;
 pub mod scenario;
+pub mod suite;
 pub mod table;
 pub mod votes;
 pub mod watcher;

@@ -7,8 +7,9 @@ use crate::program::{Pairing, Programs, Side, missing_system};
 use crate::report::{Report, Tally};
 use crate::run_folder::RunFolder;
 use crate::scenario::{Outcome, RandomRun, Scenario, Stage};
+use crate::suite::Suite;
 use anyhow::{Result, anyhow};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,6 +22,8 @@ pub struct Plan {
     pub scenarios: Vec<Scenario>,
     /// Combinations of qdevice and qnetd with which each scenario runs.
     pub pairings: Vec<Pairing>,
+    /// Suite to which the runs are limited.
+    pub suite: Option<Suite>,
     /// Number of scenarios that run at the same time.
     pub jobs: usize,
     /// Number of scenarios that run at the same time if the processors have nothing else to do.
@@ -33,6 +36,37 @@ pub struct Plan {
     pub keep: Option<PathBuf>,
     /// Number of runs of each scenario if qdevice or qnetd is a C program. `None` means `repeat`.
     pub others: Option<usize>,
+}
+
+/// A scenario and the programs with which it runs.
+pub type Job<'a> = (&'a Scenario, Pairing);
+
+impl Plan {
+    /// Returns all runs, in the order in which they start.
+    #[must_use]
+    pub fn runs(&self) -> Vec<Job<'_>> {
+        let mut once = Vec::new();
+        for scenario in &self.scenarios {
+            let mut pairings = self.pairings.clone();
+            if let Some(suite) = self.suite {
+                pairings.retain(|&pairing| Suite::of(scenario, pairing) == Some(suite));
+            }
+            if scenario.with_pacemaker {
+                pairings.truncate(1);
+            }
+            once.extend(pairings.into_iter().map(|pairing| (scenario, pairing)));
+        }
+        let others = self.others.unwrap_or(self.repeat);
+        let is_due = |round: usize, pairing: Pairing| {
+            let ours = pairing.qdevice == Side::Ours && pairing.qnetd == Side::Ours;
+            round < if ours { self.repeat } else { others }
+        };
+        let rounds = 0..self.repeat.max(others);
+        let all = rounds.flat_map(|round| once.iter().map(move |&job| (round, job)));
+        all.filter(|&(round, (_, pairing))| is_due(round, pairing))
+            .map(|(_, job)| job)
+            .collect()
+    }
 }
 
 /// Runs a plan until it ends or is interrupted.
@@ -84,49 +118,33 @@ fn play_all(
     Ok(())
 }
 
-type Job<'a> = (&'a Scenario, Pairing);
-
 /// Returns the scenarios to run. Reports scenarios that cannot run as skipped.
 fn job_queue<'a>(plan: &'a Plan, programs: &Programs, report: &Report) -> VecDeque<Job<'a>> {
-    let per_pairing = plan.scenarios.len() * plan.repeat;
-    let missing = missing_system();
-    if !missing.is_empty() {
-        report.skipped(per_pairing * plan.pairings.len(), "everything", &missing);
-        return VecDeque::new();
-    }
-    let mut possible = plan.pairings.clone();
-    possible.retain(|&pairing| {
-        let missing = programs.missing(pairing);
-        if !missing.is_empty() {
-            report.skipped(per_pairing, &pairing.to_string(), &missing);
-        }
-        missing.is_empty()
-    });
+    let system = missing_system();
     let control = programs.missing(Pairing::CONTROL);
     let pacemaker = pacemaker::missing();
-    let mut once: Vec<Job<'_>> = Vec::new();
-    for scenario in &plan.scenarios {
-        let (count, missing) = match (scenario.with_pacemaker, scenario.against_c) {
-            (true, _) => (possible.len().min(1), &pacemaker[..]),
-            (false, true) => (possible.len(), &control[..]),
-            (false, false) => (possible.len(), &[][..]),
-        };
-        if missing.is_empty() {
-            once.extend(possible[..count].iter().map(|&pairing| (scenario, pairing)));
+    let mut queue = VecDeque::new();
+    let mut skipped = BTreeMap::new();
+    for (scenario, pairing) in plan.runs() {
+        let paired = programs.missing(pairing);
+        let obstacle = if !system.is_empty() {
+            ("everything".to_owned(), system.clone())
+        } else if !paired.is_empty() {
+            (pairing.to_string(), paired)
+        } else if scenario.with_pacemaker && !pacemaker.is_empty() {
+            (scenario.name.clone(), pacemaker.clone())
+        } else if scenario.against_c && !control.is_empty() {
+            (scenario.name.clone(), control.clone())
         } else {
-            report.skipped(count * plan.repeat, &scenario.name, missing);
-        }
+            queue.push_back((scenario, pairing));
+            continue;
+        };
+        *skipped.entry(obstacle).or_default() += 1;
     }
-    let others = plan.others.unwrap_or(plan.repeat);
-    let is_due = |round: usize, pairing: Pairing| {
-        let ours = pairing.qdevice == Side::Ours && pairing.qnetd == Side::Ours;
-        round < if ours { plan.repeat } else { others }
-    };
-    let rounds = 0..plan.repeat.max(others);
-    let all = rounds.flat_map(|round| once.iter().map(move |&job| (round, job)));
-    all.filter(|&(round, (_, pairing))| is_due(round, pairing))
-        .map(|(_, job)| job)
-        .collect()
+    for ((what, missing), count) in skipped {
+        report.skipped(count, &what, &missing);
+    }
+    queue
 }
 
 /// Waits until the processors are idle for a part of the time. `None` if no scenario is left.
@@ -210,6 +228,7 @@ mod tests {
             let plan = Plan {
                 scenarios: vec![scenario],
                 pairings: vec![pairing],
+                suite: None,
                 jobs: 1,
                 idle_jobs: 0,
                 repeat: 1,

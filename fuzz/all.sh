@@ -1,0 +1,16 @@
+#!/bin/sh
+# all.sh SECONDS: fuzzes each target for this time. A finding does not stop the other targets.
+set -eu
+seconds=$1
+cd "$(dirname "$0")/.."
+if ! cargo +nightly fuzz --version >/dev/null 2>&1; then
+    echo "skip  fuzz: cargo-fuzz or the nightly toolchain is not installed"
+    exit 0
+fi
+status=0
+for file in fuzz/fuzz_targets/*.rs; do
+    target=$(basename "$file" .rs)
+    mkdir -p "fuzz/corpus/$target"
+    cargo +nightly fuzz run "$target" "fuzz/corpus/$target" "fuzz/seeds/$target" -- -max_total_time="$seconds" || status=1
+done
+exit $status

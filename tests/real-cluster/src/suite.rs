@@ -1,0 +1,94 @@
+//! Divides the runs of the scenarios between `cargo xtask test` and the parts of `cargo xtask nightly`.
+
+use crate::program::{Pairing, Side};
+use crate::scenario::Scenario;
+
+/// A set of runs. A run is a scenario with a pairing, and belongs to at most one suite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Suite {
+    /// The usual scenarios with our programs, and a few with one C program. `cargo xtask test` runs it.
+    Quick,
+    /// The other runs of the usual scenarios with one C program.
+    Mixed,
+    /// The usual scenarios with the C programs alone.
+    Control,
+    /// The scenarios that otherwise run only by name, with our programs.
+    Long,
+}
+
+/// Scenarios of [`Suite::Quick`] with C nodes and our arbiter: TLS, restart, handover, heuristics and lms.
+const WITH_C_NODES: [&str; 5] = [
+    "tls",
+    "qnetd-restart",
+    "steady-split",
+    "heuristics-split",
+    "lms3-die",
+];
+
+/// Scenarios of [`Suite::Quick`] with our nodes and a C arbiter: TLS, failover, tie-breaker, 2nodelms and node lists.
+///
+/// None restarts the arbiter. If several nodes reconnect at once, the C server can leave one without its vote.
+const WITH_C_ARBITER: [&str; 5] = ["tls", "isolate1", "split4-highest", "lms2-power", "reload"];
+
+impl Suite {
+    /// All suites.
+    pub const ALL: [Self; 4] = [Self::Quick, Self::Mixed, Self::Control, Self::Long];
+
+    /// Returns the name on the command line.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Quick => "quick",
+            Self::Mixed => "mixed",
+            Self::Control => "control",
+            Self::Long => "long",
+        }
+    }
+
+    /// Returns the suite of a run.
+    ///
+    /// `None` for a long scenario with a C program, and for Pacemaker with mixed programs.
+    #[must_use]
+    pub fn of(scenario: &Scenario, pairing: Pairing) -> Option<Self> {
+        let quick = match (pairing.qdevice, pairing.qnetd) {
+            (Side::Ours, Side::Ours) if scenario.by_name_only => return Some(Self::Long),
+            (Side::Ours, Side::Ours) => return Some(Self::Quick),
+            _ if scenario.by_name_only => return None,
+            (Side::C, Side::C) => return Some(Self::Control),
+            _ if scenario.with_pacemaker => return None,
+            (Side::C, Side::Ours) => WITH_C_NODES,
+            (Side::Ours, Side::C) => WITH_C_ARBITER,
+        };
+        if quick.contains(&scenario.name.as_str()) {
+            Some(Self::Quick)
+        } else {
+            Some(Self::Mixed)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{self, Outcome};
+
+    #[test]
+    fn new_scenario_runs_without_being_listed() {
+        let new = Scenario::new("new", "is in no list", |_| Ok(Outcome::default()));
+        let suites = Pairing::ALL.map(|pairing| Suite::of(&new, pairing));
+        let expected = [Suite::Quick, Suite::Mixed, Suite::Mixed, Suite::Control];
+        assert_eq!(suites, expected.map(Some));
+    }
+
+    #[test]
+    fn listed_scenarios_are_in_quick_suite() {
+        let all = scenario::all();
+        for (pairing, names) in [("c-ours", WITH_C_NODES), ("ours-c", WITH_C_ARBITER)] {
+            for name in names {
+                let listed = all.iter().find(|one| one.name == name);
+                let suite = listed.and_then(|one| Suite::of(one, pairing.parse().unwrap()));
+                assert_eq!(suite, Some(Suite::Quick), "{name} {pairing}");
+            }
+        }
+    }
+}
