@@ -1,4 +1,4 @@
-# Calls the commands that CONTRIBUTING.md describes. GitHub sets CI=true.
+# Calls the command that CONTRIBUTING.md describes. It includes the gates and, because GitHub sets CI=true, the oldest Rust.
 name: CI
 
 on:
@@ -10,16 +10,6 @@ permissions:
   contents: read
 
 jobs:
-  gates:
-    runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v4
-      - run: rustup component add clippy rustfmt
-      - run: apt-get update && apt-get install -y --no-install-recommends systemd
-      - run: cargo xtask gates
-
   tests:
     runs-on: ubuntu-latest
     # The tests know the C programs of Debian 12. They create namespaces and boot systemd.
@@ -30,12 +20,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup component add clippy rustfmt
-      - run: cargo xtask test
-
-  oldest-rust:
-    runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v4
-      - run: cargo xtask oldest-rust
+      - run: .ci/run
