@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use real_cluster::model_comparison::{self, Sequence};
 use real_cluster::pacemaker::{self, campaign::Campaign, outage::Fault, writes};
 use real_cluster::program::{Pairing, Programs, missing_system};
 use real_cluster::report::Tally;
@@ -102,14 +103,18 @@ fn command() -> Command {
         .subcommand(demo)
         .subcommand(idle)
         .subcommand(outages_command().arg(programs))
+        .subcommand(votequorum_command())
         .subcommand(Command::new("list").about("Lists the scenarios"))
         .subcommand(Command::new("clean").about("Removes leftovers of killed runs"))
         .subcommands(host_commands())
 }
 
 /// Returns the commands that the tests run inside their hosts.
-fn host_commands() -> [Command; 4] {
+fn host_commands() -> [Command; 5] {
     [
+        Command::new("scripted-device")
+            .hide(true)
+            .about("Makes the calls of a quorum device that it reads"),
         Command::new("hold")
             .hide(true)
             .about("Keeps the namespaces of a host open")
@@ -181,6 +186,27 @@ fn suite() -> Arg {
         .help(help)
 }
 
+fn votequorum_command() -> Command {
+    let seed = Arg::new("seed").long("seed").value_name("N");
+    Command::new("votequorum")
+        .about("Compares the simulator's model of votequorum with real corosync")
+        .arg(number("sequences", "500", "Number of random sequences"))
+        .arg(
+            seed.default_value("0")
+                .value_parser(value_parser!(u64))
+                .help("Seed of the first sequence"),
+        )
+        .arg(number("jobs", "12", "Number of sequences at a time"))
+        .arg(
+            Arg::new("trace")
+                .value_name("TRACE")
+                .action(ArgAction::Append)
+                .value_parser(value_parser!(PathBuf))
+                .help("Takes the steps of these files instead of random ones"),
+        )
+        .arg(keep("Writes the trace of each sequence to this directory"))
+}
+
 fn keep(help: &'static str) -> Arg {
     Arg::new("keep")
         .long("keep")
@@ -210,6 +236,8 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
     match words.subcommand() {
         Some(("run", words)) => return play(words),
         Some(("outages", words)) => return run_outages(words),
+        Some(("votequorum", words)) => return compare_model(words),
+        Some(("scripted-device", _)) => model_comparison::device::serve()?,
         Some(("demo", words)) => show(words)?,
         Some(("idle", words)) => measure_idle(words)?,
         Some(("list", _)) => {
@@ -328,6 +356,25 @@ fn run_outages(words: &ArgMatches) -> Result<ExitCode> {
     } else {
         ExitCode::FAILURE
     })
+}
+
+fn compare_model(words: &ArgMatches) -> Result<ExitCode> {
+    let missing = missing_system();
+    ensure!(missing.is_empty(), "{}", missing.join("\n     "));
+    let first: u64 = *words.get_one("seed").context("has a default")?;
+    let seeds = (first..).take(count(words, "sequences")?);
+    let campaign = model_comparison::Campaign {
+        sequences: match words.get_many("trace") {
+            Some(paths) => paths.cloned().map(Sequence::Trace).collect(),
+            None => seeds.map(Sequence::Seed).collect(),
+        },
+        jobs: count(words, "jobs")?,
+        keep: words.get_one("keep").cloned(),
+    };
+    interrupt::listen()?;
+    let agrees = campaign.run(&std::env::current_exe()?)?;
+    interrupt::check()?;
+    Ok(ExitCode::from(u8::from(!agrees)))
 }
 
 fn show(words: &ArgMatches) -> Result<()> {

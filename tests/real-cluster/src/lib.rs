@@ -7,6 +7,7 @@
 //! demo        the demonstration
 //! scenario    the tests
 //! suite       which tests run in CI, and which nightly
+//! model_comparison  compares the model of votequorum with the real one
 //! runner      runs the tests in parallel
 //! report      prints the results of the tests
 //! pacemaker   Pacemaker, fencing and a service on a cluster
@@ -50,6 +51,7 @@ pub mod host;
 pub mod idle;
 pub mod interrupt;
 pub mod keys;
+pub mod model_comparison;
 pub mod namespaces;
 pub mod network;
 pub mod node;

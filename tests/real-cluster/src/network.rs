@@ -5,6 +5,7 @@
 
 use crate::host::Host;
 use anyhow::Result;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
@@ -67,6 +68,26 @@ impl Network {
         };
         let command = |host: &&Host| format!("link set {} {state}", host.name());
         let lines: Vec<String> = hosts.iter().map(command).collect();
+        self.run_batch(&lines)
+    }
+
+    /// Moves hosts to numbered partitions at the same moment. A host then reaches only those with its number.
+    pub fn set_partitions(&self, hosts: &[(&Host, u32)]) -> Result<()> {
+        let existing = self.host.succeed("ip", &["-brief", "link"])?;
+        let mut lines = Vec::new();
+        let numbers: BTreeSet<u32> = hosts.iter().map(|(_, number)| *number).collect();
+        for number in numbers {
+            if !existing.contains(&format!("part{number} ")) {
+                lines.push(format!("link add part{number} up type bridge"));
+            }
+        }
+        for (host, number) in hosts {
+            lines.push(format!("link set {} master part{number}", host.name()));
+        }
+        self.run_batch(&lines)
+    }
+
+    fn run_batch(&self, lines: &[String]) -> Result<()> {
         let script = r#"echo "$0" | ip -batch -"#;
         self.host
             .succeed("sh", &["-c", script, &lines.join("\n")])?;
