@@ -4,6 +4,8 @@ HOSTS='here there old new'
 . "$DRIVERS/stage.sh"
 . "$DRIVERS/pvecm.sh"
 
+# The package creates the CA of a server. RSA keys would take half of the time of this test.
+for server in old new; do at $server corosync-qnetd-certutil -i --key-type p256 > /dev/null || exit 8; done
 setup old
 for attempt in 1 2 3; do
     setup new > "$STAGE/out" && break

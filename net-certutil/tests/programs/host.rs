@@ -7,6 +7,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::OnceLock;
 use test_support::skip;
 
 /// Our programs.
@@ -149,15 +150,40 @@ impl Host {
         key_type: &str,
     ) {
         let options = ["--key-type", key_type];
-        let key = |programs| match programs {
-            OURS => &options[..],
-            _ => &[],
-        };
-        self.run_ok(server.server, &[&["-i"], key(server)].concat());
+        let key = if node == OURS { &options[..] } else { &[] };
+        self.init_server(server, key_type);
         self.run_ok(node.node, &["-i", "-c", AUTHORITY]);
-        self.run_ok(node.node, &[&["-r", "-n", name], key(node)].concat());
+        self.run_ok(node.node, &[&["-r", "-n", name], key].concat());
         self.run_ok(server.server, &["-s", "-c", REQUEST, "-n", name]);
         self.run_ok(node.node, &["-M", "-c", &signed(name)]);
+    }
+
+    /// Creates the CA and the certificate of the server. `key_type` applies to our programs.
+    ///
+    /// RSA keys take long to generate. So all hosts share one CA of the scripts, and one of ours with `rsa2048`.
+    fn init_server(&self, programs: Programs, key_type: &str) {
+        const ARCHIVE: &str = "/etc/corosync/ca.tar";
+        // Archives in memory, because a static directory would never be removed.
+        static OF_SCRIPTS: OnceLock<Vec<u8>> = OnceLock::new();
+        static OF_OURS: OnceLock<Vec<u8>> = OnceLock::new();
+        let ours = ["-i", "--key-type", key_type];
+        let (shared, args) = match (programs, key_type) {
+            (SCRIPTS, _) => (&OF_SCRIPTS, &["-i"][..]),
+            (_, "rsa2048") => (&OF_OURS, &ours[..]),
+            _ => {
+                self.run_ok(programs.server, &ours);
+                return;
+            }
+        };
+        let archive = shared.get_or_init(|| {
+            let first = self.clone_host();
+            first.run_ok(programs.server, args);
+            first.run_ok("tar", &["-cf", ARCHIVE, "-C", "/etc/corosync", "qnetd"]);
+            fs::read(first.path("ca.tar")).unwrap()
+        });
+        fs::write(self.path("ca.tar"), archive).unwrap();
+        self.run_ok("tar", &["-xpf", ARCHIVE, "-C", "/etc/corosync"]);
+        fs::remove_file(self.path("ca.tar")).unwrap();
     }
 
     /// Checks with NSS that the certificates of the node and of the server are valid.
@@ -217,8 +243,9 @@ impl Stages {
         };
         fs::write(host.path("garbage"), "this is nothing\n").unwrap();
         let signed = signed("c");
-        let steps: [(Start, &str, &[&str]); 5] = [
-            (Start::Server, programs.server, &["-i"]),
+        let server = host.clone_host();
+        server.init_server(programs, "p256");
+        let steps: [(Start, &str, &[&str]); 4] = [
             (Start::Node, programs.node, &["-i", "-c", AUTHORITY]),
             (Start::Requested, programs.node, &["-r", "-n", "c"]),
             (
@@ -228,7 +255,7 @@ impl Stages {
             ),
             (Start::Enrolled, programs.node, &["-M", "-c", &signed]),
         ];
-        let mut stages = vec![(Start::Nothing, host)];
+        let mut stages = vec![(Start::Nothing, host), (Start::Server, server)];
         for (reached, program, args) in steps {
             let next = stages[stages.len() - 1].1.clone_host();
             next.run_ok(program, args);
