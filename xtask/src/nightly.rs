@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_or_skipped_part_stops_nothing_and_fails() {
+    fn failure_or_skip_fails_but_stops_nothing() {
         let all = [
             part("fails", "false; true"),
             part("skips", "echo 'ok    a'; echo 'skip  b: no tool' >&2"),
