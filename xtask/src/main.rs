@@ -131,32 +131,38 @@ fn conclude(mut results: Results) -> ExitCode {
     results.conclude()
 }
 
+/// Packages whose tests only compute. They are built with the profile `simulation`.
+const SIMULATIONS: [&str; 2] = ["sim", "model"];
+
+/// Least number of tests that run at a time. Most tests wait for daemons, so one per processor leaves a small machine idle.
+const TEST_THREADS: usize = 4;
+
 /// Runs everything that must pass before a change is merged. A failed check does not stop the others.
 ///
-/// Real nodes and the trial of the packages mostly wait. So they run beside the lints and the other tests.
+/// Real nodes, the trial of the packages and most tests wait. So they run at the same time, and
+/// [`computing_checks`] use the processors meanwhile.
 ///
 /// With `words`, runs only the tests that these arguments of `cargo test` select.
 fn test(root: &Path, words: &[String]) -> Result<Results, String> {
     setup::install_or_name(&setup::ALL)?;
-    let mut results = if words.is_empty() {
-        quick_gates(root)
-    } else {
-        Results::default()
-    };
-    let all = ["test", "--workspace", "--all-features"];
+    let mut all = vec!["test", "--workspace", "--all-features"];
+    let mut results = Results::default();
+    if words.is_empty() {
+        all.extend(SIMULATIONS.iter().flat_map(|name| ["--exclude", name]));
+        results = quick_gates(root);
+    }
     let build = || cargo(root, &[&all[..], &["--no-run", "--quiet"]].concat());
     if !results.check("build of programs and tests", build) {
         return Ok(results);
     }
-    let mut tests = cargo_command(root, &[&all[..], &["--no-fail-fast"]].concat());
-    tests
-        .args(words)
-        .env("PROGRAMS_ARE_BUILT", "1")
-        .env("PATH", machine::path());
-    // The readers need plain text.
-    tests
-        .env("CARGO_TERM_COLOR", "never")
-        .env("CARGO_TERM_QUIET", "false");
+    let mut tests = cargo_command(root, &all);
+    prepare_tests(&mut tests);
+    tests.args(words).env("PROGRAMS_ARE_BUILT", "1");
+    if std::env::var_os("RUST_TEST_THREADS").is_none() {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = processors.max(TEST_THREADS);
+        tests.env("RUST_TEST_THREADS", threads.to_string());
+    }
     if !words.is_empty() {
         results.check_many("tests", tests, TestReader::default());
         return Ok(results);
@@ -178,21 +184,43 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
             (name, Background::start(name, command, output))
         })
         .collect();
-    lints(root, &mut results);
     std::thread::scope(|scope| {
-        // Many tests wait, so this check uses their idle time.
-        let oldest = is_ci().then(|| scope.spawn(|| oldest_rust::check(root)));
+        let computing = scope.spawn(|| computing_checks(root, &xtask));
         results.check_many("tests", tests, TestReader::default());
-        if let Some(oldest) = oldest {
-            results.check("oldest Rust", || {
-                oldest.join().expect("the thread does not panic")
-            });
-        }
+        results.merge(computing.join().expect("the thread does not panic"));
     });
     for (name, started) in waiting {
         results.finish(name, started, ScenarioReader::default());
     }
     Ok(results)
+}
+
+/// Makes `cargo test` run all targets, and print the plain text that [`TestReader`] needs.
+fn prepare_tests(tests: &mut Command) {
+    tests
+        .arg("--no-fail-fast")
+        .env("PATH", machine::path())
+        .env("CARGO_TERM_COLOR", "never")
+        .env("CARGO_TERM_QUIET", "false");
+}
+
+/// Runs the checks that never wait, one after the other and with a low priority.
+///
+/// The lints are not first. They lock the build directory, which the other tests need to start.
+fn computing_checks(root: &Path, xtask: &Path) -> Results {
+    let mut results = Results::default();
+    let name = "simulator and model checker";
+    let mut tests = run::nice_cargo(root);
+    tests.args(["test", "--locked", "--profile", "simulation"]);
+    tests.args(SIMULATIONS.iter().flat_map(|name| ["--package", name]));
+    prepare_tests(&mut tests);
+    let started = Background::start(name, tests, xtask.with_file_name("simulations.log"));
+    results.finish(name, started, TestReader::default());
+    lints(root, &mut results);
+    if is_ci() {
+        results.check("oldest Rust", || oldest_rust::check(root));
+    }
+    results
 }
 
 /// Tests the certificate programs with pcs, crmsh and Proxmox's commands.

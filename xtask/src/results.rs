@@ -68,6 +68,16 @@ impl Results {
         }
     }
 
+    /// Adds the results of checks that ran in another thread.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.passed += other.passed;
+        self.failed.extend(other.failed);
+        self.skipped += other.skipped;
+        for (reason, names) in other.reasons {
+            self.reasons.entry(reason).or_default().extend(names);
+        }
+    }
+
     /// Records a failure for each reason to skip that CI does not expect.
     pub(crate) fn reject_skips(&mut self) {
         let reasons = self
@@ -408,6 +418,14 @@ failed:
             ..Results::default()
         };
         assert_eq!(read(ScenarioReader::default(), text), expected);
+    }
+
+    #[test]
+    fn merge_keeps_all_results() {
+        let text = "ok    a\nFAIL  b c-c\nskip  d: no tool\n";
+        let mut results = read(ScenarioReader::default(), text);
+        results.merge(read(ScenarioReader::default(), text));
+        assert_eq!(results, read(ScenarioReader::default(), &text.repeat(2)));
     }
 
     #[test]

@@ -35,11 +35,18 @@ pub(crate) fn beside_xtask(name: &str) -> Result<PathBuf, String> {
     Ok(xtask.with_file_name(name))
 }
 
-/// Runs a cargo component.
-pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
-    // Real nodes may run at the same time, and their reaction times are checked.
+/// Returns a command that runs cargo with a low priority.
+///
+/// Real nodes may run at the same time, and their reaction times are checked.
+pub(crate) fn nice_cargo(root: &Path) -> Command {
     let mut command = Command::new("nice");
     command.current_dir(root).arg(env!("CARGO"));
+    command
+}
+
+/// Runs a cargo component.
+pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
+    let mut command = nice_cargo(root);
     command.arg(tool).args(args);
     status_of(command, &format!("cargo {tool}"))
 }
