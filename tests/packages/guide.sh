@@ -103,6 +103,7 @@ typed() {
     command=${command/CLUSTER/trial}
     command=${command/ ADDRESS/ ${address:-10.0.0.1}}
     command=${command/%--node NODE/--node ${node:-}}
+    command=${command/%-e NODES/-e 1}
     command=${command/ URL/ ${url:-}}
     step "$1" "${command/ TOKEN/ ${token:-}}"
 }

@@ -5,6 +5,7 @@ tools=docs/cluster-tools.md
 commands=0
 
 # follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the one before ran.
+# If $until is set, it ends before the line with that text.
 follow() {
     local line places=node1 name begin=$commands
     while IFS= read -r line <&3; do
@@ -12,6 +13,7 @@ follow() {
             read -r name <&3
             line=${line%\\}$name
         done
+        [[ -z ${until:-} || $line != *"$until"* ]] || break
         case $line in
         *'# on the server'*) places=server ;;
         *'# on each node'* | *'# on every node'*) places=${nodes:-node1 node2} ;;
@@ -62,7 +64,7 @@ nano_removes_device() {
     for name in node1 node2; do
         on $name 'cat >/usr/local/bin/nano; chmod 755 /usr/local/bin/nano' <<'NANO'
 #!/bin/sh
-sed -i -e '/^  device {/,/^  }/c\  two_node: 1' -e '/^    device {/,/^    }/c\    two_node: 1' "$1"
+sed -i -e '/^  device {/,/^  }/d' -e '/^    device {/,/^    }/d' "$1"
 NANO
     done
 }
@@ -144,6 +146,7 @@ three_arbiters_pcs() {
     leads_to_vote $tools pcs
     step node1 'pcs quorum device update model algorithm=lms'
     two_more_arbiters
+    nodes="node1 node2 node3"
     step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
     step node1 'pcs host auth qnetd1 node3 -u hacluster'
     check "pcs fails with the list in host" on node1 "cp $list /run/kept; sed -i 's/ host: qnetd1/&,qnetd2,qnetd3/' $list
@@ -277,7 +280,6 @@ guide_tasks() {
     say "Tasks of the first year"
     fresh_machines || return
     first_steps
-    nodes="node1 node2 node3"
     step node3 'apt-get install -y -q ./corosync-qdevice_*.deb'
     on node1 'sed -i "s/^nodelist {/&\n    node {\n        ring0_addr: 10.0.0.4\n        name: node3\n        nodeid: 3\n    }/" \
         /etc/corosync/corosync.conf'
@@ -361,7 +363,7 @@ guide_lost_arbiter() {
     becomes_new
     soon "node1 has stopped" on node1 'corosync-quorumtool -s | grep "^Quorate:.*No"'
     nano_removes_device
-    follow $lost 'If a node is down and there is no other machine'
+    nodes=node1 until='when all are back' follow $lost 'If a node is down and there is no other machine'
     soon "node1 is quorate alone" is_quorate_alone
     lan_down
 }

@@ -1,5 +1,6 @@
 //! Scenarios: tests of whole clusters, and the conditions that must hold after each.
 
+mod administrator;
 mod advice;
 mod changed_arbiters;
 mod device_section;
@@ -18,6 +19,7 @@ mod qnetd_loss;
 mod random_changes;
 mod random_faults;
 mod reload;
+mod removed_device;
 mod restart;
 mod service;
 mod several_arbiters;
@@ -109,6 +111,7 @@ pub fn all() -> Vec<Scenario> {
         random_changes::scenarios(),
         stored::scenarios(),
         split::scenarios(),
+        removed_device::scenarios(),
         isolation::scenarios(),
         last_man::scenarios(),
         overlapping::scenarios(),

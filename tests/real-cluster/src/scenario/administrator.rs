@@ -1,0 +1,120 @@
+//! An administrator who types the commands of a guide. The test bed takes the place of systemd.
+
+use super::random_changes::reload;
+use super::{TOLERANCE, check_overlaps};
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::PLACE;
+use crate::host::Host;
+use crate::interrupt;
+use anyhow::{Context as _, Result, bail, ensure};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+/// A command of a guide.
+#[derive(Debug)]
+pub(super) struct Step {
+    pub(super) command: String,
+    /// Latest comment that says where to run commands, such as `on the server`.
+    pub(super) place: String,
+}
+
+/// Returns the text below a heading of a file in `docs`, up to the next heading.
+pub(super) fn section(file: &str, heading: &str) -> Result<String> {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let text = fs::read_to_string(docs.join(file)).with_context(|| file.to_owned())?;
+    let (_, rest) = text
+        .split_once(&format!("# {heading}\n"))
+        .with_context(|| format!("{file} has no heading {heading}"))?;
+    Ok(rest.split("\n#").next().unwrap_or(rest).to_owned())
+}
+
+/// Returns the commands in a section of a guide.
+pub(super) fn steps(section: &str) -> Result<Vec<Step>> {
+    let mut steps = Vec::new();
+    let mut place = "";
+    for line in section.lines().filter(|line| line.starts_with("    ")) {
+        let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
+        if comment.starts_with("on ") {
+            place = comment;
+        }
+        steps.push(Step {
+            command: command.trim().to_owned(),
+            place: place.to_owned(),
+        });
+    }
+    ensure!(!steps.is_empty(), "no commands in: {section}");
+    Ok(steps)
+}
+
+/// Runs a shell command that must succeed, with our programs first in `PATH`. Returns its output.
+pub(super) fn shell(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    let ours = cluster.programs().ours.display();
+    let script = format!("PATH='{ours}':$PATH; cd /etc/corosync; {command}");
+    host.succeed("sh", &["-c", &script])
+}
+
+/// Runs a command on a node.
+pub(super) fn type_on_node(cluster: &mut Cluster, id: u32, command: &str) -> Result<()> {
+    cluster.note(format!("n{id}: {command}"));
+    let words: Vec<&str> = command.split_whitespace().collect();
+    match &words[..] {
+        ["corosync-cfgtool", "-R"] => reload(cluster, id),
+        ["systemctl", "stop", units @ ..] | ["systemctl", "disable", "--now", units @ ..] => {
+            units.iter().try_for_each(|unit| stop(cluster, id, unit))
+        }
+        ["systemctl", "start", units @ ..] | ["systemctl", "enable", "--now", units @ ..] => {
+            units.iter().try_for_each(|unit| start(cluster, id, unit))
+        }
+        ["systemctl", "restart", units @ ..] => {
+            units.iter().try_for_each(|unit| stop(cluster, id, unit))?;
+            units.iter().try_for_each(|unit| start(cluster, id, unit))
+        }
+        ["systemctl", "enable", ..] => Ok(()),
+        ["systemctl", ..] => bail!("the test bed cannot run: {command}"),
+        _ => shell(cluster, cluster.node(id)?.host(), command).map(drop),
+    }
+}
+
+/// Stops a service if it runs. `corosync-qdevice` stops before corosync.
+fn stop(cluster: &mut Cluster, id: u32, unit: &str) -> Result<()> {
+    let node = cluster.node_mut(id)?;
+    let mut daemons = Vec::from_iter(node.take_qdevice());
+    if unit == "corosync" {
+        daemons.extend(node.take_corosync());
+    }
+    for daemon in daemons {
+        daemon.terminate()?;
+        daemon.wait(EVENT_TIMEOUT)?;
+    }
+    Ok(())
+}
+
+/// Starts a service unless it runs. corosync starts before `corosync-qdevice`.
+fn start(cluster: &mut Cluster, id: u32, unit: &str) -> Result<()> {
+    let node = cluster.node_mut(id)?;
+    if node.corosync().is_err() {
+        node.start_corosync()?;
+        interrupt::until("reply of corosync", EVENT_TIMEOUT, || {
+            let listed = node.host().run("corosync-quorumtool", &["-l"])?;
+            Ok(listed.stdout.contains("(local)").then_some(()))
+        })?;
+    }
+    if unit == "corosync-qdevice" && node.qdevice().is_err() {
+        cluster.start_qdevice(id)?;
+    }
+    Ok(())
+}
+
+/// Changes the text of a node's corosync.conf.
+pub(super) fn edit(cluster: &Cluster, id: u32, change: impl Fn(String) -> String) -> Result<()> {
+    let host = cluster.node(id)?.host();
+    host.write(PLACE, &change(host.read(PLACE)?))
+}
+
+/// Waits until the vote has had time to pass to another partition. Fails if two partitions have been quorate at once.
+pub(super) fn watch_for_split_brain(cluster: &Cluster) -> Result<()> {
+    // Longer than a lease and the wait of a server for a silent node, with a timeout of 5 s.
+    interrupt::pause(Duration::from_secs(12))?;
+    check_overlaps(cluster, TOLERANCE)
+}
