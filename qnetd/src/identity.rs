@@ -3,7 +3,7 @@
 //! After a restart, a server with a new CA is another arbiter to the nodes. They can agree on it only while all of them are
 //! present. So each cluster hears of the new identity as soon as it is complete, and not earlier: it would lose its vote.
 
-use libqdevice::base::ClusterName;
+use libqdevice::base::{ClusterName, Time};
 use libqdevice::report::{ClusterReport, Moment};
 use libqdevice::server::{Action, Server};
 
@@ -19,7 +19,10 @@ pub(crate) struct IdentityChange {
 
 impl IdentityChange {
     /// Notes the identity of reloaded certificates.
-    pub(crate) const fn reloaded(&mut self, identity: Option<u64>) {
+    pub(crate) fn reloaded(&mut self, server: &mut Server, now: Time, identity: Option<u64>) {
+        if identity != server.identity() {
+            server.expect_votes_of_other_identity(now);
+        }
         (self.wanted, self.is_pending) = (identity, true);
     }
 

@@ -76,7 +76,7 @@ impl MainLoop {
                     IpcEvent::ShutdownAnswered => shutdown.notify_one(),
                 },
                 Some(keys) = next(&mut self.renewed_keys) => {
-                    identity.reloaded(keys.identity);
+                    hub.lock().perform(|server, now, _| identity.reloaded(server, now, keys.identity));
                     hub.lock().replace_keys(keys);
                 }
                 _ = identity_timer.tick(), if identity.is_pending() => {

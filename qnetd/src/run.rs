@@ -116,12 +116,12 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let settings = &cli.settings;
     let source = KeySource::of(cli);
     source.as_ref().map_or(Ok(()), check_directory)?;
-    let state_file = StateFile::new(settings);
+    let database = source.as_ref().map(|source| source.dir.clone());
+    let state_file = StateFile::new(settings, database.clone());
     let _lock = LockFile::acquire(Path::new(&settings.lock_file)).map_err(|error| Fatal {
         level: Level::Error,
         text: error.to_string(),
     })?;
-    let database = source.as_ref().map(|source| source.dir.clone());
     let parent = database.as_deref().and_then(Path::parent);
     let lock = |dir| lock_directory(dir, FlockOperation::NonBlockingLockShared);
     let _identity = parent.map(lock).transpose().map_err(|_| Fatal {

@@ -1,6 +1,7 @@
 //! File that keeps the votes of the nodes from a clean stop until the next start.
 
 use libqdevice::base::{StoredFault, Time, check_version, text_version};
+use libqdevice::certs::Database;
 use libqdevice::io::clock;
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
@@ -8,6 +9,7 @@ use libqdevice::io::stored_file::{self, PRIVATE};
 use libqdevice::server::{Memory, QnetdSettings};
 use std::fs;
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -21,25 +23,35 @@ pub(crate) struct StateFile {
     path: PathBuf,
     /// When the last server started and stopped. `None` if unknown.
     last_run: Option<(SystemTime, Time)>,
+    /// Directory with the certificates of this server. `None` without TLS.
+    database: Option<PathBuf>,
 }
 
 impl StateFile {
     /// Returns the state file of the settings. `None` if it is disabled.
     ///
     /// Must be called before this server creates its lock file and its local socket.
-    pub(crate) fn new(settings: &QnetdSettings) -> Option<Self> {
+    pub(crate) fn new(settings: &QnetdSettings, database: Option<PathBuf>) -> Option<Self> {
         (!settings.state_file.is_empty()).then(|| Self {
             path: PathBuf::from(&settings.state_file),
             last_run: last_run(settings),
+            database,
         })
     }
 
     /// Reads the file and deletes it, because its votes are correct only for this start.
     ///
-    /// Returns `None` if the file is missing, damaged, of an unknown version or from before a reboot. The
-    /// server then does not know which nodes still have a vote.
-    fn take(&self) -> Option<Memory> {
+    /// Returns `None` if the file is missing, damaged, of an unknown version, from before a reboot or not known to belong to
+    /// this identity. The server then does not know which nodes still have a vote.
+    fn take(&self, identity: Option<u64>) -> Option<Memory> {
         match self.read_and_delete() {
+            Ok(Some(memory)) if !self.is_own(&memory, identity) => {
+                tell!(
+                    Notice,
+                    "The certificates have changed since the last stop. Votes granted before the restart are unknown"
+                );
+                None
+            }
             Ok(memory) => memory,
             Err(reason) => {
                 tell!(
@@ -49,6 +61,19 @@ impl StateFile {
                 None
             }
         }
+    }
+
+    /// Whether this identity has saved the state, and has stayed on this machine since.
+    ///
+    /// An identity that was moved or restored may have given votes elsewhere. The times of the files also show which identity
+    /// saved the state of an earlier release, which names none.
+    fn is_own(&self, memory: &Memory, identity: Option<u64>) -> bool {
+        let is_in_place = |dir: &Path| {
+            let files = Database::files(dir).into_iter().flatten();
+            let mut paths = files.map(|name| dir.join(name)).chain([dir.to_owned()]);
+            paths.all(|path| is_unchanged_since(&path, memory.saved_at()))
+        };
+        !memory.is_of_other_server(identity) && self.database.as_deref().is_none_or(is_in_place)
     }
 
     fn read_and_delete(&self) -> Result<Option<Memory>, String> {
@@ -146,6 +171,18 @@ fn changed(path: &Path) -> Option<SystemTime> {
     fs::metadata(path).and_then(|found| found.modified()).ok()
 }
 
+/// Whether a file was neither written nor renamed after a moment.
+///
+/// Uses the time of the last status change, because a copy or an archive can keep the time of the last write.
+fn is_unchanged_since(path: &Path, moment: Time) -> bool {
+    let age = i64::try_from(clock::now().since(moment)).unwrap_or(i64::MAX);
+    let limit = clock::wall_now().timestamp_millis().saturating_sub(age);
+    fs::metadata(path).is_ok_and(|found| {
+        let seconds = found.ctime().saturating_mul(1000);
+        seconds.saturating_add(found.ctime_nsec() / 1_000_000) <= limit
+    })
+}
+
 /// Returns the [id of the server](server_id) and the [saved votes](StateFile::take). Does without them if the disk hangs.
 pub(crate) fn load(
     settings: &QnetdSettings,
@@ -158,7 +195,7 @@ pub(crate) fn load(
     in_thread(move || {
         // Sending fails after the timeout.
         let _ = id_sender.send(server_id(&own, identity));
-        let _ = memory_sender.send(file.as_ref().and_then(StateFile::take));
+        let _ = memory_sender.send(file.and_then(|file| file.take(identity)));
     });
     let memory = memory.recv_timeout(DISK_TIMEOUT).unwrap_or_else(|_| {
         tell!(
@@ -251,7 +288,7 @@ mod tests {
         }
 
         fn state_file(&self) -> StateFile {
-            StateFile::new(&self.settings()).unwrap()
+            StateFile::new(&self.settings(), None).unwrap()
         }
 
         fn write(&self, name: &str, text: &str) {
@@ -279,8 +316,8 @@ mod tests {
         let dir = Dir::new();
         let file = dir.state_file();
         file.save(&memory(boot_id()));
-        assert!(file.take().is_some());
-        assert!(file.take().is_none());
+        assert!(file.take(None).is_some());
+        assert!(file.take(None).is_none());
         assert_eq!(fs::read_dir(dir.0.path()).unwrap().count(), 1);
     }
 
@@ -288,7 +325,7 @@ mod tests {
     fn ignores_state_of_another_boot() {
         let dir = Dir::new();
         dir.state_file().save(&memory("another boot".into()));
-        assert!(dir.state_file().take().is_none());
+        assert!(dir.state_file().take(None).is_none());
     }
 
     /// State of 4.0.0-alpha.1 does not contain the time of the stop.
@@ -298,7 +335,7 @@ mod tests {
         let write = || dir.write("state.json", r#"{"version": 1, "clusters": []}"#);
         let take = || {
             write();
-            dir.state_file().take()
+            dir.state_file().take(None)
         };
         assert!(take().is_some());
         write();
@@ -309,7 +346,7 @@ mod tests {
             .open(dir.0.path().join("lock"))
             .unwrap();
         lock.set_modified(later).unwrap();
-        assert!(dir.state_file().take().is_none(), "after the C server");
+        assert!(dir.state_file().take(None).is_none(), "after the C server");
         dir.write("lock", "1\n");
         dir.write("socket", "");
         assert!(take().is_none(), "after a crash");
@@ -338,7 +375,7 @@ mod tests {
             assert_eq!(dir.read(kept), text);
             dir.state_file().save(&memory(boot_id()));
             assert_eq!(dir.read(kept), text);
-            assert!(dir.state_file().take().is_some());
+            assert!(dir.state_file().take(None).is_some());
         }
     }
 

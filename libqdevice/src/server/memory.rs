@@ -17,8 +17,6 @@ use std::io::{self, Write};
 ///
 /// Contains the votes that nodes may still cast, and the active partitions. The remaining time of a
 /// vote does not decrease while the server is stopped.
-///
-/// The first build of 4.0.0-rc.1 rejects unknown fields, so a new field must be absent while it has no content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
     version: u64,
@@ -28,6 +26,9 @@ pub struct Memory {
     /// Uptime of the machine when the state was saved, in milliseconds. Absent in version 1.
     #[serde(default)]
     saved_at_ms: u64,
+    /// Identity of the server that saved the state; 0 if it had no certificates. Absent up to 4.0.0-rc.2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    identity: Option<u64>,
     /// Age in milliseconds of the last vote that may be unknown to the server. `None` if the server
     /// knows all votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,6 +109,17 @@ impl Memory {
     pub fn boot_id(&self) -> &str {
         &self.boot_id
     }
+
+    /// Returns the time at which the state was saved.
+    pub const fn saved_at(&self) -> Time {
+        Time::from_millis(self.saved_at_ms)
+    }
+
+    /// Whether the state names another server than the one with this identity.
+    pub fn is_of_other_server(&self, identity: Option<u64>) -> bool {
+        self.identity
+            .is_some_and(|saved| saved != identity.unwrap_or_default())
+    }
 }
 
 impl Server {
@@ -126,12 +138,14 @@ impl Server {
             version: VERSION,
             boot_id,
             saved_at_ms: now.as_millis(),
+            identity: Some(self.config.identity.unwrap_or_default()),
             unknown_votes_age_ms: self.clusters.unknown_votes().map(|at| now.since(at)),
             clusters: clusters.collect(),
         }
     }
 
-    /// Loads the vote state that the last server process saved, unless it is older than a minute.
+    /// Loads the vote state that the last server process saved, unless it is older than a minute or belongs to another
+    /// identity.
     ///
     /// Without saved state, this server does not know which nodes still have a vote. A node that
     /// reports a kept vote keeps it. Other partitions get no vote until the unknown votes have
@@ -140,9 +154,11 @@ impl Server {
         if self.config.settings.vote_handover == Handover::AtOnce {
             return;
         }
-        let is_recent =
-            |memory: &Memory| now.since(Time::from_millis(memory.saved_at_ms)) <= MAX_AGE;
-        let Some(memory) = saved.filter(is_recent) else {
+        let is_usable = |memory: &Memory| {
+            now.since(memory.saved_at()) <= MAX_AGE
+                && !memory.is_of_other_server(self.config.identity)
+        };
+        let Some(memory) = saved.filter(is_usable) else {
             self.clusters.expect_unknown_votes(now);
             return;
         };
@@ -161,6 +177,15 @@ impl Server {
     /// Returns the identity that new connections get.
     pub const fn identity(&self) -> Option<u64> {
         self.config.identity
+    }
+
+    /// Notes that the server has loaded the certificates of another identity.
+    ///
+    /// Another machine may have given votes under that identity until now. So clusters that connect later wait for them.
+    pub fn expect_votes_of_other_identity(&mut self, now: Time) {
+        if self.config.settings.vote_handover == Handover::Safe {
+            self.clusters.expect_unknown_votes(now);
+        }
     }
 
     /// Gives new connections the identity that a restart would give them. An id that was the old identity follows.
@@ -355,6 +380,25 @@ mod tests {
             connect(&mut bench, 1, init(1));
             let out = bench.send(1, membership(RingId::new(1, 12), &[1]));
             assert_eq!(announced(&out), votes, "{pause}");
+        }
+    }
+
+    /// The machine whose identity this one has taken may have given the vote to node 2.
+    #[test]
+    fn memory_counts_only_for_its_identity() {
+        for (saved, started) in [None, Some(5), Some(6)]
+            .into_iter()
+            .flat_map(|saved| [None, Some(5)].map(|started| (saved, started)))
+        {
+            let (mut before, mut bench) = (Bench::new(), Bench::new());
+            before.server.set_identity(saved);
+            bench.server.set_identity(started);
+            let memory = Memory::from_text(&memory(&before).to_text()).unwrap();
+            bench.server.restore(Time::default(), Some(memory));
+            connect(&mut bench, 1, init(1));
+            let out = bench.send(1, membership(RingId::new(1, 12), &[1]));
+            let has_vote = announced(&out) == [(1, Some(Vote::Ack))];
+            assert_eq!(has_vote, saved == started, "{saved:?}, {started:?}");
         }
     }
 

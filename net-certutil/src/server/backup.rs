@@ -65,14 +65,17 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     if !matches!(unpacked, Ok(false)) {
         remove(&new)?;
     }
+    let failed = |error: io::Error| CertError::file(&dir, error);
     if unpacked? {
+        // Another machine may have given votes under this identity. The server ignores state that is older than its database.
+        let touched = File::open(&dir).and_then(|dir| dir.set_modified(Utc::now().into()));
+        touched.map_err(failed)?;
         env.print(
             "This server already has the identity in the file. Nothing was changed. Start it: systemctl start \
              corosync-qnetd",
         );
         return Ok(());
     }
-    let failed = |error: io::Error| CertError::file(&dir, error);
     if dir.exists() {
         let old = beside(&dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")));
         fs::rename(&dir, &old).map_err(failed)?;
@@ -86,6 +89,7 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     warn_of_invalid_list(env, &dir);
     env.print(
         "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
+         Two servers must never answer under one name or address: both halves of a cluster could get the vote.\n\
          Start it: systemctl start corosync-qnetd\nIf its address has changed, run on each node: \
          corosync-qdevice-net-certutil --configure HOST",
     );
@@ -135,7 +139,7 @@ pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failu
     env.print_error(format_args!(
         "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
          corosync-qnetd-certutil --restore {file}\nWhen all nodes are connected there, delete {file} and {disabled}.\n\
-         To stay here instead: mv {disabled} {}, then systemctl start corosync-qnetd",
+         To stay here instead, stop the new server for good and run: mv {disabled} {}, then systemctl start corosync-qnetd",
         dir.display()
     ));
     Ok(())

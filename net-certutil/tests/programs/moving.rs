@@ -5,7 +5,7 @@ use crate::host::{Host, OURS};
 use libqdevice::certs::random;
 use std::fs;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 const FILE: &str = "/etc/corosync/arbiter.tar";
 
@@ -25,7 +25,11 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
     fs::write(host.path("arbiter.tar"), file).unwrap();
     let restored = host.run_ok(OURS.server, &["--restore", FILE]);
     assert!(restored.contains("unused database"), "{restored}");
+    let database = fs::File::open(host.path("qnetd/nssdb")).unwrap();
+    database.set_modified(UNIX_EPOCH).unwrap();
     let again = host.run_ok(OURS.server, &["--restore", FILE]);
+    // By this time, the server knows that its saved votes are outdated.
+    assert!(database.metadata().unwrap().modified().unwrap() > UNIX_EPOCH);
     assert!(again.contains("already has the identity"), "{again}");
     let server = Arbiter::run_on(host);
     fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();

@@ -1,9 +1,12 @@
 //! Tests of the state file, which keeps granted votes across a clean restart.
 
+use crate::keys::Keys;
 use crate::support::TestEnv;
 use libqdevice::base::Vote;
 use libqdevice::wire::{Message, NodeListKind};
+use serde_json::Value;
 use std::fs;
+use std::time::Duration;
 
 const BLOCKED: &str = "disconnected node 1 may still hold it";
 
@@ -74,6 +77,87 @@ fn clean_update_from_73f043d_does_not_wait() {
         daemon.signal("TERM");
         let _ = daemon.wait();
     }
+}
+
+/// Lets a server with certificates save its state, makes a change, and returns the vote of the next server.
+///
+/// `None` if NSS is not installed.
+fn vote_after(change: impl FnOnce(&TestEnv)) -> Option<Vote> {
+    let env = TestEnv::new();
+    if !Keys::new().install(&env.database()) || !Keys::new().install(&env.path("other")) {
+        return None;
+    }
+    let daemon = env.start_tls("on");
+    daemon.signal("TERM");
+    let _ = daemon.wait();
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the times of files lag behind the clock by up to 10 ms"
+    )]
+    std::thread::sleep(Duration::from_millis(20));
+    change(&env);
+    let _daemon = env.start_tls("on");
+    Some(vote_of_node_2(&env).unwrap())
+}
+
+fn change_identity_in_state(env: &TestEnv, identity: Option<u64>) {
+    let mut state: Value = serde_json::from_slice(&fs::read(env.path("state")).unwrap()).unwrap();
+    let fields = state.as_object_mut().unwrap();
+    assert!(fields.remove("identity").is_some());
+    fields.extend(identity.map(|identity| ("identity".to_owned(), identity.into())));
+    fs::write(env.path("state"), state.to_string()).unwrap();
+}
+
+fn replace_database(env: &TestEnv) {
+    fs::rename(env.database(), env.path("old")).unwrap();
+    fs::rename(env.path("other"), env.database()).unwrap();
+}
+
+#[test]
+fn same_certificates_do_not_wait() {
+    let Some(restarted) = vote_after(|_| ()) else {
+        return;
+    };
+    assert_eq!(restarted, Vote::NoChange);
+    let updated = vote_after(|env| change_identity_in_state(env, None));
+    assert_eq!(updated, Some(Vote::NoChange));
+}
+
+#[test]
+fn changed_certificates_discard_state() {
+    let changes: [fn(&TestEnv); 4] = [
+        replace_database,
+        |env| change_identity_in_state(env, Some(7)),
+        // The state of an earlier release.
+        |env| {
+            change_identity_in_state(env, None);
+            replace_database(env);
+        },
+        // A move to another machine and back.
+        |env| {
+            fs::rename(env.database(), env.path("moved")).unwrap();
+            fs::rename(env.path("moved"), env.database()).unwrap();
+        },
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        let Some(vote) = vote_after(change) else {
+            return;
+        };
+        assert_eq!(vote, Vote::WaitForReply, "change {number}");
+    }
+}
+
+#[test]
+fn running_server_waits_after_change_of_identity() {
+    let env = TestEnv::new();
+    if !Keys::new().install(&env.database()) || !Keys::new().install(&env.path("other")) {
+        return;
+    }
+    let daemon = env.start_tls("on");
+    replace_database(&env);
+    daemon.signal("HUP");
+    daemon.wait_for_log("Certificates reloaded");
+    assert_eq!(vote_of_node_2(&env), Some(Vote::WaitForReply));
 }
 
 #[test]

@@ -22,11 +22,11 @@ impl TestEnv {
         ["-s", mode, "-S", &dir].map(str::to_owned).to_vec()
     }
 
-    fn database(&self) -> std::path::PathBuf {
+    pub(crate) fn database(&self) -> std::path::PathBuf {
         self.path("nssdb")
     }
 
-    fn start_tls(&self, mode: &str) -> Daemon {
+    pub(crate) fn start_tls(&self, mode: &str) -> Daemon {
         let options = self.with_tls(mode);
         let options: Vec<&str> = options.iter().map(String::as_str).collect();
         self.start(&options)

@@ -6,6 +6,8 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::PLACE;
 use crate::host::Host;
 use crate::interrupt;
+use crate::keys::{CertificateSource, NODE_DB, enrol};
+use crate::program::Side;
 use anyhow::{Context as _, Result, bail, ensure};
 use std::fs;
 use std::path::Path;
@@ -110,6 +112,17 @@ fn start(cluster: &mut Cluster, id: u32, unit: &str) -> Result<()> {
 pub(super) fn edit(cluster: &Cluster, id: u32, change: impl Fn(String) -> String) -> Result<()> {
     let host = cluster.node(id)?.host();
     host.write(PLACE, &change(host.read(PLACE)?))
+}
+
+/// Creates the server's CA with our programs, and gives nodes 1 and 2 the same certificate.
+pub(super) fn enrol_two_nodes(cluster: &Cluster) -> Result<()> {
+    enrol(cluster, CertificateSource::Programs(Side::Ours))?;
+    let database = cluster.node(1)?.host().outside(NODE_DB)?;
+    let copy = format!(
+        "mkdir -p {NODE_DB} && cp '{}'/* {NODE_DB}",
+        database.display()
+    );
+    shell(cluster, cluster.node(2)?.host(), &copy).map(drop)
 }
 
 /// Waits until the vote has had time to pass to another partition. Fails if two partitions have been quorate at once.

@@ -12,6 +12,7 @@ mod heuristics;
 mod isolation;
 mod last_man;
 mod lease;
+mod moved_arbiter;
 mod no_arbiter;
 mod one_fault;
 mod overlapping;
@@ -110,6 +111,7 @@ pub fn all() -> Vec<Scenario> {
         no_arbiter::scenarios(),
         random_changes::scenarios(),
         stored::scenarios(),
+        moved_arbiter::scenarios(),
         split::scenarios(),
         removed_device::scenarios(),
         isolation::scenarios(),
