@@ -146,7 +146,6 @@ three_arbiters_pcs() {
     leads_to_vote $tools pcs
     step node1 'pcs quorum device update model algorithm=lms'
     two_more_arbiters
-    nodes="node1 node2 node3"
     step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
     step node1 'pcs host auth qnetd1 node3 -u hacluster'
     check "pcs fails with the list in host" on node1 "cp $list /run/kept; sed -i 's/ host: qnetd1/&,qnetd2,qnetd3/' $list
@@ -285,6 +284,7 @@ guide_tasks() {
         /etc/corosync/corosync.conf'
     copy_conf node2 node3
     follow $tasks 'Add a node'
+    nodes="node1 node2 node3"
     soon "three nodes have the vote" votes 3
 
     node=node2

@@ -1,5 +1,6 @@
 //! Scenarios: tests of whole clusters, and the conditions that must hold after each.
 
+mod added_node;
 mod administrator;
 mod advice;
 mod changed_arbiters;
@@ -118,6 +119,7 @@ pub fn all() -> Vec<Scenario> {
         last_man::scenarios(),
         overlapping::scenarios(),
         tls::scenarios(),
+        added_node::scenarios(),
         doctor::scenarios(),
         heuristics::scenarios(),
         signals::scenarios(),

@@ -1,0 +1,97 @@
+//! Adds and removes a node with the commands of docs/tasks.md, and splits the cluster between them.
+
+use super::administrator::{
+    enrol_two_nodes, section, shell, steps, type_on_node, watch_for_split_brain,
+};
+use super::doctor::examine;
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
+use crate::conf::{CLUSTER, Conf, Device, PLACE, Tls};
+use anyhow::{Result, ensure};
+use libqdevice::base::{Algorithm, NodeId};
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![Scenario::new(
+        "guide-add-node",
+        "lms: a third node is added and removed as the guide says; between the steps, only it reaches the arbiter",
+        only_ours(add_and_remove),
+    )]
+}
+
+const NEW: u32 = 3;
+const OLD: [Place; 2] = [Place::Node(1), Place::Node(2)];
+
+fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
+    let device = Device {
+        algorithm: Algorithm::Lms,
+        tls: Tls::Required,
+        ..Device::default()
+    };
+    let (two, three) = (Conf::of_nodes(2, device.clone()), Conf::of_nodes(3, device));
+    stage.with_cluster(two.clone(), |cluster, _| {
+        enrol_two_nodes(cluster)?;
+        // A token names the address of the server's default route.
+        shell(
+            cluster,
+            cluster.qnetd_host(),
+            "ip route add default dev eth0",
+        )?;
+        cluster.boot()?;
+        cluster.configure(three)?;
+        let new = cluster.add_node(NodeId(NEW))?;
+        new.host().succeed("hostname", &["n3"])?;
+        follow(cluster, "Add a node")?;
+        cluster.wait_for_all_votes()?;
+
+        for id in [1, 2] {
+            cluster.node(id)?.configure(&two)?;
+        }
+        follow(cluster, "Remove a node")?;
+        let votes = two.expected_votes();
+        cluster
+            .votes()
+            .settle("two nodes are left", EVENT_TIMEOUT, |now| {
+                now.all(&[1, 2], |s| (s.expected, s.total) == (votes, votes))
+            })?;
+        let file = cluster.node(NEW)?.host().outside(PLACE)?;
+        ensure!(
+            !file.exists(),
+            "the removed node can start with its old list"
+        );
+        let report = examine(cluster, &["--doctor"])?.stdout;
+        ensure!(!report.contains("ERROR"), "{report}");
+        Ok(())
+    })
+}
+
+/// Runs the commands of a section. While the third node runs, a split follows each of them.
+fn follow(cluster: &mut Cluster, heading: &str) -> Result<()> {
+    let mut token = String::new();
+    for step in steps(&section("tasks.md", heading)?)? {
+        let command = step
+            .command
+            .replace("CLUSTER", CLUSTER)
+            .replace("NODE", "n3")
+            .replace("TOKEN", &token);
+        if step.place.starts_with("on the server") {
+            let output = shell(cluster, cluster.qnetd_host(), &command)?;
+            let mut words = output
+                .split_whitespace()
+                .skip_while(|word| *word != "--join");
+            words.nth(1).unwrap_or_default().clone_into(&mut token);
+        } else if step.place.starts_with("on the ") {
+            type_on_node(cluster, NEW, &command)?;
+        } else if step.place.starts_with("on each ") {
+            type_on_node(cluster, 1, &command)?;
+            type_on_node(cluster, 2, &command)?;
+        } else {
+            type_on_node(cluster, 1, &command)?;
+        }
+        if cluster.node(NEW)?.qdevice().is_ok() {
+            cluster.cut(&OLD, &[Place::Node(NEW), Place::Qnetd])?;
+            watch_for_split_brain(cluster)?;
+            cluster.heal()?;
+        }
+    }
+    Ok(())
+}
