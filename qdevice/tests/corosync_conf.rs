@@ -89,7 +89,11 @@ fn corosync_starts_with_added_device() {
         started += 1;
         let changes = match conf.add_device("qnetd.example.org", 5403) {
             Ok(changes) => changes,
-            Err(Refusal::Conflict { conflict }) if conflict.remedy == Remedy::EvenVotes => continue,
+            Err(Refusal::Conflict { conflict })
+                if matches!(conflict.remedy, Remedy::EvenVotes { .. }) =>
+            {
+                continue;
+            }
             Err(refusal) => panic!("seed {seed}: {refusal}\n{old}"),
         };
         let new = String::from_utf8(conf.bytes()).unwrap();
@@ -99,7 +103,11 @@ fn corosync_starts_with_added_device() {
         assert_eq!(after["quorum.device.net.host"], "(str) = qnetd.example.org");
         // Only reported changes and the server differ.
         before.retain(|name, value| {
-            let is_changed = |key: &str| changes.iter().any(|change| change.remedy.key() == key);
+            let is_changed = |key: &str| {
+                changes
+                    .iter()
+                    .any(|change| change.remedy.keys().contains(&key))
+            };
             after.get(name) != Some(value)
                 && !is_changed(name)
                 && !name.starts_with("quorum.device.net.")

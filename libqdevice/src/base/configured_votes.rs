@@ -42,6 +42,11 @@ impl ConfiguredVotes {
         self.device
     }
 
+    /// Returns the number of configured nodes.
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// Returns the votes of all nodes together.
     pub fn node_votes(&self) -> u64 {
         self.nodes.values().copied().map(u64::from).sum()
@@ -77,12 +82,17 @@ impl ConfiguredVotes {
         self.node_votes() - u64::from(lightest) + self.device < self.expected_at_start
     }
 
+    /// Whether votequorum can expect more votes than it can count.
+    pub fn are_too_many(&self) -> bool {
+        self.expected_at_start.max(self.node_votes() + self.device) > MAX_EXPECTED_VOTES
+    }
+
     /// Whether a partition can be quorate with the vote of this algorithm while the other nodes are quorate without it.
     ///
     /// Also true for more votes than votequorum can count.
     pub fn allows_split_brain(&self, algorithm: Algorithm) -> bool {
         let all = self.node_votes();
-        if self.expected_at_start.max(all + self.device) > MAX_EXPECTED_VOTES {
+        if self.are_too_many() {
             return true;
         }
         self.votes_of_parts().into_iter().any(|votes| {

@@ -1,6 +1,7 @@
 //! Adds a quorum device to `corosync.conf`.
 
 use super::reader::{Item, Key, Line, Section};
+use super::votequorum::{DEVICE_VOTES, EXPECTED};
 use super::{ConfFault, Conflict, CorosyncConf, Problem, Remedy};
 
 /// Reason why the device cannot be added. `Display` names the line.
@@ -50,11 +51,14 @@ impl CorosyncConf {
             self.set(NET, "port", &port.to_string(), Existing::Replace);
         }
         self.set(NET, "tls", "required", Existing::Replace);
-        let conflicts = self.conflicts();
-        for conflict in &conflicts {
-            self.apply(&conflict.remedy);
+        // A single node may need two changes of the votes, and only one is proposed at a time.
+        for _ in 0..2 {
+            let conflicts = self.conflicts();
+            for conflict in &conflicts {
+                self.apply(&conflict.remedy);
+            }
+            changes.extend(conflicts);
         }
-        changes.extend(conflicts);
         let new = Self::parse(&self.bytes());
         if let Some(fault) = new.fault() {
             return Err(fault.clone().into());
@@ -104,7 +108,11 @@ impl CorosyncConf {
                 let (section, name) = key.rsplit_once('.').unwrap_or(("", key));
                 self.set(section, name, value, Existing::Replace);
             }
-            Remedy::EvenVotes => {}
+            Remedy::SetVotes { device, expected } => {
+                self.apply(&Remedy::Set(DEVICE_VOTES, device.to_string()));
+                self.apply(&Remedy::Set(EXPECTED, expected.to_string()));
+            }
+            Remedy::EvenVotes { .. } | Remedy::FewerVotes => {}
         }
     }
 

@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::Algorithm;
 
 const CLINIC: &str = "\
 # cluster of the clinic
@@ -197,7 +198,8 @@ fn settings_that_exclude_a_device_are_corrected() {
 fn ffsplit_refuses_nodes_with_several_votes() {
     let uneven = CLINIC.replace("nodeid: 2\n", "nodeid: 2\n\t\tquorum_votes: 2\n");
     let expected = "line 14: With ffsplit corosync-qdevice does not start unless every node has one vote. First set quorum_votes \
-                    to 1 for all nodes, or use the algorithm lms";
+                    to 1 for all nodes, or use the algorithm lms and set quorum.device.votes to 2 and \
+                    quorum.expected_votes to 5";
     assert_eq!(refusal(&uneven), expected);
 }
 
@@ -220,5 +222,123 @@ fn time_grows_with_the_size_at_most() {
     );
     assert!(large.len() > 700_000);
     // A quadratic step would take minutes.
-    assert!(configured(&large).0.len() > large.len());
+    assert!(refusal(&large).contains("corosync cannot count 20003 votes"));
+}
+
+/// Returns a file with a device, and with nodes that have these votes.
+fn weighted(
+    nodes: &[u32],
+    algorithm: Algorithm,
+    device: Option<u32>,
+    expected: Option<u32>,
+) -> CorosyncConf {
+    let line =
+        |key, value: Option<u32>| value.map_or(String::new(), |value| format!("{key}: {value}\n"));
+    let nodes: Vec<String> = nodes
+        .iter()
+        .map(|&votes| format!("node {{\n{}}}\n", line("quorum_votes", Some(votes))))
+        .collect();
+    let text = format!(
+        "nodelist {{\n{}}}\nquorum {{\nprovider: corosync_votequorum\n{}device {{\nmodel: net\n{}net {{\nalgorithm: {}\n}}\n}}\n}}\n",
+        nodes.concat(),
+        line("expected_votes", expected),
+        line("votes", device),
+        algorithm.word()
+    );
+    CorosyncConf::parse(text.as_bytes())
+}
+
+#[test]
+fn advice_about_votes_is_one_complete_step() {
+    for (nodes, device, expected, advice) in [
+        (&[2, 3][..], 3, None, &[][..]),
+        (&[2, 3], 2, Some(7), &[]),
+        (&[2, 3], 2, None, &["set quorum.expected_votes to 7"]),
+        (&[1, 1, 1], 1, None, &["set quorum.device.votes to 2"]),
+        (
+            &[1, 1, 1],
+            1,
+            Some(4),
+            &["set quorum.device.votes to 2 and quorum.expected_votes to 5"],
+        ),
+        (&[1, 1], 1, Some(600), &["set quorum.expected_votes to 3"]),
+        (&[100, 200], 1, None, &["give the nodes fewer votes"]),
+    ] {
+        let conflicts = weighted(nodes, Algorithm::Lms, Some(device), expected).conflicts();
+        let found: Vec<String> = conflicts.iter().map(|one| one.remedy.to_string()).collect();
+        assert_eq!(found, advice, "{nodes:?}, {device}, {expected:?}");
+    }
+}
+
+#[test]
+fn settings_of_pcs_and_proxmox_have_no_conflict() {
+    for count in 1..=16 {
+        for (algorithm, device) in [(Algorithm::FfSplit, Some(1)), (Algorithm::Lms, None)] {
+            let conf = weighted(&vec![1; count], algorithm, device, None);
+            assert_eq!(conf.conflicts(), [], "{count} nodes");
+        }
+    }
+}
+
+/// Tries up to three nodes with up to three votes each, and up to five nodes with up to two. Tries all votes of the device
+/// and all expected votes that matter.
+#[test]
+fn no_advice_allows_split_brain() {
+    let mut clusters = vec![Vec::new()];
+    let mut unsafe_files = 0;
+    while let Some(nodes) = clusters.pop() {
+        if nodes.len() < 5 {
+            let most_votes = if nodes.len() < 3 { 3 } else { 2 };
+            // The order of the nodes does not matter.
+            let votes = nodes.last().copied().unwrap_or(0)..=most_votes;
+            clusters.extend(votes.map(|votes| [&nodes[..], &[votes]].concat()));
+        }
+        let sum: u32 = nodes.iter().sum();
+        if sum == 0 {
+            continue;
+        }
+        let up_to = |most| (0..=most).map(Some).chain([None]);
+        for algorithm in [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms] {
+            for device in up_to(sum) {
+                for expected in up_to(sum + device.unwrap_or(sum) + 1) {
+                    let conf = weighted(&nodes, algorithm, device, expected);
+                    unsafe_files += u32::from(conf.votes().allows_split_brain(algorithm));
+                    check_advice(&conf, &nodes, algorithm);
+                }
+            }
+        }
+    }
+    assert!(unsafe_files > 0);
+}
+
+/// Checks that an unsafe file is an error, and that the file is safe after each advice and after `add_device`.
+fn check_advice(conf: &CorosyncConf, nodes: &[u32], algorithm: Algorithm) {
+    let text = || String::from_utf8(conf.bytes()).unwrap();
+    let is_safe = |conf: &CorosyncConf| !conf.votes().allows_split_brain(algorithm);
+    let conflicts = conf.conflicts();
+    let is_error = |one: &Conflict| !matches!(one.problem, Problem::VotesWithLms { .. });
+    assert!(
+        conflicts.iter().any(is_error) || is_safe(conf),
+        "{}",
+        text()
+    );
+    for conflict in conflicts {
+        if let Remedy::EvenVotes { device, expected } = conflict.remedy {
+            let lms = weighted(nodes, Algorithm::Lms, Some(device), Some(expected));
+            assert!(
+                !lms.votes().allows_split_brain(Algorithm::Lms),
+                "{}",
+                text()
+            );
+            return;
+        }
+        let mut advised = conf.clone();
+        advised.apply(&conflict.remedy);
+        assert!(is_safe(&advised), "{}: {}", conflict.remedy, text());
+        let is_complete = advised.conflicts().is_empty();
+        assert!(is_complete || conf.votes().node_votes() == 1, "{}", text());
+    }
+    let mut written = conf.clone();
+    written.add_device("h", 5403).unwrap();
+    assert!(is_safe(&written), "{}", text());
 }

@@ -1,7 +1,8 @@
 //! Settings that exclude a quorum device. [C: exec/votequorum.c, `votequorum_readconfig`]
 
 use super::CorosyncConf;
-use crate::base::Algorithm;
+use crate::base::{Algorithm, ConfiguredVotes, NodeId};
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 /// A setting with which a cluster with a quorum device does not work. `Display` says why.
@@ -33,7 +34,8 @@ pub enum Problem {
     NodeVotesWithFfSplit,
     /// With `lms`, the last node and the device must be quorate, and all nodes without the device.
     #[error(
-        "The device has {votes} votes, but with lms a single node needs {needed} to stay quorate"
+        "The device has {votes} votes. With lms it should have {needed}, so that one node is quorate with it, and all nodes \
+         without it"
     )]
     VotesWithLms { votes: u32, needed: u32 },
     #[error("corosync does not start with quorum.expected_votes unless quorum.device.votes is set")]
@@ -46,13 +48,15 @@ pub enum Problem {
     #[error(
         "corosync does not start: quorum.expected_votes is {expected}, but nodes and device have {all} votes"
     )]
-    ExpectedTooLow { expected: u32, all: u32 },
+    ExpectedTooLow { expected: u32, all: u64 },
     /// Two partitions that start separately could both be quorate.
     #[error(
-        "quorum.expected_votes is {expected}, but nodes and device have {all} votes: two halves of the cluster can be \
+        "corosync expects {expected} votes when it starts, but nodes and device have {all}: two halves of the cluster can be \
          quorate at once"
     )]
-    TwoQuorate { expected: u32, all: u32 },
+    TwoQuorate { expected: u64, all: u64 },
+    #[error("corosync cannot count {0} votes: two halves of the cluster can be quorate at once")]
+    TooManyVotes(u64),
 }
 
 /// Change of a key in `corosync.conf`. `Display` says what to do.
@@ -62,30 +66,44 @@ pub enum Remedy {
     Remove(&'static str),
     #[error("set {0} to {1}")]
     Set(&'static str, String),
+    /// Both keys at once, because the cluster is not safe with only one of the changes.
+    #[error("set {DEVICE_VOTES} to {device} and {EXPECTED} to {expected}")]
+    SetVotes { device: u32, expected: u32 },
     /// Only the administrator can decide this.
-    #[error("set quorum_votes to 1 for all nodes, or use the algorithm lms")]
-    EvenVotes,
+    #[error(
+        "set quorum_votes to 1 for all nodes, or use the algorithm lms and set {DEVICE_VOTES} to {device} and {EXPECTED} to \
+         {expected}"
+    )]
+    EvenVotes { device: u32, expected: u32 },
+    /// Only the administrator can decide this.
+    #[error("give the nodes fewer votes")]
+    FewerVotes,
 }
 
 impl Remedy {
-    pub const fn key(&self) -> &'static str {
+    /// Returns the keys that change.
+    pub fn keys(&self) -> &[&'static str] {
         match self {
-            Self::Remove(key) | Self::Set(key, _) => key,
-            Self::EvenVotes => "nodelist.node.quorum_votes",
+            Self::Remove(key) | Self::Set(key, _) => std::slice::from_ref(key),
+            Self::SetVotes { .. } => &[DEVICE_VOTES, EXPECTED],
+            Self::EvenVotes { .. } | Self::FewerVotes => &["nodelist.node.quorum_votes"],
         }
     }
 
     /// Whether a running corosync applies the change only after a restart.
     pub fn needs_restart(&self) -> bool {
-        [
-            PROVIDER,
-            ALLOW_DOWNSCALE,
-            AUTO_TIE_BREAKER,
-            LAST_MAN_STANDING,
-        ]
-        .contains(&self.key())
+        let mut keys = self.keys().iter();
+        keys.any(|key| *key == PROVIDER || EXCLUDED_UNTIL_RESTART.contains(key))
     }
 }
+
+/// Keys that exclude a quorum device, and that corosync reads only when it starts.
+pub const EXCLUDED_UNTIL_RESTART: [&str; 3] =
+    [ALLOW_DOWNSCALE, AUTO_TIE_BREAKER, LAST_MAN_STANDING];
+
+/// Instruction for a change of such a key. If nodes restarted one by one, they would count votes differently meanwhile.
+pub const RESTART_CLUSTER: &str =
+    "stop the cluster on all nodes, including corosync, and only then start it again";
 
 impl Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -99,7 +117,6 @@ impl Display for Conflict {
 impl CorosyncConf {
     /// Returns the settings that exclude a quorum device, whether or not there is one.
     pub fn conflicts(&self) -> Vec<Conflict> {
-        let is_set = |key: &str| self.number(key).is_some_and(|number| number != 0);
         let mut found = Vec::new();
         if self.text(PROVIDER).as_deref() != Some(VOTEQUORUM) {
             let remedy = Remedy::Set(PROVIDER, VOTEQUORUM.to_owned());
@@ -111,80 +128,93 @@ impl CorosyncConf {
             (LAST_MAN_STANDING, Problem::Excluded("last_man_standing")),
             (AUTO_TIE_BREAKER, Problem::TieBreaker),
         ] {
-            if is_set(key) {
+            if self.is_set(key) {
                 found.push(self.conflict(key, problem, Remedy::Remove(key)));
             }
         }
         let nodes = Nodes::of(self);
-        if nodes.other_line.is_some() && self.algorithm() == Algorithm::FfSplit.word() {
+        let algorithm = self.algorithm();
+        if nodes.other_line.is_some() && algorithm == Algorithm::FfSplit {
+            let device = nodes.votes_of_lms();
+            let expected = nodes.sum().saturating_add(device);
+            let remedy = if nodes.are_safe(Algorithm::Lms, Some(device), Some(expected)) {
+                Remedy::EvenVotes { device, expected }
+            } else {
+                Remedy::FewerVotes
+            };
             found.push(Conflict {
                 line: nodes.other_line,
                 problem: Problem::NodeVotesWithFfSplit,
-                remedy: Remedy::EvenVotes,
+                remedy,
             });
+        } else {
+            found.extend(self.conflict_of_votes(algorithm, &nodes));
         }
-        let mut votes = self.number(DEVICE_VOTES);
-        if let Some((problem, needed)) = self.problem_of_algorithm(votes, &nodes) {
-            let remedy = Remedy::Set(DEVICE_VOTES, needed.to_string());
-            found.push(self.conflict(DEVICE_VOTES, problem, remedy));
-            votes = Some(needed);
-        }
-        found.extend(self.conflict_of_votes(votes, &nodes));
         found
     }
 
-    fn algorithm(&self) -> String {
-        let algorithm = self.text("quorum.device.net.algorithm");
-        algorithm.unwrap_or_else(|| Algorithm::FfSplit.word().to_owned())
+    /// Whether a key has a number other than 0.
+    pub fn is_set(&self, key: &str) -> bool {
+        self.number(key).is_some_and(|number| number != 0)
     }
 
-    /// Finds votes of the device that do not suit the algorithm. Returns the right number. [corosync-qdevice(8)]
-    fn problem_of_algorithm(&self, votes: Option<u32>, nodes: &Nodes) -> Option<(Problem, u32)> {
-        let algorithm = self.algorithm();
-        if algorithm == Algorithm::FfSplit.word() {
-            return (votes != Some(1)).then_some((Problem::VotesWithFfSplit, 1));
-        }
-        let (votes, needed) = (votes?, nodes.device_votes());
-        let is_wrong = algorithm == Algorithm::Lms.word() && votes != needed && nodes.votes > 0;
-        is_wrong.then_some((Problem::VotesWithLms { votes, needed }, needed))
+    /// Returns the votes of the nodes and of a quorum device. The nodes are numbered by their position.
+    pub fn votes(&self) -> ConfiguredVotes {
+        Nodes::of(self).with(self.number(DEVICE_VOTES), self.number(EXPECTED))
     }
 
-    /// Finds votes of nodes and device that do not fit together.
-    fn conflict_of_votes(&self, device: Option<u32>, nodes: &Nodes) -> Option<Conflict> {
+    /// Returns the algorithm. An unknown one counts as `test`, which gives the vote to every partition.
+    fn algorithm(&self) -> Algorithm {
+        let Some(word) = self.text("quorum.device.net.algorithm") else {
+            return Algorithm::FfSplit;
+        };
+        let mut known = [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms].into_iter();
+        known
+            .find(|algorithm| algorithm.word() == word)
+            .unwrap_or(Algorithm::Test)
+    }
+
+    /// Finds the worst problem of the votes. Its remedy ends all of them, so that no step leaves the cluster unsafe.
+    fn conflict_of_votes(&self, algorithm: Algorithm, nodes: &Nodes) -> Option<Conflict> {
+        let device = self.number(DEVICE_VOTES);
         let expected = self.number(EXPECTED).filter(|expected| *expected != 0);
-        let Some(device) = device else {
-            let needed = Remedy::Set(DEVICE_VOTES, nodes.device_votes().to_string());
-            return if nodes.are_uneven {
-                Some(Conflict {
-                    line: nodes.other_line,
-                    problem: Problem::VotesOfUnevenNodes,
-                    remedy: needed,
-                })
-            } else {
-                // corosync then counts the votes itself.
-                expected.map(|_| {
-                    self.conflict(
-                        EXPECTED,
-                        Problem::VotesBesideExpected,
-                        Remedy::Remove(EXPECTED),
-                    )
-                })
-            };
+        let wanted = nodes.votes_of_device(algorithm, device);
+        let votes = nodes.with(device, expected);
+        let all = votes.node_votes() + votes.device_votes();
+        let line_of = |key| self.key(key).map(|key| key.line);
+        let (line, problem) = match (device, expected) {
+            _ if algorithm == Algorithm::FfSplit && device != Some(1) => {
+                (line_of(DEVICE_VOTES), Problem::VotesWithFfSplit)
+            }
+            (None, _) if wanted.is_some() => (nodes.other_line, Problem::VotesOfUnevenNodes),
+            (None, Some(_)) => (line_of(EXPECTED), Problem::VotesBesideExpected),
+            (Some(device), Some(expected)) if expected < device.saturating_add(2) => {
+                (line_of(EXPECTED), Problem::ExpectedTooLow { expected, all })
+            }
+            _ if !nodes.are_safe(algorithm, device, expected) => {
+                let line = line_of(EXPECTED).or(line_of(DEVICE_VOTES));
+                let expected = votes.expected_at_start();
+                if votes.are_too_many() {
+                    (line, Problem::TooManyVotes(expected.max(all)))
+                } else {
+                    (line, Problem::TwoQuorate { expected, all })
+                }
+            }
+            _ if wanted != device => {
+                let (votes, needed) = device.zip(wanted)?;
+                (
+                    line_of(DEVICE_VOTES),
+                    Problem::VotesWithLms { votes, needed },
+                )
+            }
+            _ => return None,
         };
-        let (expected, all) = (expected?, nodes.votes.saturating_add(device));
-        let problem = if expected < device.saturating_add(2) {
-            Problem::ExpectedTooLow { expected, all }
-        } else if expected < all && (expected / 2 + 1).saturating_mul(2) <= all {
-            Problem::TwoQuorate { expected, all }
-        } else {
-            return None;
-        };
-        let remedy = if nodes.votes < 2 {
-            Remedy::Remove(EXPECTED)
-        } else {
-            Remedy::Set(EXPECTED, all.to_string())
-        };
-        Some(self.conflict(EXPECTED, problem, remedy))
+        let remedy = nodes.remedy(algorithm, device, expected);
+        Some(Conflict {
+            line,
+            problem,
+            remedy,
+        })
     }
 
     fn conflict(&self, key: &str, problem: Problem, remedy: Remedy) -> Conflict {
@@ -198,17 +228,15 @@ impl CorosyncConf {
 
 /// Votes of the configured nodes.
 struct Nodes {
-    votes: u32,
-    fewest: u32,
+    /// Votes by position in the list.
+    votes: BTreeMap<NodeId, u32>,
     /// Line of a node that has not exactly one vote.
     other_line: Option<usize>,
-    /// Whether there are more or fewer votes than nodes.
-    are_uneven: bool,
 }
 
 impl Nodes {
     fn of(conf: &CorosyncConf) -> Self {
-        let mut votes = std::collections::BTreeMap::new();
+        let mut votes = BTreeMap::new();
         let mut other_line = None;
         for key in conf.keys() {
             let Some(rest) = key.name.strip_prefix("nodelist.node.") else {
@@ -228,25 +256,84 @@ impl Nodes {
                 }
             }
         }
-        let all = votes
-            .values()
-            .fold(0_u32, |all, votes| all.saturating_add(*votes));
         Self {
-            votes: all,
-            fewest: votes
-                .values()
-                .copied()
-                .filter(|votes| *votes != 0)
-                .min()
-                .unwrap_or(0),
+            votes: (1..).map(NodeId).zip(votes.into_values()).collect(),
             other_line,
-            are_uneven: usize::try_from(all) != Ok(votes.len()),
         }
     }
 
-    /// Returns the votes with which the device keeps any single node quorate.
-    fn device_votes(&self) -> u32 {
-        (self.votes + 1).saturating_sub(self.fewest.saturating_mul(2))
+    fn sum(&self) -> u32 {
+        self.votes.values().copied().fold(0, u32::saturating_add)
+    }
+
+    fn with(&self, device: Option<u32>, expected: Option<u32>) -> ConfiguredVotes {
+        ConfiguredVotes::new(self.votes.clone(), device, expected)
+    }
+
+    fn are_safe(&self, algorithm: Algorithm, device: Option<u32>, expected: Option<u32>) -> bool {
+        !self.with(device, expected).allows_split_brain(algorithm)
+    }
+
+    /// Returns the most votes with which all nodes together are quorate without the device.
+    ///
+    /// No smaller partition is then quorate without it, whatever `expected_votes` says.
+    fn votes_of_lms(&self) -> u32 {
+        self.sum().saturating_sub(1)
+    }
+
+    /// Returns the value that `quorum.device.votes` should have, which is `present` if that suits. [corosync-qdevice(8)]
+    fn votes_of_device(&self, algorithm: Algorithm, present: Option<u32>) -> Option<u32> {
+        let sum = self.sum();
+        let suits = match (algorithm, present) {
+            (Algorithm::FfSplit, _) => return Some(1),
+            // corosync calculates them only if there are as many votes as nodes.
+            (Algorithm::Lms | Algorithm::TwoNodeLms | Algorithm::Test, None) => {
+                usize::try_from(sum) == Ok(self.votes.len())
+            }
+            (Algorithm::Lms, Some(device)) => {
+                let voting = self.votes.values().filter(|votes| **votes != 0);
+                voting.min().is_none_or(|fewest| {
+                    let is_enough = device.saturating_add(fewest.saturating_mul(2)) > sum;
+                    is_enough && device <= self.votes_of_lms()
+                })
+            }
+            (Algorithm::TwoNodeLms | Algorithm::Test, Some(_)) => true,
+        };
+        if suits {
+            present
+        } else {
+            Some(self.votes_of_lms())
+        }
+    }
+
+    /// Returns the change after which the votes suit the algorithm and allow no split brain.
+    fn remedy(&self, algorithm: Algorithm, device: Option<u32>, expected: Option<u32>) -> Remedy {
+        let wanted = self.votes_of_device(algorithm, device);
+        let all = wanted.map(|wanted| self.sum().saturating_add(wanted));
+        if !self.are_safe(algorithm, wanted, all) {
+            return Remedy::FewerVotes;
+        }
+        let Some((wanted, all)) = wanted.zip(all) else {
+            // corosync then counts the votes itself.
+            return Remedy::Remove(EXPECTED);
+        };
+        // With a single vote of the nodes, corosync accepts no value that fits.
+        let can_expect_all = self.sum() >= 2;
+        let is_outdated = expected.is_some_and(|expected| expected != all) && can_expect_all;
+        if device == Some(wanted) {
+            if can_expect_all {
+                Remedy::Set(EXPECTED, all.to_string())
+            } else {
+                Remedy::Remove(EXPECTED)
+            }
+        } else if is_outdated || !self.are_safe(algorithm, Some(wanted), expected) {
+            Remedy::SetVotes {
+                device: wanted,
+                expected: all,
+            }
+        } else {
+            Remedy::Set(DEVICE_VOTES, wanted.to_string())
+        }
     }
 }
 
@@ -256,5 +343,5 @@ const TWO_NODE: &str = "quorum.two_node";
 const ALLOW_DOWNSCALE: &str = "quorum.allow_downscale";
 const LAST_MAN_STANDING: &str = "quorum.last_man_standing";
 const AUTO_TIE_BREAKER: &str = "quorum.auto_tie_breaker";
-const EXPECTED: &str = "quorum.expected_votes";
-const DEVICE_VOTES: &str = "quorum.device.votes";
+pub(super) const EXPECTED: &str = "quorum.expected_votes";
+pub(super) const DEVICE_VOTES: &str = "quorum.device.votes";

@@ -561,7 +561,7 @@ mod tests {
             three
                 .examined()
                 .0
-                .contains("The device has 3 votes, but with lms a single node needs 1")
+                .contains("The device has 3 votes. With lms it should have 1")
         );
     }
 

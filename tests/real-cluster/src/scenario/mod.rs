@@ -3,6 +3,7 @@
 mod added_node;
 mod administrator;
 mod advice;
+mod advised_votes;
 mod changed_arbiters;
 mod device_section;
 mod doctor;
@@ -124,6 +125,7 @@ pub fn all() -> Vec<Scenario> {
         heuristics::scenarios(),
         signals::scenarios(),
         advice::scenarios(),
+        advised_votes::scenarios(),
         changed_arbiters::scenarios(),
         random_faults::scenarios(),
         failure::scenarios(),
