@@ -12,7 +12,7 @@ use libqdevice::base::ClusterName;
 use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Identity, SERVER_NAME, Side, certified_names,
 };
-use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
+use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
 use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::tls::Connector;
 use std::io;
@@ -157,14 +157,20 @@ impl Change {
             }
         }
         let load = if needs_restart {
-            "When all nodes have it, stop the cluster on all nodes and start it again: corosync reads some of these settings \
-             only when it starts."
+            format!(
+                "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate \
+                 beside the others. When all nodes have the file, {RESTART_CLUSTER}."
+            )
         } else {
-            "When all nodes have it, run this on one node:\n  corosync-cfgtool -R"
+            "When all nodes have it, run this on one node:\n  corosync-cfgtool -R".to_owned()
         };
         env.print(format_args!(
             "{load}\nThen on every node:\n  systemctl enable corosync-qdevice\n  systemctl restart corosync-qdevice"
         ));
+        // Only the doctor sees settings that have left the file, but not the running corosync.
+        env.print(
+            "In the end, corosync-qdevice-tool --doctor says whether corosync needs a restart.",
+        );
         Ok(())
     }
 }
@@ -224,11 +230,13 @@ pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
     }
     let conf = corosync_conf::read(&file(env)).unwrap_or_default();
     let conflicts = CorosyncConf::parse(&conf).add_device(host, port);
-    print_conflicts(
-        env,
-        "Change these settings too",
-        &conflicts.unwrap_or_default(),
-    );
+    let conflicts = conflicts.unwrap_or_default();
+    print_conflicts(env, "Change these settings too", &conflicts);
+    if conflicts.iter().any(|found| found.remedy.needs_restart()) {
+        env.print(format_args!(
+            "corosync reads some of them only when it starts. So after the change, {RESTART_CLUSTER}."
+        ));
+    }
 }
 
 fn print_conflicts(env: &mut Env<'_>, heading: &str, conflicts: &[Conflict]) {
@@ -289,5 +297,16 @@ mod tests {
         assert_eq!((&*new, names.len()), ("quorum {\n}\n", 1));
         assert!(out.contains("host: h\n"), "{out}");
         assert!(out.contains("add 1 to config_version"), "{out}");
+    }
+
+    #[test]
+    fn names_restart_for_settings_of_the_start() {
+        for proxmox in [false, true] {
+            for (setting, needs_restart) in [("auto_tie_breaker", true), ("two_node", false)] {
+                let conf = format!("quorum {{\nprovider: corosync_votequorum\n{setting}: 1\n}}\n");
+                let (_, _, out) = configured(&conf, proxmox);
+                assert_eq!(out.contains(RESTART_CLUSTER), needs_restart, "{out}");
+            }
+        }
     }
 }

@@ -1,5 +1,5 @@
 use libqdevice::client::{CmapSnapshot, CmapValue};
-use libqdevice::corosync_conf::{CorosyncConf, Problem};
+use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity};
 
@@ -25,13 +25,22 @@ impl Edit {
 
     /// Returns the instruction for a change that corosync reads only when it starts.
     fn remedy_with_restart(self, change: &str) -> String {
-        let restart = "stop the cluster on all nodes and start it again";
         match self {
-            Self::EachNode => format!("{change} in corosync.conf on every node, then {restart}"),
-            Self::Proxmox => format!("{}\nThen {restart}", self.remedy(change)),
+            Self::EachNode => format!(
+                "stop the cluster on all nodes, including corosync. Then {change} in corosync.conf on every node, and start it \
+                 again. {START_DEVICE}"
+            ),
+            // The shared file can be changed only while the cluster is quorate.
+            Self::Proxmox => format!(
+                "{}\nAt once, {RESTART_CLUSTER}. {START_DEVICE}",
+                self.remedy(change)
+            ),
         }
     }
 }
+
+/// Last step of a restart of the cluster.
+pub(super) const START_DEVICE: &str = "Then run systemctl start corosync-qdevice on every node";
 
 /// Commands that change `corosync.conf` on Proxmox. [Proxmox VE Administration Guide, "Edit corosync.conf"]
 pub(super) const PROXMOX: &str = "\
@@ -61,19 +70,6 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
         format!("corosync does not start with corosync.conf: {reason}"),
         edit.remedy("correct this line"),
     ))
-}
-
-/// Returns a line for each setting that must change when a device is added.
-pub(crate) fn other_changes(conf: &CorosyncConf) -> String {
-    match conf.clone().add_device("SERVER", 5403) {
-        Ok(conflicts) => {
-            let lines = conflicts
-                .iter()
-                .map(|found| format!("\n{} ({found})", found.remedy));
-            lines.collect()
-        }
-        Err(refusal) => format!("\n{refusal}"),
-    }
 }
 
 /// Finds settings that contradict a quorum device.

@@ -6,6 +6,8 @@
 //! combinations  finds clusters that a quorum device harms
 //! commands      checks the heuristics commands
 //! quorum        finds dangerous states of votequorum, and explains a missing quorum if the daemon cannot
+//! loaded        compares the running votequorum with corosync.conf
+//! new_device    says how to add a quorum device
 //! proxmox       finds what Proxmox VE cannot read, or would delete
 //! reach         checks the server and the certificates
 //! running       checks the daemon and compares its settings with corosync.conf
@@ -14,6 +16,8 @@
 mod combinations;
 mod commands;
 mod conf;
+mod loaded;
+mod new_device;
 mod proxmox;
 mod quorum;
 mod reach;
@@ -129,7 +133,6 @@ fn examine(
     let is_blocked = worst(&findings) == Severity::Error;
     let settings: QdeviceSettings = DaemonOptions::of(daemon, DAEMON).settings();
     let syntax = conf::check_syntax(&conf, (places.corosync_test)(&bytes), edit);
-    let device_votes = quorum.as_ref().map(|view| view.device_votes);
     let quorum = quorum::check_state(quorum, edit);
     if conf.fault().is_some() {
         return findings.into_iter().chain(syntax).chain(quorum).collect();
@@ -137,7 +140,7 @@ fn examine(
     let config = match ClientConfig::from_cmap(&cmap, &settings) {
         Ok(config) => config,
         Err(ConfigFault::NoModel) => {
-            let remedy = add_device(edit) + &conf::other_changes(&conf);
+            let remedy = new_device::steps(&conf, votequorum, edit);
             let missing = Finding::error(format!("{shown} has no quorum device"), remedy);
             return [findings, vec![missing], quorum].concat();
         }
@@ -158,7 +161,11 @@ fn examine(
     let conflicts = conf::check_conflicts(&conf, edit);
     let values = combinations::check(&config, edit).into_iter();
     let values: Vec<Finding> = values.chain(timing::check(&config, edit)).collect();
-    let has_error = worst(&conflicts).max(worst(&values)) == Severity::Error;
+    let loaded_nodes = status.as_ref().ok().map(|report| report.configured.len());
+    let unloaded = votequorum.map_or(Vec::new(), |view| loaded::check(&conf, view, loaded_nodes));
+    let has_error = [&conflicts, &values, &unloaded]
+        .iter()
+        .any(|found| worst(found) == Severity::Error);
     let is_valid = (!has_error).then(|| Finding::ok(format!("{shown} is valid: {device}")));
     findings.extend(syntax.or(is_valid));
     let notices = config
@@ -168,12 +175,7 @@ fn examine(
     findings.extend(notices);
     findings.extend(conflicts);
     findings.extend(quorum);
-    if device_votes == Ok(0) && config.nodes.len() > 1 {
-        findings.push(Finding::error(
-            "corosync has not loaded section quorum.device of corosync.conf",
-            "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync there",
-        ));
-    }
+    findings.extend(unloaded);
     findings.extend(values);
     findings.extend(watchdog(places, &config));
     let last_run = daemon.read(&QdeviceJson::Heuristics.line()).ok();
@@ -224,33 +226,6 @@ pub(super) fn risky_settings(places: &Places) -> Vec<Finding> {
     let combination = combinations::check(&config, places.edit());
     combination.into_iter().chain(watchdog).collect()
 }
-
-/// Returns the fix for a corosync.conf without a quorum device.
-fn add_device(edit: Edit) -> String {
-    let steps = match edit {
-        Edit::EachNode => {
-            "add these lines to section quorum on every node, with the name of your server, then run\n\
-             corosync-cfgtool -R and, on every node, systemctl restart corosync-qdevice:\n"
-                .to_owned()
-        }
-        Edit::Proxmox => format!(
-            "run pvecm qdevice setup ADDRESS. Or add the lines below to section quorum, with the name of your server:\n\
-             {}\nThen, on every node, run systemctl enable --now corosync-qdevice\n",
-            conf::PROXMOX
-        ),
-    };
-    steps + SECTION
-}
-
-const SECTION: &str = "\
-\x20 device {
-    model: net
-    votes: 1
-    net {
-      host: SERVER
-      algorithm: ffsplit
-    }
-  }";
 
 fn watchdog(places: &Places, config: &ClientConfig) -> Option<Finding> {
     if !places.sbd_active.iter().any(|place| place.exists()) {

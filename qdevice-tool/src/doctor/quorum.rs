@@ -61,7 +61,7 @@ pub(crate) fn check_state(view: &Result<QuorumView, String>, edit: Edit) -> Vec<
     if has("two-node") {
         findings.push(Finding::error(
             "votequorum runs with two_node and ignores the quorum device: both nodes are quorate after a split",
-            format!("{}\nThen restart corosync on this node", edit.remedy("remove two_node")),
+            format!("{}\nThen run systemctl restart corosync-qdevice on every node", edit.remedy("remove two_node")),
         ));
     }
     if view.expected_votes >= MAX_EXPECTED {
@@ -70,7 +70,7 @@ pub(crate) fn check_state(view: &Result<QuorumView, String>, edit: Edit) -> Vec<
                 "{} votes are expected: from {MAX_EXPECTED} on, corosync counts every partition as quorate",
                 view.expected_votes
             ),
-            edit.remedy("reduce quorum_votes and quorum.device.votes"),
+            edit.remedy("remove quorum.expected_votes, every quorum_votes and, except with ffsplit, quorum.device.votes"),
         ));
     }
     findings

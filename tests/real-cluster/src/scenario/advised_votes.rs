@@ -6,13 +6,23 @@ use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
 use crate::reports;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let weights = "lms, nodes with 2 and 3 votes, the device with this many: after the doctor's advice the nodes boot apart";
     vec![
+        Scenario::new(
+            "advice-tie-breaker-new",
+            "a cluster with auto_tie_breaker gets a device as the doctor says; node 2 reboots, then a split",
+            only_ours(device_beside_tie_breaker),
+        ),
+        Scenario::new(
+            "advice-tie-breaker-reloaded",
+            "auto_tie_breaker was replaced with a device by a reload: the doctor demands the restart of corosync",
+            only_ours(reloaded_tie_breaker),
+        ),
         Scenario::new(
             "advice-votes-1",
             weights,
@@ -32,6 +42,53 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 }
 
 const NODES: [u32; 2] = [1, 2];
+
+fn device_beside_tie_breaker(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_with_tie_breaker(cluster)?;
+        let fix = fix_of(cluster, "has no quorum device")?;
+        follow(cluster, &fix.context("the doctor misses no device")?)?;
+        reboot_and_split(cluster)
+    })
+}
+
+fn reloaded_tie_breaker(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = Conf::of_nodes(2, Device::default());
+    stage.with_cluster(conf.clone(), |cluster, _| {
+        start_with_tie_breaker(cluster)?;
+        cluster.configure(conf)?;
+        type_on_node(cluster, 1, "corosync-cfgtool -R")?;
+        let report = examine(cluster, &["--doctor"])?.stdout;
+        ensure!(!report.contains("is valid"), "{report}");
+        let fix = fix_of(cluster, "auto_tie_breaker")?;
+        follow(cluster, &fix.context(report)?)?;
+        reboot_and_split(cluster)
+    })
+}
+
+fn start_with_tie_breaker(cluster: &mut Cluster) -> Result<()> {
+    let device = cluster.conf().device.to_string();
+    edit_all(cluster, |text| {
+        text.replace(&device, " auto_tie_breaker: 1\n")
+    })?;
+    cluster.start_qnetd(&[])?;
+    cluster.start_corosync()
+}
+
+/// Node 1 would win by `auto_tie_breaker`, and only node 2 reaches the arbiter.
+fn reboot_and_split(cluster: &mut Cluster) -> Result<()> {
+    type_on_node(cluster, 2, "systemctl restart corosync corosync-qdevice")?;
+    cluster
+        .votes()
+        .settle("node 2 is back", EVENT_TIMEOUT, |now| {
+            now.all(&NODES, |s| s.in_service() && s.members.len() == 2)
+        })?;
+    let report = examine(cluster, &["--doctor"])?.stdout;
+    cluster.cut(&[Place::Node(1)], &[Place::Node(2), Place::Qnetd])?;
+    watch_for_split_brain(cluster)?;
+    ensure!(report.contains("is valid"), "{report}");
+    wait_until_serving(cluster, 2)
+}
 
 fn weighted(stage: &Stage<'_>, device_votes: u32) -> Result<Outcome> {
     let device = Device {

@@ -1,0 +1,190 @@
+//! Compares the running votequorum with a corosync.conf that has a quorum device.
+//!
+//! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
+
+use super::conf::START_DEVICE;
+use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER};
+use libqdevice::report::QuorumView;
+use libqdevice::report::checks::Finding;
+
+/// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if the daemon has said it.
+pub(super) fn check(
+    conf: &CorosyncConf,
+    view: &QuorumView,
+    loaded_nodes: Option<usize>,
+) -> Vec<Finding> {
+    let findings = [
+        check_excluding_keys(conf, view),
+        check_wait_for_all(conf, view),
+        check_votes(conf, view, loaded_nodes),
+    ];
+    findings.into_iter().flatten().collect()
+}
+
+/// Returns the keys that corosync has read at its start, and that exclude a quorum device.
+pub(super) fn excluding_keys(view: &QuorumView) -> Vec<&'static str> {
+    let keys = EXCLUDED_UNTIL_RESTART.into_iter();
+    keys.filter(|key| runs_with(view, key)).collect()
+}
+
+/// Whether votequorum has the flag of a key in section `quorum`.
+fn runs_with(view: &QuorumView, key: &str) -> bool {
+    let flag = key.trim_start_matches("quorum.").replace('_', "-");
+    view.flags.contains(&flag)
+}
+
+fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
+    let mut keys = excluding_keys(view);
+    // A key that is still in the file has a finding of its own.
+    keys.retain(|key| !conf.is_set(key));
+    (!keys.is_empty()).then(|| {
+        Finding::error(
+            format!(
+                "corosync still runs with {} and ignores the quorum device. If only some nodes restart, both halves of the \
+                 cluster can be quorate",
+                keys.join(" and ")
+            ),
+            restart(),
+        )
+    })
+}
+
+fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
+    // two_node implies wait_for_all, and has a finding of its own.
+    if runs_with(view, "quorum.two_node") {
+        return None;
+    }
+    let key = "quorum.wait_for_all";
+    let text = match (conf.is_set(key), runs_with(view, key)) {
+        (true, false) => format!("corosync.conf sets {key}, but corosync runs without it"),
+        (false, true) => {
+            format!("corosync still runs with {key}, which corosync.conf does not set")
+        }
+        (true, true) | (false, false) => return None,
+    };
+    Some(Finding::warning(text, restart()))
+}
+
+fn restart() -> String {
+    format!("corosync reads this only when it starts, so {RESTART_CLUSTER}. {START_DEVICE}")
+}
+
+fn check_votes(
+    conf: &CorosyncConf,
+    view: &QuorumView,
+    loaded_nodes: Option<usize>,
+) -> Option<Finding> {
+    let votes = conf.votes();
+    if view.device_votes == 0 && votes.device_votes() != 0 {
+        return Some(Finding::error(
+            "corosync has not loaded section quorum.device of corosync.conf",
+            "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync there",
+        ));
+    }
+    let mut differences = Vec::new();
+    let nodes = votes.node_count();
+    match loaded_nodes {
+        Some(loaded) if loaded != nodes => {
+            differences.push(format!("{loaded} nodes instead of {nodes}"));
+        }
+        Some(_) | None => {}
+    }
+    let (running, wanted) = (view.device_votes, votes.device_votes());
+    if u64::from(running) != wanted {
+        differences.push(format!("{running} votes of the device instead of {wanted}"));
+    }
+    // votequorum raises the expected votes as nodes join. With tracking it takes them from a file of its own.
+    let least = votes.expected_at_start();
+    let most = least.max(votes.node_votes() + votes.device_votes());
+    let running = u64::from(view.expected_votes);
+    if !(least..=most).contains(&running) && !conf.is_set("quorum.expected_votes_tracking") {
+        differences.push(format!("{running} expected votes instead of {most}"));
+    }
+    (!differences.is_empty()).then(|| {
+        Finding::error(
+            format!(
+                "corosync runs with other votes than corosync.conf gives: {}",
+                differences.join(", ")
+            ),
+            "give every node the same corosync.conf, then run corosync-cfgtool -R",
+        )
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use libqdevice::base::NodeId;
+    use libqdevice::report::checks::{Severity, text};
+    use libqdevice::report::{Heading, Moment};
+
+    /// Returns the state of a votequorum that has loaded the votes of `example.conf`.
+    pub(in crate::doctor) fn running_with(flags: &[&str]) -> QuorumView {
+        QuorumView {
+            heading: Heading::of("qdevice-quorum", Moment(0)),
+            node: NodeId(1),
+            quorate: true,
+            expected_votes: 3,
+            highest_expected: 3,
+            total_votes: 3,
+            quorum: 2,
+            flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
+            nodes: Vec::new(),
+            device_votes: 1,
+            token_ms: None,
+            consensus_ms: None,
+        }
+    }
+
+    fn findings(setting: &str, view: &QuorumView, nodes: usize) -> Vec<Finding> {
+        let text =
+            include_str!("example.conf").replace("device {", &format!("{setting}\ndevice {{"));
+        check(&CorosyncConf::parse(text.as_bytes()), view, Some(nodes))
+    }
+
+    #[test]
+    fn loaded_file_has_no_finding() {
+        let mut view = running_with(&["wait-for-all"]);
+        for expected in [2, 3] {
+            view.expected_votes = expected;
+            assert_eq!(findings("wait_for_all: 1", &view, 2), []);
+        }
+    }
+
+    #[test]
+    fn keys_of_the_start_need_restart_of_corosync() {
+        for (setting, flag, severity) in [
+            ("", "auto-tie-breaker", Severity::Error),
+            ("", "last-man-standing", Severity::Error),
+            ("", "allow-downscale", Severity::Error),
+            ("", "wait-for-all", Severity::Warning),
+            ("wait_for_all: 1", "quorate", Severity::Warning),
+        ] {
+            let found = findings(setting, &running_with(&[flag]), 2);
+            assert_eq!(found[0].severity, severity, "{flag}");
+            assert!(text(&found, "Fix").contains(RESTART_CLUSTER), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn other_votes_need_reload() {
+        for (expected_votes, device_votes, nodes, difference) in [
+            (1, 1, 2, "1 expected votes instead of 3"),
+            (4, 1, 2, "4 expected votes instead of 3"),
+            (3, 2, 2, "2 votes of the device instead of 1"),
+            (3, 0, 2, "has not loaded section quorum.device"),
+            (3, 1, 3, "3 nodes instead of 2"),
+        ] {
+            let view = QuorumView {
+                expected_votes,
+                device_votes,
+                ..running_with(&[])
+            };
+            let found = text(&findings("", &view, nodes), "Fix");
+            assert!(
+                found.contains(difference) && found.contains("cfgtool -R"),
+                "{found}"
+            );
+        }
+    }
+}
