@@ -82,7 +82,7 @@ pub(super) fn ip(node: &NodeReport) -> &str {
     address.rsplit_once(':').map_or(address, |(ip, _)| ip)
 }
 
-pub(super) const RENAME: &str = "if these are two clusters, set another cluster_name in corosync.conf of one of them, and enrol it again";
+pub(super) const RENAME: &str = "if these are two clusters, stop one of them on all its nodes, set another cluster_name in its corosync.conf, and enrol it again";
 
 #[cfg(test)]
 mod tests {
