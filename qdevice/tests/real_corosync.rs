@@ -100,7 +100,7 @@ async fn registers(library: &mut Library) -> RingId {
     let registration = library.register("Qdevice").await.unwrap();
     assert!(matches!(registration.expected_votes, 2 | 3));
     assert!(!registration.has_vote);
-    let (mut ring, mut quorate) = (None, None);
+    let (mut ring, mut quorate, mut running) = (None, None, None);
     while ring.is_none() || quorate.is_none() {
         match library.next_event().await {
             Event::Membership { ring: new, nodes } => {
@@ -114,6 +114,7 @@ async fn registers(library: &mut Library) -> RingId {
                 assert!(nodes.contains(NodeId(1)) && nodes.contains(NodeId(0)));
                 quorate = Some(new);
             }
+            Event::Votequorum(new) => running = Some(new),
             Event::ExpectedVotes(votes) => assert!(votes == 2 || votes == 3),
             event @ (Event::Group(_)
             | Event::Announced { .. }
@@ -122,6 +123,8 @@ async fn registers(library: &mut Library) -> RingId {
         }
     }
     assert_eq!(quorate, Some(Quorate::No));
+    let running = running.expect("the state comes before the notifications");
+    assert_eq!((running.quorum, running.device_votes), (2, 1));
     ring.unwrap()
 }
 
@@ -263,6 +266,7 @@ async fn loses_both_services(library: &mut Library) {
             Event::Lost(service) => lost.push(service),
             Event::Membership { .. }
             | Event::Quorum { .. }
+            | Event::Votequorum(_)
             | Event::ExpectedVotes(_)
             | Event::Group(_)
             | Event::Announced { .. }

@@ -1,4 +1,6 @@
-use super::{ClusterConfig, ConfigFault, LeftVote, LinkFault, Notice, StoredAgreement};
+use super::{
+    ClusterConfig, ConfigFault, LeftVote, LinkFault, Notice, RunningVotes, StoredAgreement,
+};
 use crate::base::{Heuristics, Millis, NodeId, NodeList, Quorate, RingId};
 use crate::vote::VoteFacts;
 use crate::wire::{Malformed, Message, SendFault};
@@ -52,7 +54,15 @@ pub enum Link {
 
 /// Event of the local corosync, from libvotequorum, libcmap and libcpg.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "events are not stored, and a box would change a released variant"
+)]
 pub enum Corosync {
+    /// State of votequorum. Read it after every notification, and report it before that notification.
+    ///
+    /// A node that never gets this event assumes that `wait_for_all` is off.
+    Votequorum(RunningVotes),
     /// corosync is forming a new membership. It waits until this node calls
     /// `votequorum_qdevice_poll` with the new ring id.
     Membership { ring: RingId, nodes: NodeList },

@@ -1,5 +1,5 @@
-use super::ClientConfig;
-use crate::base::{NodeList, Quorate, RingId};
+use super::RunningVotes;
+use crate::base::{ConfiguredVotes, NodeList, Quorate, RingId};
 
 /// Last state reported by votequorum.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -12,7 +12,7 @@ pub(super) struct Membership {
     pub(super) quorate: Quorate,
     /// All nodes known to votequorum, including the device.
     pub(super) quorum_nodes: NodeList,
-    pub(super) expected_votes: u32,
+    pub(super) running: RunningVotes,
 }
 
 impl Membership {
@@ -22,45 +22,46 @@ impl Membership {
     }
 
     /// Whether the members need the vote of the device to be quorate.
-    pub(super) fn needs_device(&self, config: &ClientConfig) -> bool {
-        let votes = |node| u64::from(config.node_votes.get(&node).copied().unwrap_or(1));
-        self.nodes.ids().map(votes).sum::<u64>() * 2 <= u64::from(self.expected_votes)
+    pub(super) fn needs_device(&self, votes: &ConfiguredVotes) -> bool {
+        votes.votes_of(self.nodes.ids()) < self.quorum()
     }
 
-    /// Whether all configured nodes are members, and the partition is quorate without the device's
-    /// vote.
-    pub(super) fn is_quorate_without_device(&self, config: &ClientConfig) -> bool {
-        let expected = self.expected_votes;
-        // The default of `quorum.device.votes` is one less than the number of nodes.
-        let device = config
-            .device_votes
-            .unwrap_or(expected.saturating_sub(1) / 2);
-        !self.forming
-            && self.quorate == Quorate::Yes
-            && expected.saturating_sub(device) > expected / 2
-            && config
-                .nodes
-                .ids()
-                .all(|node| self.nodes.ids().any(|member| member == node))
+    /// Returns the votes that a partition needs.
+    fn quorum(&self) -> u64 {
+        let majority = self.running.expected_votes / 2 + 1;
+        u64::from(majority.max(self.running.quorum))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::config::tests::cmap;
-    use crate::client::{CmapValue, QdeviceSettings};
+    use crate::base::NodeId;
+
+    fn alone(node: u32, expected_votes: u32, quorum: u32) -> Membership {
+        Membership {
+            nodes: NodeList::of_ids([node]),
+            running: RunningVotes {
+                expected_votes,
+                quorum,
+                ..RunningVotes::default()
+            },
+            ..Membership::default()
+        }
+    }
+
+    fn heavy_first_node() -> ConfiguredVotes {
+        ConfiguredVotes::new([(NodeId(1), 3), (NodeId(2), 1)].into(), Some(1), None)
+    }
 
     #[test]
     fn members_count_with_their_votes() {
-        let heavy = cmap(&[("nodelist.node.0.quorum_votes", Some(CmapValue::U32(3)))]);
-        let config = ClientConfig::from_cmap(&heavy, &QdeviceSettings::default()).unwrap();
-        let alone = |node| Membership {
-            nodes: NodeList::of_ids([node]),
-            expected_votes: 5,
-            ..Membership::default()
-        };
-        assert!(!alone(1).needs_device(&config));
-        assert!(alone(2).needs_device(&config));
+        assert!(!alone(1, 5, 3).needs_device(&heavy_first_node()));
+        assert!(alone(2, 5, 3).needs_device(&heavy_first_node()));
+    }
+
+    #[test]
+    fn running_quorum_counts_if_it_is_higher() {
+        assert!(alone(1, 5, 4).needs_device(&heavy_first_node()));
     }
 }

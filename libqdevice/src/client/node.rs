@@ -12,6 +12,7 @@ use super::membership::Membership;
 use super::notice::Notice;
 use super::observer::{Observer, View};
 use super::reason::Reason;
+use super::running_votes::RunningVotes;
 use super::turn::{Actions, Local, Turn};
 use super::voter::Voter;
 use crate::base::{Diagnostic, NodeList, Quorate, RingId, Time, Vote};
@@ -80,12 +81,16 @@ impl Node {
         };
         let servers = Servers::new(configs.iter().zip(0..).map(link).collect());
         let membership = Membership {
-            expected_votes: start.expected_votes,
+            running: RunningVotes {
+                expected_votes: start.expected_votes,
+                ..RunningVotes::default()
+            },
             ..Membership::default()
         };
         Ok(Self {
             local: Local {
                 config: configs.swap_remove(0),
+                votes: config.configured_votes(),
                 membership,
                 run: seed,
                 agreed: None,
@@ -326,6 +331,7 @@ impl Node {
             config, membership, ..
         } = &mut self.local;
         match event {
+            Corosync::Votequorum(running) => membership.running = running,
             Corosync::Membership { ring, nodes } => self.on_membership(now, ring, nodes, actions),
             Corosync::Quorum { quorate, nodes } => {
                 let is_lost = (membership.quorate, quorate) == (Quorate::Yes, Quorate::No);
@@ -337,7 +343,7 @@ impl Node {
             }
             Corosync::ExpectedVotes { votes, facts } => {
                 let checked = config.strategy.check_votes(&config.nodes, &facts);
-                membership.expected_votes = votes;
+                membership.running.expected_votes = votes;
                 self.servers.each(
                     &mut Turn::new(now, &self.local, actions),
                     ServerLink::lengthen_heartbeat,
@@ -429,6 +435,7 @@ impl Node {
         let notices = config.reload(new).into_iter().chain(restart_needed);
         actions.extend(notices.map(|notice| (0, Action::Tell(notice))));
         let has_new_commands = commands != config.heuristics.commands;
+        self.local.votes = config.configured_votes();
         let turn = &mut Turn::new(now, &self.local, actions);
         (self.servers).each(turn, |link, turn| link.on_reload(has_new_nodes, turn));
         let outcome = self.heuristics.on_reload(has_new_commands, turn);

@@ -4,13 +4,15 @@ use super::config::ClientConfig;
 use super::event::Action;
 use super::membership::Membership;
 use super::notice::Notice;
-use crate::base::{Millis, Time, Vote};
+use crate::base::{ConfiguredVotes, Millis, Quorate, Time, Vote};
 use crate::wire::Message;
 
 /// Facts about this node that its links, arbiters and voter read. Only the node changes them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Local {
     pub(super) config: ClientConfig,
+    /// Votes in `config`.
+    pub(super) votes: ConfiguredVotes,
     pub(super) membership: Membership,
     /// Random number of this process.
     pub(super) run: u64,
@@ -33,7 +35,23 @@ impl Local {
     /// Whether the algorithm lets this node keep its vote without a server.
     pub(super) fn keeps_vote(&self) -> bool {
         let (strategy, quorate) = (self.config.strategy, self.membership.quorate);
-        strategy.vote_when_disconnected(quorate, self.config.wait_for_all) == Vote::NoChange
+        let wait_for_all = self.membership.running.wait_for_all;
+        strategy.vote_when_disconnected(quorate, wait_for_all) == Vote::NoChange
+    }
+
+    /// Whether the members need the vote of the device to be quorate.
+    pub(super) fn needs_device(&self) -> bool {
+        self.membership.needs_device(&self.votes)
+    }
+
+    /// Whether all configured nodes are members, and the partition is quorate without the device's vote.
+    pub(super) fn is_quorate_without_device(&self) -> bool {
+        let membership = &self.membership;
+        let mut configured = self.config.nodes.ids();
+        !membership.forming
+            && membership.quorate == Quorate::Yes
+            && !self.needs_device()
+            && configured.all(|node| membership.nodes.contains(node))
     }
 }
 

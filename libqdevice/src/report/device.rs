@@ -33,6 +33,9 @@ pub struct DeviceReport {
     /// Nodes known to votequorum.
     pub quorum_nodes: Vec<QuorumNode>,
     pub expected_votes: u32,
+    /// Keys of corosync.conf whose values this node's corosync applies only at its next start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaits_corosync_restart: Vec<String>,
     pub server: ServerChoice,
     pub link: LinkReport,
     pub cast: CastReport,

@@ -60,6 +60,8 @@ words! {
         ArbiterMissing = "arbiter-missing";
         /// The heuristics of this node fail.
         HeuristicsFail = "heuristics-fail";
+        /// corosync.conf has a value that corosync applies only at its next start.
+        RestartCorosync = "restart-corosync";
         _ => Unknown;
     }
 }

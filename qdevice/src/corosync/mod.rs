@@ -13,7 +13,7 @@ pub use library::Library;
 
 use ffi::{ConnectFault, LoadFault};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
-use libqdevice::client::{CmapSnapshot, VoteFacts};
+use libqdevice::client::{CmapSnapshot, RunningVotes, VoteFacts};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
@@ -100,6 +100,8 @@ pub struct Poll {
 /// Event reported by corosync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
+    /// State of votequorum. It is read after each notification, and reported before it.
+    Votequorum(RunningVotes),
     /// A new membership is being formed. votequorum waits for the device's vote.
     Membership {
         ring: RingId,

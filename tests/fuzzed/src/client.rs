@@ -7,7 +7,8 @@ use libqdevice::base::{
 };
 use libqdevice::client::{
     Action, CastFault, ClientConfig, CmapSnapshot, CmapValue, Corosync, Event, Link, LinkFault,
-    Node, PROCESS_GROUP, QdeviceSettings, StartFacts, StoredAgreement, device_report, servers_text,
+    Node, PROCESS_GROUP, QdeviceSettings, RunningVotes, StartFacts, StoredAgreement, device_report,
+    servers_text,
 };
 use libqdevice::report::{Heading, Moment};
 use libqdevice::wire::{
@@ -151,6 +152,12 @@ impl Session {
             }
             1 => {
                 let votes = input.int_in_range(0..=6)?;
+                self.feed(Event::Corosync(Corosync::Votequorum(RunningVotes {
+                    expected_votes: votes,
+                    quorum: votes / 2 + 1,
+                    device_votes: 1,
+                    wait_for_all: self.node.config().wait_for_all,
+                })));
                 Event::Corosync(Corosync::ExpectedVotes {
                     votes,
                     facts: libqdevice::vote::VoteFacts::default(),

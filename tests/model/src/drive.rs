@@ -94,6 +94,8 @@ impl State {
             path.watch = ClientWatch::default();
         }
         node_state.votequorum.register();
+        let running = Corosync::Votequorum(node_state.votequorum.running_votes());
+        self.handle_client_event(node, ClientEvent::Corosync(running))?;
         self.notify_membership(node)?;
         self.notify_quorum(node)
     }

@@ -56,7 +56,8 @@ fn read_status(
                 quorum_status.syncing = true;
             }
             Event::Quorum { .. } => quorum_status.syncing = false,
-            Event::ExpectedVotes(_)
+            Event::Votequorum(_)
+            | Event::ExpectedVotes(_)
             | Event::Config(_)
             | Event::Group(_)
             | Event::Announced { .. }

@@ -55,6 +55,8 @@ impl World {
         node_state.device.has_cast = false;
         node_state.votequorum.register();
         let ring = node_state.votequorum.ring;
+        let running = node_state.votequorum.running_votes();
+        self.notify(node, Corosync::Votequorum(running));
         self.notify_membership(node, ring);
         self.notify_quorum(node);
         self.update_group(node);

@@ -37,10 +37,11 @@ pub struct CmapSnapshot {
 
 impl CmapSnapshot {
     /// Prefixes of the keys that the client reads.
-    pub const PREFIXES: [&str; 9] = [
+    pub const PREFIXES: [&str; 10] = [
         "logging.",
         "nodelist.",
         "quorum.device.",
+        "quorum.expected_votes",
         "quorum.wait_for_all",
         "runtime.config.totem.consensus",
         "runtime.config.totem.token",

@@ -21,8 +21,8 @@ pub use start_keys::StartKeys;
 
 use super::notice::Notice;
 use crate::base::{
-    AboutNode, Algorithm, ClusterName, KeepActivePartition, Millis, NodeId, NodeList, NodeNames,
-    TieBreaker, TlsSupport, vote_times,
+    AboutNode, Algorithm, ClusterName, ConfiguredVotes, KeepActivePartition, Millis, NodeId,
+    NodeList, NodeNames, TieBreaker, TlsSupport, vote_times,
 };
 use crate::settings::{bool_word, number};
 use crate::vote::{Strategy, WaitForAll};
@@ -41,6 +41,8 @@ pub struct ClientConfig {
     pub sync_timeout: Millis,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
+    /// `quorum.expected_votes`, if a starting corosync uses it.
+    pub expected_votes: Option<u32>,
     /// TLS mode: `quorum.device.net.tls`.
     pub tls: TlsSupport,
     /// Name or address of the server.
@@ -53,7 +55,7 @@ pub struct ClientConfig {
     pub cluster_name: ClusterName,
     /// Part of the decision algorithm that runs on the node.
     pub strategy: Strategy,
-    /// Value of `quorum.wait_for_all` when the daemon started.
+    /// `quorum.wait_for_all`, which applies from the next start of corosync. See [`RunningVotes`](super::RunningVotes).
     pub wait_for_all: WaitForAll,
     pub tie_breaker: TieBreaker,
     pub keep_active_partition: KeepActivePartition,
@@ -94,6 +96,12 @@ pub struct ClusterConfig {
     pub names: NodeNames,
     /// Votes of these nodes. A missing one has one vote.
     pub node_votes: BTreeMap<NodeId, u32>,
+    /// Votes of the device: `quorum.device.votes`.
+    pub device_votes: Option<u32>,
+    /// `quorum.expected_votes`, if a starting corosync uses it.
+    pub expected_votes: Option<u32>,
+    /// `quorum.wait_for_all`, which applies from the next start of corosync.
+    pub wait_for_all: WaitForAll,
     pub about: AboutNode,
     /// Poll timeouts, or the reason why they are invalid.
     pub timeouts: Result<PollTimeouts, ConfigFault>,
@@ -166,7 +174,8 @@ impl ClientConfig {
             connect_timeout: connect_timeout(cmap, settings)?.unwrap_or(heartbeat),
             addresses: addresses(cmap)?,
             keep_active_partition: keep_active_partition(cmap)?,
-            device_votes: cmap.u32("quorum.device.votes"),
+            device_votes: cmap.u32(DEVICE_VOTES),
+            expected_votes: expected_votes(cmap),
             heartbeat,
             short_heartbeat: short_heartbeat(cmap, timeouts, settings)
                 .filter(|short| *short < heartbeat),
@@ -194,6 +203,9 @@ impl ClientConfig {
             (self.nodes, self.about) = (new.nodes, new.about);
         }
         self.node_votes = new.node_votes;
+        self.device_votes = new.device_votes;
+        self.expected_votes = new.expected_votes;
+        self.wait_for_all = new.wait_for_all;
         // The server learns them with the next connection.
         self.names.update(&new.names);
         if let Ok(timeouts) = new.timeouts {
@@ -214,6 +226,13 @@ impl ClientConfig {
             (Err(fault), _) => notices.extend([Notice::ConfigRefused(fault), Notice::TimeoutsKept]),
         }
         notices
+    }
+
+    /// Returns the votes of the configured nodes and of the device.
+    pub fn configured_votes(&self) -> ConfiguredVotes {
+        let votes = |node| (node, self.node_votes.get(&node).copied().unwrap_or(1));
+        let node_votes = self.nodes.ids().map(votes).collect();
+        ConfiguredVotes::new(node_votes, self.device_votes, self.expected_votes)
     }
 
     /// Returns one configuration for each server, in the order of `host` and `more_hosts`.
@@ -270,6 +289,9 @@ impl ClusterConfig {
             nodes: configured_nodes(cmap)?,
             names: node_names(cmap),
             node_votes: node_votes(cmap),
+            device_votes: cmap.u32(DEVICE_VOTES),
+            expected_votes: expected_votes(cmap),
+            wait_for_all: wait_for_all(cmap),
             about: about_node(cmap),
             timeouts,
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
@@ -385,6 +407,14 @@ fn strategy(cmap: &CmapSnapshot, settings: &QdeviceSettings) -> Result<Strategy,
     Ok(Strategy::of(algorithm))
 }
 
+/// Reads `quorum.expected_votes`. With `expected_votes_tracking`, corosync ignores the key.
+fn expected_votes(cmap: &CmapSnapshot) -> Option<u32> {
+    match cmap.u8("quorum.expected_votes_tracking") {
+        None | Some(0) => cmap.u32("quorum.expected_votes"),
+        Some(_) => None,
+    }
+}
+
 /// Reads `quorum.wait_for_all`. As in C, only an 8-bit number other than 0 means `Yes`.
 fn wait_for_all(cmap: &CmapSnapshot) -> WaitForAll {
     match cmap.u8("quorum.wait_for_all") {
@@ -457,6 +487,7 @@ fn keep_active_partition(cmap: &CmapSnapshot) -> Result<KeepActivePartition, Con
 }
 
 const MODEL: &str = "quorum.device.model";
+const DEVICE_VOTES: &str = "quorum.device.votes";
 const HOST: &str = "quorum.device.net.host";
 const DEFAULT_PORT: u16 = 5403;
 const MIN_TIMEOUT: Millis = Millis(4);

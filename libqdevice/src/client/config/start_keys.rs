@@ -31,26 +31,12 @@ impl StartKeys {
 }
 
 /// Prefixes of the keys that the daemon reads only at start.
-const KEY_PREFIXES: [&str; 5] = [
-    MODEL,
-    VOTES,
-    "quorum.device.net.",
-    WAIT_FOR_ALL,
-    "totem.cluster_name",
-];
+const KEY_PREFIXES: [&str; 4] = [MODEL, VOTES, "quorum.device.net.", "totem.cluster_name"];
 
 const MODEL: &str = "quorum.device.model";
 const VOTES: &str = "quorum.device.votes";
-const WAIT_FOR_ALL: &str = "quorum.wait_for_all";
 
-/// Whether a change of this key needs a restart of the daemon.
-///
-/// The daemon uses `quorum.device.votes` only with ffsplit, and `quorum.wait_for_all` only with
-/// lms. With other algorithms, only corosync uses these keys, and applies changes at once.
+/// Whether a change of this key needs a restart of the daemon. Only ffsplit checks `quorum.device.votes` at its start.
 fn needs_restart(key: &str, algorithm: Algorithm) -> bool {
-    match key {
-        VOTES => algorithm == Algorithm::FfSplit,
-        WAIT_FOR_ALL => algorithm == Algorithm::Lms,
-        _ => true,
-    }
+    key != VOTES || algorithm == Algorithm::FfSplit
 }

@@ -129,7 +129,7 @@ impl Grant {
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
             State::Granted { kept } => {
                 let lease = kept.or(session).filter(|_| !local.keeps_vote());
-                let needs_device = local.membership.needs_device(&local.config);
+                let needs_device = local.needs_device();
                 // A short lease is enough for a partition that is quorate without the vote. It must also do if the connected
                 // server allows no longer one.
                 let limit = lease.and_then(|lease| {
@@ -256,7 +256,7 @@ impl Grant {
         if self.kept_lease().is_none() {
             return;
         }
-        if config.wait_for_all == WaitForAll::Yes && !membership.needs_device(config) {
+        if membership.running.wait_for_all == WaitForAll::Yes && !turn.local.needs_device() {
             // The members are quorate without this vote. But if one of them is just dying, a vote against ends the quorum.
             self.wait_until(turn.now.after(config.cast_interval), turn);
         } else {
@@ -318,8 +318,8 @@ fn patience(lease: Option<Lease>, turn: &Turn<'_>) -> Option<Time> {
     let Local {
         config, membership, ..
     } = turn.local;
-    let is_at_stake = membership.quorate == Quorate::Yes && membership.needs_device(config);
-    let waits = config.wait_for_all == WaitForAll::Yes;
+    let is_at_stake = membership.quorate == Quorate::Yes && turn.local.needs_device();
+    let waits = membership.running.wait_for_all == WaitForAll::Yes;
     let next_poll = waits.then(|| turn.now.after(config.cast_interval));
     let end = lease.map(|lease| lease.end()).max(next_poll);
     end.filter(|end| is_at_stake && *end > turn.now)

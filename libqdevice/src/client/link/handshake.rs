@@ -149,12 +149,14 @@ impl Handshake {
             membership,
             run,
             agreed,
+            ..
         } = turn.local;
         let (ring, relay) = (membership.ring(), agreed.map(|_| MsgType::Relay));
         let messages = MsgType::upstream().chain(relay).map(MsgType::number);
         // With `wait_for_all`, a node may keep its vote for longer than its lease.
         let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
-            && config.wait_for_all == WaitForAll::No;
+            && config.wait_for_all == WaitForAll::No
+            && membership.running.wait_for_all == WaitForAll::No;
         turn.send(Message::Init(Init {
             seq: Some(self.seq.next()),
             supported_messages: Some(messages.collect()),

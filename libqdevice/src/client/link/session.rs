@@ -222,7 +222,7 @@ impl Session {
         let config = &turn.local.config;
         let may_shorten = self.running_since.is_some()
             && self.lease.may_shorten()
-            && turn.local.membership.is_quorate_without_device(config);
+            && turn.local.is_quorate_without_device();
         // A reload may have ended the short heartbeat.
         let wanted = config.short_heartbeat.unwrap_or(config.heartbeat);
         if may_shorten && round_trip <= u64::from(wanted.0) / 4 {
@@ -236,7 +236,7 @@ impl Session {
     /// Call this before reporting a membership, because the server uses the heartbeat for its decision.
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
         let config = &turn.local.config;
-        if !turn.local.membership.is_quorate_without_device(config) {
+        if !turn.local.is_quorate_without_device() {
             self.announce(config.heartbeat, turn);
         }
     }

@@ -64,7 +64,8 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         membership: membership.nodes.ids().collect(),
         quorate: membership.quorate == Quorate::Yes,
         quorum_nodes: voters.collect(),
-        expected_votes: membership.expected_votes,
+        expected_votes: membership.running.expected_votes,
+        awaits_corosync_restart: awaits_corosync_restart(&view),
         server: server_choice(config, link),
         link: link_report(link, wall),
         cast: cast_report(&view, wall),
@@ -82,6 +83,16 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         history: changes.collect(),
+    }
+}
+
+/// Returns the keys whose values in corosync.conf differ from those of the running votequorum.
+fn awaits_corosync_restart(view: &View<'_>) -> Vec<String> {
+    let running = view.local.membership.running;
+    if running.wait_for_all == view.local.config.wait_for_all {
+        Vec::new()
+    } else {
+        vec!["quorum.wait_for_all".to_owned()]
     }
 }
 

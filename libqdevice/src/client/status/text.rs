@@ -158,7 +158,11 @@ impl Report<'_> {
                 writeln!(out, "    {index}\tNode ID = {}, State = {state}", node.id)?;
             }
         }
-        writeln!(out, "Expected votes:\t\t{}", membership.expected_votes)?;
+        writeln!(
+            out,
+            "Expected votes:\t\t{}",
+            membership.running.expected_votes
+        )?;
         match self.view.voter.last_poll() {
             None => writeln!(out, "Last poll call:\t\tNever"),
             Some((at, vote)) => {

@@ -41,9 +41,9 @@ fn vote_is_cast_at_once_and_periodically() {
 fn periodic_poll_restarts_without_lease() {
     let mut bench = Bench::init_sent(ClientConfig {
         strategy: Strategy::of(Algorithm::Lms),
-        wait_for_all: WaitForAll::Yes,
         ..config()
     });
+    bench.start_with(WaitForAll::Yes);
     bench.receive(Message::InitReply(init_reply(2)));
     bench.quorum(Quorate::No);
     bench.receive(vote_info(1, Vote::Ack, RING));
@@ -150,9 +150,9 @@ fn late_ack_is_cast_after_next_echo_reply() {
 fn vote_kept_without_server_never_expires() {
     let mut bench = Bench::init_sent(ClientConfig {
         strategy: Strategy::of(Algorithm::Lms),
-        wait_for_all: WaitForAll::Yes,
         ..config()
     });
+    bench.start_with(WaitForAll::Yes);
     bench.receive(Message::InitReply(init_reply(2)));
     bench.receive(vote_info(1, Vote::Ack, RING));
     bench.wait_with_server(7_000);

@@ -185,9 +185,9 @@ fn server_without_leases_gets_no_goodbye() {
 fn node_that_keeps_vote_sends_no_goodbye() {
     let mut bench = leased(ClientConfig {
         strategy: Strategy::of(Algorithm::Lms),
-        wait_for_all: WaitForAll::Yes,
         ..config()
     });
+    bench.start_with(WaitForAll::Yes);
     bench.wait(11_200);
     let actions = bench.actions();
     assert!(actions.contains(&Action::Disconnect));
@@ -237,8 +237,8 @@ fn ended_client_ignores_events() {
 /// A node that has the vote and uses `algorithm`.
 fn voting_with(algorithm: Algorithm, wait_for_all: WaitForAll) -> Bench {
     let mut bench = Bench::voting();
+    bench.start_with(wait_for_all);
     bench.config_mut().strategy = Strategy::of(algorithm);
-    bench.config_mut().wait_for_all = wait_for_all;
     bench
 }
 

@@ -5,9 +5,11 @@ use crate::client::config::tests::cmap;
 use crate::client::link::ServerLink;
 use crate::client::{
     Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
-    LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, StartFacts, StartKeys,
+    LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, RunningVotes, StartFacts,
+    StartKeys,
 };
 use crate::report::ConnectionState;
+use crate::vote::WaitForAll;
 use crate::wire::{
     Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain, PreInitReply, VoteReply,
 };
@@ -38,6 +40,9 @@ pub(in crate::client) fn cluster_config() -> ClusterConfig {
         nodes: config.nodes,
         names: config.names,
         node_votes: config.node_votes,
+        device_votes: config.device_votes,
+        expected_votes: config.expected_votes,
+        wait_for_all: config.wait_for_all,
         about: config.about,
         timeouts: Ok(PollTimeouts {
             normal: config.timeout,
@@ -133,6 +138,16 @@ pub(in crate::client) fn node(config: ClientConfig, start: StartFacts, seed: u64
         ..start
     };
     Node::new(config, start, |_| last_server, seed).unwrap()
+}
+
+/// Returns the state of votequorum in a cluster with two nodes and the device.
+pub(in crate::client) const fn running_votes(wait_for_all: WaitForAll) -> RunningVotes {
+    RunningVotes {
+        expected_votes: 3,
+        quorum: 2,
+        device_votes: 1,
+        wait_for_all,
+    }
 }
 
 /// Returns [`config`] with these servers.
@@ -274,6 +289,12 @@ impl Bench {
             quorate,
             nodes: quorum_nodes(),
         });
+    }
+
+    /// Reports that votequorum has started with this `wait_for_all`, which is also in corosync.conf.
+    pub(in crate::client) fn start_with(&mut self, wait_for_all: WaitForAll) {
+        self.config_mut().wait_for_all = wait_for_all;
+        self.corosync(Corosync::Votequorum(running_votes(wait_for_all)));
     }
 
     /// Replies to an echo request.

@@ -13,6 +13,7 @@ mod kept_vote;
 mod membership;
 mod properties;
 mod reload;
+mod running_votes;
 mod servers;
 mod session;
 

@@ -11,7 +11,6 @@ use crate::wire::{Message, NodeListKind};
 
 const MODEL: &str = "quorum.device.model";
 const VOTES: &str = "quorum.device.votes";
-const WAIT_FOR_ALL: &str = "quorum.wait_for_all";
 
 fn reload(bench: &mut Bench, config: ClusterConfig) {
     let facts = VoteFacts::default();
@@ -138,7 +137,6 @@ fn changes_that_need_restart_are_logged_once() {
 fn key_of_other_algorithm_needs_no_restart() {
     for (algorithm, key) in [
         (Algorithm::FfSplit, VOTES),
-        (Algorithm::Lms, WAIT_FOR_ALL),
         (Algorithm::FfSplit, MODEL),
         (Algorithm::TwoNodeLms, "totem.cluster_name"),
     ] {
@@ -147,7 +145,7 @@ fn key_of_other_algorithm_needs_no_restart() {
             bench.config_mut().strategy = Strategy::of(one);
             reload(&mut bench, with_keys(&[(key, "x")]));
             let is_logged = !bench.notices().is_empty();
-            let for_all = ![VOTES, WAIT_FOR_ALL].contains(&key);
+            let for_all = key != VOTES;
             assert_eq!(is_logged, for_all || one == algorithm, "{key} {one:?}");
         }
     }
@@ -156,6 +154,7 @@ fn key_of_other_algorithm_needs_no_restart() {
 #[test]
 fn other_keys_need_no_restart() {
     let keys = [
+        ("quorum.wait_for_all", "1"),
         ("quorum.device.timeout", "1"),
         ("quorum.device.heuristics.mode", "on"),
         ("totem.token", "1"),

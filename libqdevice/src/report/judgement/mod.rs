@@ -26,6 +26,7 @@ pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
         Case::node_missing,
         Case::arbiter_missing,
         Case::heuristics_fail,
+        Case::restart_corosync,
     ];
     let found = rules.iter().find_map(|rule| rule(&case));
     let (state, mut finding) = found.unwrap_or_else(|| case.healthy());
@@ -291,6 +292,19 @@ impl<'a> Case<'a> {
         );
         let fails = self.report.heuristics.latest == Heuristics::Fail;
         fails.then_some((HealthState::HeuristicsFail, finding))
+    }
+
+    fn restart_corosync(&self) -> Problem {
+        let keys = self.report.awaits_corosync_restart.join(", ");
+        if keys.is_empty() {
+            return None;
+        }
+        let finding = Finding::warning(
+            format!("{keys} has changed, but corosync reads it only when it starts"),
+            "while all nodes are up, run systemctl restart corosync corosync-qdevice on one node after the other. \
+             Move its services to another node first",
+        );
+        Some((HealthState::RestartCorosync, finding))
     }
 
     /// Says why the arbiters in corosync.conf do not count yet.

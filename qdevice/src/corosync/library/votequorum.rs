@@ -1,10 +1,11 @@
 use super::thread::Connection;
-use crate::corosync::ffi::{ConnectFault, NamelessDevice, Votequorum};
+use crate::corosync::ffi::{ConnectFault, Info, NamelessDevice, Votequorum};
 use crate::corosync::{
     CsError, Event, LeaveFault, MasterWins, Poll, RegisterFault, Registration, Service,
 };
 use libqdevice::base::NodeId;
-use libqdevice::client::{NodeVotes, VoteFacts};
+use libqdevice::client::{NodeVotes, RunningVotes, VoteFacts};
+use libqdevice::vote::WaitForAll;
 use std::ffi::{CStr, CString};
 use std::os::fd::BorrowedFd;
 use tokio::sync::mpsc::UnboundedSender;
@@ -31,19 +32,44 @@ impl Connection for VotequorumClient {
     }
 
     fn dispatch(&mut self) {
-        if let Ok(events) = self.connected().and_then(Votequorum::dispatch) {
-            for event in events {
-                self.report(event);
-            }
-        } else {
+        let notified = self.connected().and_then(Votequorum::dispatch);
+        let Ok(mut events) = notified else {
             self.connection = None;
-            self.report(Event::Lost(Service::Votequorum));
+            return self.report(Event::Lost(Service::Votequorum));
+        };
+        // A failure means that the connection is lost, which the next dispatch reports.
+        if let Ok(info) = self.connected().and_then(|it| it.info(NodeId(0))) {
+            for event in &mut events {
+                // The expected votes may have changed again, without a notification.
+                if let Event::ExpectedVotes(votes) = event {
+                    *votes = info.expected_votes;
+                }
+            }
+            self.report(Event::Votequorum(running_votes(&info)));
+        }
+        for event in events {
+            self.report(event);
         }
     }
 }
 
 /// Flag of a node whose device votes for its partition. [C: votequorum.h, `VOTEQUORUM_INFO_QDEVICE_CAST_VOTE`]
 const DEVICE_CASTS_VOTE: u32 = 256;
+
+/// Flag of a votequorum that has started with `wait_for_all`. [C: votequorum.h, `VOTEQUORUM_INFO_WAIT_FOR_ALL`]
+const WAIT_FOR_ALL: u32 = 4;
+
+const fn running_votes(info: &Info) -> RunningVotes {
+    RunningVotes {
+        expected_votes: info.expected_votes,
+        quorum: info.quorum,
+        device_votes: info.qdevice_votes,
+        wait_for_all: match info.flags & WAIT_FOR_ALL {
+            0 => WaitForAll::No,
+            _ => WaitForAll::Yes,
+        },
+    }
+}
 
 impl VotequorumClient {
     pub(super) fn new(events: UnboundedSender<Event>) -> Self {
