@@ -47,6 +47,8 @@ words! {
         Overslept = "overslept", "this process was suspended for longer than the server waits";
         /// Half of the servers or fewer back the node.
         TooFewServers = "too-few-servers", "half of the servers or fewer back this node";
+        /// The node casts no vote, because the nodes outside its partition could be quorate without it.
+        AbsentQuorate = "absent-quorate", "the absent nodes could be quorate without the vote";
         /// The daemon of the node was asked to stop.
         Shutdown = "shutdown", "the daemon is shutting down";
         /// The daemon of the node stops because of an error.

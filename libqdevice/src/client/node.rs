@@ -424,6 +424,7 @@ impl Node {
         facts: &VoteFacts,
         actions: &mut Actions,
     ) -> Result<(), Reason> {
+        let withheld_vote = self.local.withholds_vote();
         let config = &mut self.local.config;
         let has_new_nodes = !same_nodes(&config.nodes, &new.nodes);
         let votes = config.strategy.check_votes(&new.nodes, facts);
@@ -437,7 +438,11 @@ impl Node {
         let has_new_commands = commands != config.heuristics.commands;
         self.local.votes = config.configured_votes();
         let turn = &mut Turn::new(now, &self.local, actions);
-        (self.servers).each(turn, |link, turn| link.on_reload(has_new_nodes, turn));
+        self.servers
+            .each(turn, |link, turn| link.on_reload(has_new_nodes, turn));
+        if withheld_vote != self.local.withholds_vote() {
+            self.servers.each(turn, ServerLink::on_withholding_changed);
+        }
         let outcome = self.heuristics.on_reload(has_new_commands, turn);
         report(outcome, &mut self.servers, turn);
         Ok(())

@@ -39,6 +39,15 @@ impl Local {
         strategy.vote_when_disconnected(quorate, wait_for_all) == Vote::NoChange
     }
 
+    /// Whether this node must not cast the vote, because the absent nodes could be quorate without it.
+    ///
+    /// No server can prevent their quorum. They may have restarted, and then expect fewer votes than this node.
+    pub(super) fn withholds_vote(&self) -> bool {
+        let members = &self.membership.nodes;
+        self.membership.ring.is_some()
+            && self.votes.are_absent_quorate(|node| members.contains(node))
+    }
+
     /// Whether the members need the vote of the device to be quorate.
     pub(super) fn needs_device(&self) -> bool {
         self.membership.needs_device(&self.votes)

@@ -1,5 +1,7 @@
-use crate::base::{Algorithm, Heuristics, KeepActivePartition, NodeId, NodeList, RingId, Vote};
-use crate::report::{DeviceReport, QuorumView, SingleFailure};
+use crate::base::{
+    Algorithm, ConfiguredVotes, Heuristics, KeepActivePartition, NodeId, NodeList, RingId, Vote,
+};
+use crate::report::{ConfiguredNode, DeviceReport, QuorumView, SingleFailure};
 use crate::vote::{Arbiter, Finding, Member, Members, Simulation, VoteState};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +13,8 @@ pub(super) struct Cluster {
     device_votes: u32,
     /// Votes needed for quorum.
     quorum: u32,
+    /// Votes in corosync.conf. `None` if an older daemon runs, which casts every vote that it gets.
+    configured: Option<ConfiguredVotes>,
     /// Number of configured servers.
     servers: usize,
     /// Whether a quorate partition keeps the vote without a server, until its members change.
@@ -108,12 +112,23 @@ impl State {
 impl Cluster {
     pub(super) fn new(status: &DeviceReport, quorum: &QuorumView, servers: usize) -> Self {
         let is_waiting = quorum.flags.iter().any(|flag| flag == "wait-for-all");
+        let votes: BTreeMap<NodeId, u32> = quorum
+            .nodes
+            .iter()
+            .map(|node| (node.id, node.votes))
+            .collect();
+        let configured = status.expected_votes_at_start.map(|expected| {
+            let of_node =
+                |node: &ConfiguredNode| (node.id, votes.get(&node.id).copied().unwrap_or(1));
+            ConfiguredVotes::new(
+                status.configured.iter().map(of_node).collect(),
+                Some(quorum.device_votes),
+                u32::try_from(expected).ok(),
+            )
+        });
         Self {
-            votes: quorum
-                .nodes
-                .iter()
-                .map(|node| (node.id, node.votes))
-                .collect(),
+            votes,
+            configured,
             device_votes: quorum.device_votes,
             quorum: quorum.quorum,
             servers,
@@ -158,9 +173,12 @@ impl Cluster {
         for part in &state.parts {
             let known = part.iter().map(|node| self.votes.get(node));
             let votes: u32 = known.map(|votes| votes.copied().unwrap_or(1)).sum();
+            let is_withheld = self.configured.as_ref().is_some_and(|configured| {
+                configured.are_absent_quorate(|node| part.contains(&node))
+            });
             // Each node counts the vote of its own device.
             quorate.extend(part.iter().copied().filter(|node| {
-                let is_backed = backed.contains(node);
+                let is_backed = backed.contains(node) && !is_withheld;
                 votes + if is_backed { self.device_votes } else { 0 } >= self.quorum
             }));
         }

@@ -136,6 +136,19 @@ fn lms_and_wait_for_all_need_no_arbiter() {
 }
 
 #[test]
+fn withheld_vote_saves_no_partition() {
+    let mut sample = Sample::new(2, "lms", &["a"]);
+    sample.quorum["nodes"][0]["votes"] = json!(2);
+    sample.quorum["nodes"][1]["votes"] = json!(3);
+    sample.quorum["device_votes"] = json!(2);
+    sample.quorum["quorum"] = json!(4);
+    sample.status["expected_votes_at_start"] = json!(7);
+    assert!(sample.lines()[1].starts_with("node 2: go on [1]"));
+    sample.status["expected_votes_at_start"] = json!(5);
+    assert!(sample.lines()[1].starts_with("node 2: go on []"));
+}
+
+#[test]
 fn three_arbiters_leave_nothing_to_fear() {
     let sample = Sample::new(4, "lms", &["a", "b", "c"]);
     let expected = [

@@ -33,6 +33,12 @@ pub struct DeviceReport {
     /// Nodes known to votequorum.
     pub quorum_nodes: Vec<QuorumNode>,
     pub expected_votes: u32,
+    /// Expected votes of a corosync that has just started with this node's corosync.conf. Older daemons do not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_votes_at_start: Option<u64>,
+    /// Value of `quorum.expected_votes` that corosync.conf needs. Only while the node casts no vote for lack of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needed_expected_votes: Option<u64>,
     /// Keys of corosync.conf whose values this node's corosync applies only at its next start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaits_corosync_restart: Vec<String>,

@@ -40,6 +40,8 @@ words! {
         OtherName = "other-name";
         /// Two names in corosync.conf lead to the same arbiter.
         NamedTwice = "named-twice";
+        /// This node casts no vote, because corosync.conf lets the absent nodes be quorate without it.
+        UnsafeVotes = "unsafe-votes";
         /// Too few arbiters are connected for the vote.
         NoArbiter = "no-arbiter";
         /// The arbiters in corosync.conf are connected, but the nodes have agreed on others that do not answer.

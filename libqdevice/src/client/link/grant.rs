@@ -124,6 +124,7 @@ impl Grant {
     /// Returns what the vote is worth. `session` is the lease of the connection.
     pub(super) fn backing(&self, session: Option<Lease>, local: &Local) -> Backing {
         match self.state {
+            _ if local.withholds_vote() => Backing::Against,
             _ if self.progress == Progress::Unreported => Backing::Awaited { has_grant: false },
             State::Against => Backing::Against,
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
@@ -291,6 +292,9 @@ impl Grant {
     }
 
     fn set(&mut self, state: State, reason: VoteReason, turn: &mut Turn<'_>) {
+        if matches!(state, State::Granted { .. }) && turn.local.withholds_vote() {
+            return self.revoke(VoteReason::AbsentQuorate, turn);
+        }
         let from = self.vote();
         self.state = state;
         let (to, ring) = (self.vote(), turn.local.membership.ring);

@@ -273,6 +273,14 @@ impl ServerLink {
         }
     }
 
+    /// Handles a reload after which the node withholds the vote, or no longer does so.
+    pub(super) fn on_withholding_changed(&mut self, turn: &mut Turn<'_>) {
+        if turn.local.withholds_vote() {
+            self.grant.revoke(VoteReason::AbsentQuorate, turn);
+        }
+        self.report(turn, Session::repeat_membership);
+    }
+
     /// Reports a change of the cluster to the server. Without a server, the vote does not outlast the change.
     fn report(&mut self, turn: &mut Turn<'_>, send: impl FnOnce(&mut Session, &mut Turn<'_>)) {
         let session = self.connection.session_mut();

@@ -329,6 +329,14 @@ impl Session {
         }));
     }
 
+    /// Reports the same membership again, so that the server repeats its decision.
+    pub(super) fn repeat_membership(&mut self, turn: &mut Turn<'_>) {
+        // A new membership is reported when its heuristics have run.
+        if self.reported == turn.local.membership.ring() {
+            self.report_membership(self.heuristics, None, turn);
+        }
+    }
+
     /// Reports the quorum state and its node list. The list omits the device (node id 0).
     pub(super) fn report_quorum(&mut self, turn: &mut Turn<'_>) {
         let membership = &turn.local.membership;

@@ -7,6 +7,7 @@ use crate::client::config::ClientConfig;
 use crate::client::link::{ServerLink, Session};
 use crate::client::node::Node;
 use crate::client::observer::View;
+use crate::client::turn::Local;
 use crate::report::{
     ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, Heading, LinkFailure,
     LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
@@ -65,6 +66,8 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         quorate: membership.quorate == Quorate::Yes,
         quorum_nodes: voters.collect(),
         expected_votes: membership.running.expected_votes,
+        expected_votes_at_start: Some(view.local.votes.expected_at_start()),
+        needed_expected_votes: needed_expected_votes(view.local),
         awaits_corosync_restart: awaits_corosync_restart(&view),
         server: server_choice(config, link),
         link: link_report(link, wall),
@@ -83,6 +86,18 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         history: changes.collect(),
+    }
+}
+
+/// Returns the expected votes with which the node would not withhold the vote of its servers.
+///
+/// `None` if it does not, or if the algorithm gives this partition no vote anyway.
+fn needed_expected_votes(local: &Local) -> Option<u64> {
+    let (votes, algorithm) = (&local.votes, local.config.strategy.algorithm());
+    if local.withholds_vote() && votes.allows_split_brain(algorithm) {
+        Some(votes.node_votes() + votes.device_votes())
+    } else {
+        None
     }
 }
 

@@ -16,6 +16,7 @@ pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
     let rules = [
         Case::other_name,
         Case::named_twice,
+        Case::unsafe_votes,
         Case::cannot_store,
         Case::vote_not_counted,
         Case::no_arbiter,
@@ -121,6 +122,23 @@ impl<'a> Case<'a> {
              both by that name. Run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
         );
         Some((HealthState::NamedTwice, finding))
+    }
+
+    fn unsafe_votes(&self) -> Problem {
+        let needed = self.report.needed_expected_votes?;
+        let who = self.nodes(&self.absent);
+        let finding = Finding::error(
+            format!(
+                "This node casts no vote, because {who} could be quorate without it: a corosync that has just started \
+                 expects too few votes"
+            ),
+            format!(
+                "{}. When all nodes are up, set expected_votes: {needed} in section quorum of corosync.conf on every \
+                 node, and run corosync-cfgtool -R",
+                self.start_absent()
+            ),
+        );
+        Some((HealthState::UnsafeVotes, finding))
     }
 
     /// A full disk comes first only if a change waits for it, or if everything else works.
