@@ -193,8 +193,10 @@ impl Plan {
             _ => FaultKind::KillServer,
         };
         // Without `wait_for_all`, the quorum returns with the server.
-        let may_coincide = plan.wait_for_all
-            && matches!(kind, FaultKind::KillDevice(_) | FaultKind::RestartServer);
+        // The lease of the short heartbeat does not outlast a restart of the server.
+        let is_within_lease = kind == FaultKind::RestartServer && seed % 3 != 0;
+        let may_coincide =
+            plan.wait_for_all && (matches!(kind, FaultKind::KillDevice(_)) || is_within_lease);
         let (at, duration) = if may_coincide && rng.chance(50) {
             // The nodes are lost meanwhile.
             (lost_at - rng.below(1_000), rng.between(1_000, 2_000))

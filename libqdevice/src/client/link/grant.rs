@@ -1,11 +1,13 @@
 //! The vote of one server: what it has decided, and what remains of that without a connection.
+//!
+//! **Invariant:** a vote that is granted or awaited has one expiry time. That is the end of the session's lease, or
+//! [`Grant::deadline`] if the vote has outlasted its connection. [`Kept::Unleased`] is the only exception.
 
 use super::lease::Lease;
-use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason};
+use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason, vote_times};
 use crate::client::notice::Notice;
 use crate::client::reason::Next;
 use crate::client::turn::{Local, Turn};
-use crate::vote::WaitForAll;
 
 /// Support of one server for this node's vote in the current ring. The voter knows nothing else of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,8 @@ impl Backing {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Grant {
     state: State,
+    /// Limit of a vote from an earlier connection or process, until the server decides again.
+    kept: Option<Kept>,
     progress: Progress,
     /// Reason to log if the vote changes without a connection.
     reason_without_server: Diagnostic<VoteReason>,
@@ -61,13 +65,19 @@ enum State {
         /// `AskLater` or `WaitForReply`.
         word: Vote,
         has_grant: bool,
-        /// Latest time for a vote against if the server is not back. A vote against ends the quorum.
-        until: Option<Time>,
     },
-    Granted {
-        /// Lease from an earlier connection or process, until the server decides again.
-        kept: Option<Lease>,
-    },
+    Granted,
+}
+
+/// Reason why a vote outlasts its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Kept {
+    /// The server gives the vote to no other partition before this lease ends.
+    Leased(Lease),
+    /// votequorum counts the vote of a killed process. The node withdraws it at this time.
+    Inherited { until: Time },
+    /// No other partition can become quorate. [`Local::keeps_vote`] has the proof.
+    Unleased,
 }
 
 /// Progress of the vote for the current membership.
@@ -86,8 +96,8 @@ impl Grant {
             state: State::Awaited {
                 word: Vote::AskLater,
                 has_grant: false,
-                until: None,
             },
+            kept: None,
             progress: Progress::Undecided,
             reason_without_server: Diagnostic::new(VoteReason::NoServer),
         }
@@ -97,27 +107,29 @@ impl Grant {
         match self.state {
             State::Against => Vote::Nack,
             State::Awaited { word, .. } => word,
-            State::Granted { .. } => Vote::Ack,
+            State::Granted => Vote::Ack,
         }
     }
 
     /// Whether the server has given the vote for the current ring.
     pub(super) fn is_granted(&self) -> bool {
-        self.vote() == Vote::Ack && self.progress == Progress::Decided
+        self.state == State::Granted && self.progress == Progress::Decided
     }
 
+    /// Returns the lease of an earlier connection or process, under which the node still casts the vote.
     pub(super) const fn kept_lease(&self) -> Option<Lease> {
-        match self.state {
-            State::Granted { kept } => kept,
-            State::Against | State::Awaited { .. } => None,
+        match (self.state, self.kept) {
+            (State::Granted, Some(Kept::Leased(lease))) => Some(lease),
+            _ => None,
         }
     }
 
     /// Returns when the vote ends unless the server is back. `None` if the cluster does not wait for the server.
     pub(super) fn deadline(&self) -> Option<Time> {
-        match self.state {
-            State::Awaited { until, .. } => until,
-            State::Against | State::Granted { .. } => Some(self.kept_lease()?.end()),
+        match self.kept? {
+            Kept::Leased(lease) => Some(lease.end()),
+            Kept::Inherited { until } => Some(until),
+            Kept::Unleased => None,
         }
     }
 
@@ -128,57 +140,68 @@ impl Grant {
             _ if self.progress == Progress::Unreported => Backing::Awaited { has_grant: false },
             State::Against => Backing::Against,
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
-            State::Granted { kept } => {
-                let lease = kept.or(session).filter(|_| !local.keeps_vote());
-                let needs_device = local.needs_device();
-                // A short lease is enough for a partition that is quorate without the vote. It must also do if the connected
-                // server allows no longer one.
-                let limit = lease.and_then(|lease| {
-                    let must_cover = needs_device && (kept.is_some() || lease.awaits_longer());
-                    lease.limit(local.config.timeout, must_cover)
-                });
-                limit.map_or(Backing::Unleased, |limit| Backing::Leased { limit })
-            }
+            State::Granted if local.keeps_vote() => Backing::Unleased,
+            State::Granted => match self.kept_lease().or(session) {
+                Some(lease) => self.backing_of_lease(lease, local),
+                None => Backing::Against,
+            },
+        }
+    }
+
+    /// Returns until when a lease allows a poll.
+    ///
+    /// A lease that is shorter than the timeout of votequorum is enough for a partition that is quorate without the vote. It
+    /// must also do if the connected server allows no longer one.
+    fn backing_of_lease(&self, lease: Lease, local: &Local) -> Backing {
+        let must_cover = local.needs_device() && (self.kept.is_some() || lease.awaits_longer());
+        match lease.limit(local.config.timeout, must_cover) {
+            Some(limit) => Backing::Leased { limit },
+            None => Backing::Unleased,
         }
     }
 
     /// Applies a vote of the server. Only ACK and NACK replace a kept vote.
     pub(super) fn on_vote(&mut self, vote: Vote, turn: &mut Turn<'_>) {
+        let is_kept = self.state == State::Granted && self.kept.is_some();
         match vote {
-            Vote::Ack => self.set(
-                State::Granted { kept: None },
-                VoteReason::ServerDecision,
-                turn,
-            ),
+            Vote::Ack => self.grant(None, turn),
             Vote::Nack => self.revoke(VoteReason::ServerDecision, turn),
-            Vote::AskLater | Vote::WaitForReply if self.kept_lease().is_none() => {
-                self.wait(vote, self.deadline(), turn);
-            }
+            Vote::AskLater | Vote::WaitForReply if !is_kept => self.wait(vote, turn),
             Vote::AskLater | Vote::WaitForReply | Vote::NoChange => {}
         }
     }
 
-    /// Continues the vote of the last process.
+    /// Continues the vote that the last process has left with this lease.
     pub(super) fn take_over(&mut self, lease: Lease, turn: &mut Turn<'_>) {
-        let kept = Some(lease);
-        self.set(State::Granted { kept }, VoteReason::ServerDecision, turn);
+        self.grant(Some(Kept::Leased(lease)), turn);
+    }
+
+    /// Waits for the server instead of voting against, while votequorum counts the vote of a killed process.
+    ///
+    /// The wait is as long as the server needs to give up a node that has died before this start.
+    pub(super) fn inherit(&mut self, turn: &mut Turn<'_>) {
+        let until = turn
+            .now
+            .after(vote_times::silent(turn.local.config.heartbeat));
+        self.kept = Some(Kept::Inherited { until });
+        self.wait(Vote::WaitForReply, turn);
     }
 
     /// Handles a new membership. No vote of the old one counts in it.
+    ///
+    /// corosync claims its old quorum until the node polls. So the node waits only as long as the old vote would have lasted.
     pub(super) fn on_membership(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
-        let patience = patience(self.kept_lease(), turn);
-        if let State::Granted { kept } = &mut self.state {
-            *kept = None;
+        if is_connected {
+            self.kept
+                .take_if(|kept| !matches!(kept, Kept::Inherited { .. }));
+            self.progress = Progress::Unreported;
+            return;
         }
-        self.progress = if is_connected {
-            Progress::Unreported
+        self.progress = Progress::Undecided;
+        if self.deadline().is_some() && is_quorum_at_stake(turn.local) {
+            self.wait(Vote::WaitForReply, turn);
         } else {
-            Progress::Undecided
-        };
-        match patience {
-            _ if is_connected => {}
-            Some(end) => self.wait_until(end, turn),
-            None => self.lapse(turn),
+            self.revoke_without_server(turn);
         }
     }
 
@@ -188,10 +211,10 @@ impl Grant {
         self.on_vote(Vote::WaitForReply, turn);
     }
 
-    /// Votes against, because the cluster has changed and no server is connected. A kept or awaited vote runs until its deadline.
+    /// Votes against, because the cluster has changed and no server is connected. A vote with a deadline runs until then.
     pub(super) fn lapse(&mut self, turn: &mut Turn<'_>) {
         if self.deadline().is_none() {
-            self.revoke(*self.reason_without_server, turn);
+            self.revoke_without_server(turn);
         }
     }
 
@@ -205,96 +228,108 @@ impl Grant {
         reason: Option<VoteReason>,
         turn: &mut Turn<'_>,
     ) {
-        *self.reason_without_server = reason.unwrap_or(*self.reason_without_server);
-        let (returns, is_decided) = (next == Next::Retry, self.progress == Progress::Decided);
-        // A daemon that was asked to exit always withdraws the vote.
-        let is_kept = is_decided && turn.local.keeps_vote() && next != (Next::Exit { ok: true });
-        if !is_decided {
+        if let Some(reason) = reason {
+            *self.reason_without_server = reason;
+        }
+        if self.progress == Progress::Unreported {
             self.progress = Progress::Undecided;
         }
-        let patience = patience(lease, turn).filter(|_| returns && !is_decided);
-        let lease = self.kept_lease().or(lease);
-        let lease = lease.filter(|lease| returns && is_decided && lease.end() > turn.now);
-        match (self.state, lease, patience) {
-            (State::Awaited { until: Some(_), .. }, ..) if returns => {}
-            (
-                State::Awaited {
-                    has_grant: true, ..
-                },
-                ..,
-            ) if is_kept => {}
-            (State::Granted { .. }, ..) if is_kept => self.state = State::Granted { kept: None },
-            (State::Granted { kept }, Some(lease), _) => {
-                if kept.is_none() {
-                    let time = u32::try_from(lease.end().since(turn.now)).unwrap_or(u32::MAX);
-                    turn.tell(Notice::VoteKept(Millis(time)));
-                }
-                self.state = State::Granted { kept: Some(lease) };
-            }
-            (State::Granted { .. } | State::Awaited { .. }, _, Some(end)) => {
-                self.wait_until(end, turn);
-            }
-            _ => self.revoke(*self.reason_without_server, turn),
+        let is_running_out = self.deadline().is_some_and(|end| end > turn.now);
+        match (next, lease) {
+            // A daemon that was asked to exit always withdraws the vote.
+            (Next::Exit { ok: true }, _) => self.revoke_without_server(turn),
+            (Next::Retry, _) if is_running_out => {}
+            (Next::Retry, Some(lease)) if lease.end() > turn.now => self.keep(lease, turn),
+            (Next::Retry | Next::GiveUp | Next::Exit { .. }, _) => self.end_lease(turn),
         }
     }
 
-    /// Handles the [`deadline`](Self::deadline).
-    pub(super) fn expire(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
-        if let State::Awaited { until, .. } = &mut self.state {
-            *until = None;
-            if !is_connected {
-                self.lapse(turn);
+    /// Keeps the vote, or goes on waiting for it, under the lease of the connection that has ended.
+    fn keep(&mut self, lease: Lease, turn: &mut Turn<'_>) {
+        let is_awaited = self.state != State::Against && self.progress == Progress::Undecided;
+        if self.is_granted() {
+            self.kept = Some(Kept::Leased(lease));
+            if !turn.local.keeps_vote() {
+                let time = u32::try_from(lease.end().since(turn.now)).unwrap_or(u32::MAX);
+                turn.tell(Notice::VoteKept(Millis(time)));
             }
-        }
-        self.end_kept_vote(turn);
-    }
-
-    /// Ends a vote that was kept from an earlier connection.
-    pub(super) fn end_kept_vote(&mut self, turn: &mut Turn<'_>) {
-        let Local {
-            config, membership, ..
-        } = turn.local;
-        if self.kept_lease().is_none() {
-            return;
-        }
-        if membership.running.wait_for_all == WaitForAll::Yes && !turn.local.needs_device() {
-            // The members are quorate without this vote. But if one of them is just dying, a vote against ends the quorum.
-            self.wait_until(turn.now.after(config.cast_interval), turn);
+        } else if is_awaited && is_quorum_at_stake(turn.local) {
+            self.kept = Some(Kept::Leased(lease));
+            self.wait(Vote::WaitForReply, turn);
         } else {
-            self.revoke(*self.reason_without_server, turn);
+            self.end_lease(turn);
+        }
+    }
+
+    /// Whether the kept vote has reached its deadline, or has lost the proof that it needs none.
+    pub(super) fn has_expired(&self, turn: &Turn<'_>) -> bool {
+        if self.kept == Some(Kept::Unleased) {
+            return !turn.local.keeps_vote();
+        }
+        self.deadline().is_some_and(|end| end <= turn.now)
+    }
+
+    /// Ends a kept vote that [has expired](Self::has_expired).
+    pub(super) fn expire(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
+        let is_leased = matches!(self.kept, Some(Kept::Leased(_)));
+        if is_leased && is_connected && matches!(self.state, State::Awaited { .. }) {
+            // The node has returned within its lease, so the server asks it before others get the vote. The session's lease
+            // applies now.
+            self.kept = None;
+        } else {
+            self.end_lease(turn);
+        }
+    }
+
+    /// Ends the lease of an earlier connection, because the server that answers now does not wait for it.
+    pub(super) fn end_kept_lease(&mut self, turn: &mut Turn<'_>) {
+        if matches!(self.kept, Some(Kept::Leased(_))) {
+            self.end_lease(turn);
+        }
+    }
+
+    /// Ends a vote that no lease covers, unless it needs none.
+    fn end_lease(&mut self, turn: &mut Turn<'_>) {
+        if self.has_grant() && self.progress == Progress::Decided && turn.local.keeps_vote() {
+            self.kept = Some(Kept::Unleased);
+        } else {
+            self.revoke_without_server(turn);
         }
     }
 
     pub(super) fn revoke(&mut self, reason: VoteReason, turn: &mut Turn<'_>) {
+        self.kept = None;
         self.set(State::Against, reason, turn);
     }
 
-    /// Waits for the server until `end`, instead of voting against at once.
-    pub(super) fn wait_until(&mut self, end: Time, turn: &mut Turn<'_>) {
-        self.wait(Vote::WaitForReply, Some(end), turn);
+    fn revoke_without_server(&mut self, turn: &mut Turn<'_>) {
+        self.revoke(*self.reason_without_server, turn);
     }
 
-    fn wait(&mut self, word: Vote, until: Option<Time>, turn: &mut Turn<'_>) {
-        let has_grant = matches!(
-            self.state,
-            State::Granted { .. }
-                | State::Awaited {
-                    has_grant: true,
-                    ..
-                }
-        );
-        let state = State::Awaited {
-            word,
-            has_grant,
-            until,
-        };
+    fn grant(&mut self, kept: Option<Kept>, turn: &mut Turn<'_>) {
+        if turn.local.withholds_vote() {
+            return self.revoke(VoteReason::AbsentQuorate, turn);
+        }
+        self.kept = kept;
+        self.set(State::Granted, VoteReason::ServerDecision, turn);
+    }
+
+    fn wait(&mut self, word: Vote, turn: &mut Turn<'_>) {
+        let has_grant = self.has_grant();
+        let state = State::Awaited { word, has_grant };
         self.set(state, VoteReason::ServerAwaited, turn);
     }
 
-    fn set(&mut self, state: State, reason: VoteReason, turn: &mut Turn<'_>) {
-        if matches!(state, State::Granted { .. }) && turn.local.withholds_vote() {
-            return self.revoke(VoteReason::AbsentQuorate, turn);
+    /// Whether the server's last decision was an ACK, for this ring or an earlier one.
+    const fn has_grant(&self) -> bool {
+        match self.state {
+            State::Against => false,
+            State::Awaited { has_grant, .. } => has_grant,
+            State::Granted => true,
         }
+    }
+
+    fn set(&mut self, state: State, reason: VoteReason, turn: &mut Turn<'_>) {
         let from = self.vote();
         self.state = state;
         let (to, ring) = (self.vote(), turn.local.membership.ring);
@@ -312,19 +347,7 @@ impl Grant {
     }
 }
 
-/// Returns until when this node may wait for a server in a new membership, before it votes against.
-///
-/// `None` if it must vote at once: the partition is quorate without the device, or was not quorate before.
-///
-/// `lease` is that of its vote in the last membership. Nobody else gets the vote before it ends. With `wait_for_all`, a lost
-/// quorum does not return, so the node always waits a little. The C program waits for its next poll too.
-fn patience(lease: Option<Lease>, turn: &Turn<'_>) -> Option<Time> {
-    let Local {
-        config, membership, ..
-    } = turn.local;
-    let is_at_stake = membership.quorate == Quorate::Yes && turn.local.needs_device();
-    let waits = membership.running.wait_for_all == WaitForAll::Yes;
-    let next_poll = waits.then(|| turn.now.after(config.cast_interval));
-    let end = lease.map(|lease| lease.end()).max(next_poll);
-    end.filter(|end| is_at_stake && *end > turn.now)
+/// Whether a vote against would end the quorum. Only then is it worth waiting for a server in a new membership.
+fn is_quorum_at_stake(local: &Local) -> bool {
+    local.membership.quorate == Quorate::Yes && local.needs_device()
 }

@@ -108,7 +108,7 @@ impl ServerLink {
 
     /// Ends the vote and the connection if their leases have expired. Call this before anything else.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
-        if self.grant.deadline().is_some_and(|at| at <= turn.now) {
+        if self.grant.has_expired(turn) {
             self.grant.expire(self.is_running(), turn);
             self.hurry_if_needed(turn.now);
         }
@@ -162,7 +162,7 @@ impl ServerLink {
                 if !self.session()?.server().lease
                     || self.last_server(turn.local) == Some(LeaseUpdate::OtherServer) =>
             {
-                self.grant.end_kept_vote(turn);
+                self.grant.end_kept_lease(turn);
             }
             &News::Vote { vote, id, .. } => {
                 self.remember_server(vote, id, turn);
@@ -231,9 +231,7 @@ impl ServerLink {
     ) {
         match left {
             Some(lease) => self.grant.take_over(lease, turn),
-            None if has_old_vote => self
-                .grant
-                .wait_until(turn.now.after(turn.local.config.timeout), turn),
+            None if has_old_vote => self.grant.inherit(turn),
             None => self.grant.lapse(turn),
         }
     }

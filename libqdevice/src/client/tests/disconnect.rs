@@ -278,8 +278,6 @@ fn membership_change_without_server_drops_vote() {
     bench.actions();
     let ring = crate::base::RingId::new(1, 99);
     bench.membership(ring, &[1]);
-    assert_eq!(bench.cast(), [], "the server may be back soon");
-    bench.wait(5_000);
     assert_eq!(bench.cast(), [(ring, false)]);
 }
 
@@ -294,14 +292,12 @@ fn lms_keeps_no_vote_in_undecided_ring() {
         }
         bench.actions();
         bench.link(Link::Down(LinkFault::Closed));
-        bench.wait(5_000);
         assert_eq!(bench.cast(), [(ring, false)]);
     }
     let mut bench = voting_with(Algorithm::Lms, WaitForAll::Yes);
     bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
     bench.membership(ring, &[1]);
     bench.link(Link::Down(LinkFault::Closed));
-    bench.wait(5_000);
     assert_eq!(bench.cast(), [(ring, false)], "an ACK of the old ring");
 }
 

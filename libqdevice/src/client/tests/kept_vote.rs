@@ -9,6 +9,7 @@ use crate::client::tests::harness::{confirmation, node};
 use crate::client::{
     Action, ClientConfig, Event, HeuristicsMode, LeftVote, Link, LinkFault, Notice, StartFacts,
 };
+use crate::vote::WaitForAll;
 use crate::wire::{InitReply, LeaseUpdate, Message, NodeListKind, OptType, VoteReply};
 
 /// Lets a server that supports leases accept the node.
@@ -250,10 +251,49 @@ fn vote_of_killed_process_stays_for_a_while() {
     };
     let mut bench = Bench::started(config(), start, 7);
     bench.membership(RING, &[1]);
-    bench.wait(9_999);
+    bench.wait(11_999);
     assert_eq!(bench.cast(), []);
     bench.wait(1);
     assert_eq!(bench.cast(), [(RING, false)]);
+}
+
+/// The server may have given the vote to another partition meanwhile, and may now wait for that one.
+#[test]
+fn vote_of_killed_process_ends_also_with_a_server() {
+    let start = StartFacts {
+        has_old_vote: true,
+        ..StartFacts::default()
+    };
+    let mut bench = Bench::started(config(), start, 7);
+    bench.membership(RING, &[1]);
+    bench.link(Link::Up);
+    bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+    accept(&mut bench, 2);
+    bench.wait_with_server(11_999);
+    assert_eq!(bench.cast(), []);
+    bench.wait_with_server(1);
+    assert_eq!(bench.cast(), [(RING, false)]);
+}
+
+#[test]
+fn wait_for_all_prolongs_no_lease() {
+    let lease_end = |bench: &Bench| bench.server().lasting_lease().unwrap().end().as_millis();
+    let mut bench = lost();
+    bench.start_with(WaitForAll::Yes);
+    bench.wait(lease_end(&bench) - bench.now - 1);
+    bench.cast();
+    bench.wait(1);
+    assert_eq!(bench.cast(), [(RING, false)]);
+
+    let mut bench = lost();
+    bench.start_with(WaitForAll::Yes);
+    bench.wait(lease_end(&bench) - bench.now - 100);
+    bench.cast();
+    bench.membership(OTHER_RING, &[1]);
+    bench.wait(99);
+    assert_eq!(bench.cast(), []);
+    bench.wait(1);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
 }
 
 /// Members that are quorate without the device must not wait.
