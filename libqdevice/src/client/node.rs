@@ -280,7 +280,11 @@ impl Node {
         if let Some(agreeing) = self.agreeing.as_mut().filter(|_| end.is_none()) {
             agreeing.update(&mut self.servers, turn);
             agreeing.step(turn);
+            self.local.agreed = Some(agreeing.agreed());
         }
+        let turn = &mut Turn::new(now, &self.local, actions);
+        // The event may have ended the proof that a vote needs no lease.
+        self.servers.each(turn, ServerLink::expire);
         let (quorum, next_echo) = (self.quorum(), self.next_echo());
         self.servers.revoke_other_names(&quorum, turn);
         let backings: Vec<Backing> = self

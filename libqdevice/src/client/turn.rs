@@ -5,6 +5,7 @@ use super::event::Action;
 use super::membership::Membership;
 use super::notice::Notice;
 use crate::base::{ConfiguredVotes, Millis, Quorate, Time, Vote};
+use crate::vote::WaitForAll;
 use crate::wire::Message;
 
 /// Facts about this node that its links, arbiters and voter read. Only the node changes them.
@@ -29,14 +30,46 @@ pub(super) struct Agreed {
     pub(super) on_servers: bool,
     /// Whether all configured nodes take part in that agreement. A C node does not.
     pub(super) with_all_nodes: bool,
+    /// Whether all configured nodes have announced [`Local::waits_for_all`].
+    pub(super) all_wait_for_all: bool,
 }
 
 impl Local {
-    /// Whether the algorithm lets this node keep its vote without a server.
+    /// Whether this node keeps its vote without a lease. No other rule allows that.
+    ///
+    /// With `lms`, the proof is that no other partition can become quorate:
+    /// - This partition is quorate, and every configured node has announced that it [waits for all](Self::waits_for_all).
+    /// - The absent nodes [cannot be quorate without the vote](Self::withholds_vote), so they lose their quorum.
+    /// - The server gives them no vote until then, because this node has said that it [may keep it](Self::may_keep_vote).
+    ///
+    /// The algorithm `test` needs no proof, because it gives every partition the vote.
     pub(super) fn keeps_vote(&self) -> bool {
+        let is_proved = self.agreed.is_some_and(|agreed| agreed.all_wait_for_all);
+        self.algorithm_keeps_vote(if is_proved {
+            WaitForAll::Yes
+        } else {
+            WaitForAll::No
+        })
+    }
+
+    /// Whether [`keeps_vote`](Self::keeps_vote) can become true before the next quorum notification.
+    pub(super) fn may_keep_vote(&self) -> bool {
+        self.algorithm_keeps_vote(self.membership.running.wait_for_all)
+    }
+
+    fn algorithm_keeps_vote(&self, wait_for_all: WaitForAll) -> bool {
         let (strategy, quorate) = (self.config.strategy, self.membership.quorate);
-        let wait_for_all = self.membership.running.wait_for_all;
         strategy.vote_when_disconnected(quorate, wait_for_all) == Vote::NoChange
+    }
+
+    /// Whether this node needs all other nodes to become quorate, even with the vote. That must hold for the running
+    /// votequorum, and for one that starts with the current corosync.conf.
+    pub(super) fn waits_for_all(&self) -> bool {
+        let running = self.membership.running;
+        running.wait_for_all == WaitForAll::Yes
+            && self.config.wait_for_all == WaitForAll::Yes
+            && self.votes.waits_for_every_node()
+            && u64::from(running.expected_votes) >= self.votes.expected_at_start()
     }
 
     /// Whether this node must not cast the vote, because the absent nodes could be quorate without it.

@@ -132,7 +132,8 @@ impl Cluster {
             device_votes: quorum.device_votes,
             quorum: quorum.quorum,
             servers,
-            keeps_vote: status.server.algorithm == Algorithm::Lms && is_waiting,
+            keeps_vote: status.server.algorithm == Algorithm::Lms
+                && status.keeps_vote.unwrap_or(is_waiting),
         }
     }
 

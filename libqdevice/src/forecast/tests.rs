@@ -133,6 +133,8 @@ fn lms_and_wait_for_all_need_no_arbiter() {
     assert_eq!(sample.lines()[1], "a: go on [] -, stop [1] 10700 !");
     sample.quorum["flags"] = json!(["quorate", "wait-for-all"]);
     assert_eq!(sample.lines()[1], "a: go on [1] 0, stop [] - !");
+    sample.status["keeps_vote"] = json!(false);
+    assert_eq!(sample.lines()[1], "a: go on [] -, stop [1] 10700 !");
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub struct DeviceReport {
     /// Value of `quorum.expected_votes` that corosync.conf needs. Only while the node casts no vote for lack of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed_expected_votes: Option<u64>,
+    /// Whether the node keeps its vote without a server, until its ring changes. Older daemons do not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keeps_vote: Option<bool>,
     /// Keys of corosync.conf whose values this node's corosync applies only at its next start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaits_corosync_restart: Vec<String>,

@@ -34,6 +34,10 @@ pub struct Agreement {
 
 /// Announcement of a node to all others.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts about a node"
+)]
 pub struct Announcement {
     /// Later announcements of the same node have greater numbers.
     pub number: u64,
@@ -51,6 +55,9 @@ pub struct Announcement {
     /// Whether the node's last attempt to store an agreement has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cannot_store: bool,
+    /// Whether the node cannot become quorate without all other nodes, even with the vote and after a restart of corosync.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waits_for_all: bool,
     /// Name of the cluster on this node. Empty for programs of d4d93e5.
     #[serde(default)]
     pub cluster: String,

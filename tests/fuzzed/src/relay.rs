@@ -41,6 +41,7 @@ pub(crate) fn group_event(input: &mut Unstructured<'_>) -> Result<Corosync> {
     }
     let announcement = Announcement {
         cannot_store: input.arbitrary()?,
+        waits_for_all: true,
         cluster: (*input.choose(&["c", "other"])?).to_owned(),
         runs: input.arbitrary::<Option<u64>>()?.into_iter().collect(),
         ..announcement(input)?
@@ -59,6 +60,7 @@ fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
         is_ready: input.arbitrary()?,
         has_agreed_arbiters: input.arbitrary()?,
         cannot_store: false,
+        waits_for_all: true,
         cluster: String::new(),
         runs: BTreeSet::new(),
         heartbeat: Millis(*input.choose(&[8_000, 24_000])?),

@@ -81,6 +81,7 @@ impl Agreeing {
             longest_heartbeat: self.consensus.longest_heartbeat(),
             on_servers,
             with_all_nodes: on_servers && self.consensus.knows_all_nodes(),
+            all_wait_for_all: self.consensus.all_wait_for_all(),
         }
     }
 
@@ -194,6 +195,7 @@ impl Agreeing {
             has_agreed_arbiters: true,
             heartbeat: config.heartbeat,
             cannot_store: self.cannot_store,
+            waits_for_all: turn.local.waits_for_all(),
             cluster: config.cluster_name.to_string(),
             runs: BTreeSet::new(),
             ..old.clone()

@@ -201,6 +201,13 @@ impl Consensus {
         nodes.all(|node| *node == self.node || self.heartbeats.contains_key(node))
     }
 
+    /// Whether each configured node has announced that it waits for all of these nodes.
+    pub(super) fn all_wait_for_all(&self) -> bool {
+        let waits = |one: &Announcement| one.waits_for_all && one.nodes == self.own.nodes;
+        let mut nodes = self.own.nodes.iter();
+        self.own.waits_for_all && nodes.all(|node| self.announcement(*node).is_some_and(waits))
+    }
+
     /// Returns the newest agreement of another node, if this node has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
         let followed = |node| {

@@ -344,7 +344,7 @@ impl Session {
         let nodes = NodeList(nodes.filter(|node| node.id.0 != 0).collect());
         turn.send(Message::NodeList(NodeListReport {
             quorate: Some(membership.quorate),
-            lease: (self.server.lease && turn.local.keeps_vote()).then_some(LeaseUpdate::Kept),
+            lease: (self.server.lease && turn.local.may_keep_vote()).then_some(LeaseUpdate::Kept),
             ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
         }));
     }

@@ -68,6 +68,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         expected_votes: membership.running.expected_votes,
         expected_votes_at_start: Some(view.local.votes.expected_at_start()),
         needed_expected_votes: needed_expected_votes(view.local),
+        keeps_vote: Some(view.local.keeps_vote()),
         awaits_corosync_restart: awaits_corosync_restart(&view),
         server: server_choice(config, link),
         link: link_report(link, wall),

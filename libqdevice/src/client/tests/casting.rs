@@ -6,7 +6,7 @@ use crate::client::tests::harness::{
 use crate::client::{
     Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason,
 };
-use crate::vote::{Strategy, WaitForAll};
+use crate::vote::Strategy;
 use crate::wire::{Echo, Message, NodeListKind};
 
 #[test]
@@ -43,7 +43,7 @@ fn periodic_poll_restarts_without_lease() {
         strategy: Strategy::of(Algorithm::Lms),
         ..config()
     });
-    bench.start_with(WaitForAll::Yes);
+    bench.prove_wait_for_all();
     bench.receive(Message::InitReply(init_reply(2)));
     bench.quorum(Quorate::No);
     bench.receive(vote_info(1, Vote::Ack, RING));
@@ -152,7 +152,7 @@ fn vote_kept_without_server_never_expires() {
         strategy: Strategy::of(Algorithm::Lms),
         ..config()
     });
-    bench.start_with(WaitForAll::Yes);
+    bench.prove_wait_for_all();
     bench.receive(Message::InitReply(init_reply(2)));
     bench.receive(vote_info(1, Vote::Ack, RING));
     bench.wait_with_server(7_000);

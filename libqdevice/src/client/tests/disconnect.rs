@@ -187,7 +187,7 @@ fn node_that_keeps_vote_sends_no_goodbye() {
         strategy: Strategy::of(Algorithm::Lms),
         ..config()
     });
-    bench.start_with(WaitForAll::Yes);
+    bench.prove_wait_for_all();
     bench.wait(11_200);
     let actions = bench.actions();
     assert!(actions.contains(&Action::Disconnect));
@@ -237,7 +237,10 @@ fn ended_client_ignores_events() {
 /// A node that has the vote and uses `algorithm`.
 fn voting_with(algorithm: Algorithm, wait_for_all: WaitForAll) -> Bench {
     let mut bench = Bench::voting();
-    bench.start_with(wait_for_all);
+    if wait_for_all == WaitForAll::Yes {
+        bench.prove_wait_for_all();
+        bench.actions();
+    }
     bench.config_mut().strategy = Strategy::of(algorithm);
     bench
 }

@@ -6,12 +6,13 @@ use crate::client::link::ServerLink;
 use crate::client::{
     Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
     LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, RunningVotes, StartFacts,
-    StartKeys,
+    StartKeys, StoredAgreement,
 };
 use crate::report::ConnectionState;
 use crate::vote::WaitForAll;
 use crate::wire::{
-    Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain, PreInitReply, VoteReply,
+    Announcement, Arbiter, Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain,
+    PreInitReply, VoteReply,
 };
 
 pub(in crate::client) const RING: RingId = RingId::new(1, 4);
@@ -295,6 +296,41 @@ impl Bench {
     pub(in crate::client) fn start_with(&mut self, wait_for_all: WaitForAll) {
         self.config_mut().wait_for_all = wait_for_all;
         self.corosync(Corosync::Votequorum(running_votes(wait_for_all)));
+    }
+
+    /// Lets both nodes show that they wait for all.
+    pub(in crate::client) fn prove_wait_for_all(&mut self) {
+        self.config_mut().expected_votes = Some(3);
+        self.node.local_mut().votes = self.node.config().configured_votes();
+        self.start_with(WaitForAll::Yes);
+        self.take_part();
+        self.hear_waits_for_all(WaitForAll::Yes);
+    }
+
+    /// Lets the node take part in the agreement, so that it hears announcements.
+    pub(in crate::client) fn take_part(&mut self) {
+        self.node = self.node.clone().agreeing(StoredAgreement::default(), 1);
+    }
+
+    /// Passes on an announcement of node 2.
+    pub(in crate::client) fn hear_waits_for_all(&mut self, wait_for_all: WaitForAll) {
+        self.corosync(Corosync::Group([NodeId(1), NodeId(2)].into()));
+        let announcement = Announcement {
+            number: 1,
+            nodes: [NodeId(1), NodeId(2)].into(),
+            wanted: [Arbiter {
+                host: self.node.config().host.clone(),
+                id: None,
+            }]
+            .into(),
+            waits_for_all: wait_for_all == WaitForAll::Yes,
+            ..Announcement::default()
+        };
+        self.corosync(Corosync::Announced {
+            node: NodeId(2),
+            text: announcement.to_text(),
+        });
+        self.handle(Event::AgreementStored(true));
     }
 
     /// Replies to an echo request.

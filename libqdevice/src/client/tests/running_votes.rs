@@ -106,3 +106,52 @@ fn reload_of_expected_votes_changes_the_vote() {
     bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
     assert_eq!(bench.cast(), [(OTHER_RING, true)]);
 }
+
+/// Returns a quorate node with `lms` and the vote. It has not heard from the other node.
+fn voting_with_lms(expected_votes: Option<u32>) -> Bench {
+    let mut bench = Bench::init_sent(ClientConfig {
+        strategy: Strategy::of(Algorithm::Lms),
+        expected_votes,
+        ..config()
+    });
+    bench.receive(Message::InitReply(init_reply(2)));
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    bench.start_with(WaitForAll::Yes);
+    bench.take_part();
+    bench
+}
+
+/// Ends the connection, and returns whether the node still casts the vote a minute later.
+fn keeps_vote(bench: &mut Bench) -> bool {
+    bench.link(Link::Down(LinkFault::Closed));
+    bench.wait(60_000);
+    bench.node.view().is_cast()
+}
+
+#[test]
+fn vote_without_lease_needs_proof_of_every_node() {
+    assert!(!keeps_vote(&mut voting_with_lms(Some(3))), "a silent node");
+    for (other_node, is_kept) in [(WaitForAll::No, false), (WaitForAll::Yes, true)] {
+        let mut bench = voting_with_lms(Some(3));
+        bench.hear_waits_for_all(other_node);
+        assert_eq!(keeps_vote(&mut bench), is_kept);
+    }
+}
+
+/// A node that starts alone expects two votes, and has them with the device.
+#[test]
+fn wait_for_all_without_the_device_is_no_proof() {
+    let mut bench = voting_with_lms(None);
+    bench.hear_waits_for_all(WaitForAll::Yes);
+    assert!(!keeps_vote(&mut bench));
+}
+
+#[test]
+fn vote_without_lease_ends_with_its_proof() {
+    let mut bench = voting_with_lms(Some(3));
+    bench.hear_waits_for_all(WaitForAll::Yes);
+    assert!(keeps_vote(&mut bench));
+    bench.actions();
+    bench.hear_waits_for_all(WaitForAll::No);
+    assert_eq!(bench.cast(), [(RING, false)]);
+}
