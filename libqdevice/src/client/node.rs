@@ -184,7 +184,7 @@ impl Node {
                 }
                 Some(News::Relay(relay)) => {
                     if let Some(agreeing) = &mut node.agreeing {
-                        agreeing.on_relay(server, &relay, &mut node.servers);
+                        agreeing.on_relay(server, &relay, &mut node.servers, turn);
                     }
                 }
                 Some(News::Vote { .. } | News::ConnectFailed(_) | News::Echo) | None => {}
@@ -212,7 +212,11 @@ impl Node {
                         .iter_mut()
                         .for_each(|one| one.on_stored(is_stored));
                 }
-                Event::TakeOver => node.agreeing.iter_mut().for_each(Agreeing::take_over),
+                Event::TakeOver => {
+                    if let Some(agreeing) = &mut node.agreeing {
+                        agreeing.take_over(now);
+                    }
+                }
                 Event::Restart => {
                     let leave = |at| LeftVote::of(&node.servers, &node.quorum(), at, turn);
                     let left = node.voter.cast_at().and_then(leave);

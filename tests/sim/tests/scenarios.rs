@@ -8,8 +8,8 @@ const OPEN: [&str; 1] = ["arbiter-cloned"];
 /// Returns the longest time for which nobody may serve, in milliseconds.
 fn longest_outage(scenario: &str) -> u64 {
     match scenario {
-        // The administrator acts after 5 s. Then the longest lease must have ended.
-        "arbiter-returns" => 12_000,
+        // The administrator takes over 10 s after the change of the list. The node then waits 12 s for the longest lease.
+        "arbiter-returns" => 23_000,
         // The other half waits for the lease of a node with a timeout of 30 s.
         "timeouts-differ" => 34_000,
         _ => 5_000,

@@ -27,8 +27,8 @@ pub(in crate::client) struct Agreeing {
     store: Store,
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
-    /// Since when too few arbiters of the agreement are connected.
-    lost_since: Option<Time>,
+    /// Whether too few arbiters of the agreement are connected.
+    has_lost_arbiters: bool,
     /// When to replace the agreement, because an administrator has asked for it.
     take_over_at: Option<Time>,
     /// When to announce again, or to try again to store the agreement.
@@ -65,7 +65,7 @@ impl Agreeing {
             stored,
             store: Store::Idle,
             cannot_store: false,
-            lost_since: None,
+            has_lost_arbiters: false,
             take_over_at: None,
             repeat_at: None,
         }
@@ -120,10 +120,12 @@ impl Agreeing {
     }
 
     /// Plans to count the arbiters in corosync.conf, because an administrator has confirmed that the absent nodes do not serve.
-    pub(in crate::client) fn take_over(&mut self) {
-        // An absent node may have got its vote from the old arbiters just before they were lost.
+    pub(in crate::client) fn take_over(&mut self, now: Time) {
+        // The old arbiters may have served an absent node until just before the command, however long this node has lost them.
         let lease = vote_times::silent(self.consensus.longest_heartbeat());
-        self.take_over_at = self.lost_since.map(|since| since.after(lease));
+        if self.has_lost_arbiters {
+            self.take_over_at.get_or_insert(now.after(lease));
+        }
         self.consensus.stop_yielding();
     }
 
@@ -133,6 +135,7 @@ impl Agreeing {
         server: usize,
         relay: &Relay,
         servers: &mut Servers,
+        turn: &mut Turn<'_>,
     ) {
         if let Some(id) = relay.server {
             servers.identify(server, Some(id).filter(|id| *id != 0));
@@ -152,7 +155,7 @@ impl Agreeing {
             }
         }
         if relay.take_over {
-            self.take_over();
+            self.take_over(turn.now);
         }
     }
 
@@ -173,7 +176,7 @@ impl Agreeing {
         self.cannot_store = !is_stored;
         if is_stored {
             // If the old arbiters have returned meanwhile, the old agreement is stored again.
-            if !is_take_over || self.lost_since.is_some() {
+            if !is_take_over || self.has_lost_arbiters {
                 self.consensus.adopt(state.agreement.clone());
             }
             self.take_over_at = self.take_over_at.filter(|_| !is_take_over);
@@ -222,10 +225,11 @@ impl Agreeing {
 
     /// Tells the other nodes what has changed, and takes the next step of the agreement if there is one.
     pub(in crate::client) fn step(&mut self, turn: &mut Turn<'_>) {
-        let is_lost = !self.consensus.own().has_agreed_arbiters;
-        self.lost_since = self.lost_since.or(Some(turn.now)).filter(|_| is_lost);
-        // The old arbiters may have returned before the take-over.
-        self.take_over_at = self.take_over_at.filter(|_| is_lost);
+        self.has_lost_arbiters = !self.consensus.own().has_agreed_arbiters;
+        if !self.has_lost_arbiters {
+            // The old arbiters have returned before the take-over.
+            self.take_over_at = None;
+        }
         if self.repeat_at.take_if(|at| *at <= turn.now).is_some() {
             self.consensus.announce_again();
             if self.store == Store::Failed {

@@ -101,18 +101,32 @@ fn other_server_with_same_name_does_not_count() {
     assert_eq!(node.sets(), [set(&[("a", 6)])]);
 }
 
+/// The other node may have had the vote of the old arbiter all the time.
+#[test]
+fn take_over_waits_from_the_first_command() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.wait(60_000);
+    node.connect(0, 6);
+    for _ in 0..11 {
+        node.handle(Event::TakeOver);
+        node.stay_connected(1);
+    }
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+    node.stay_connected(1);
+    assert_eq!(node.sets(), [set(&[("new", 6)])]);
+}
+
 #[test]
 fn old_arbiter_returns_while_take_over_is_stored() {
     let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
     node.wait(20_000);
-    let take_over = Message::Relay(Relay {
-        take_over: true,
-        ..Relay::default()
-    });
     node.connect(0, 6);
-    let (now, mut out) = (Time::from_millis(node.now), Vec::new());
-    let link = Link::Received(Ok(take_over));
-    node.servers.handle_link(now, 0, link, &mut out);
+    node.handle(Event::TakeOver);
+    node.stay_connected(11);
+    node.now += 1_000;
+    let mut out = Vec::new();
+    node.servers
+        .handle_timeout(Time::from_millis(node.now), &mut out);
     let stores = |(_, action): &(usize, Action)| matches!(action, Action::StoreAgreement(_));
     assert!(out.iter().any(stores), "{out:?}");
     node.connect(1, 5);
@@ -263,26 +277,10 @@ fn take_over_is_stored_when_disk_recovers() {
         ..Relay::default()
     };
     node.receive(0, Message::Relay(take_over));
+    node.stay_connected(12);
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
     node.is_disk_full = false;
     node.wait(10_000);
-    assert_eq!(node.sets(), [set(&[("new", 6)])]);
-}
-
-/// The old arbiter may have answered an absent node until this process started.
-#[test]
-fn take_over_waits_for_lease_after_start() {
-    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
-    node.wait(10_000);
-    node.connect(0, 6);
-    let take_over = Relay {
-        take_over: true,
-        ..Relay::default()
-    };
-    node.receive(0, Message::Relay(take_over));
-    node.wait(999);
-    assert_eq!(node.sets(), [set(&[("old", 5)])]);
-    node.wait(1);
     assert_eq!(node.sets(), [set(&[("new", 6)])]);
 }
 
@@ -309,6 +307,7 @@ fn take_over_needs_no_server() {
     node.wait(1_000);
     node.wait(20_000);
     node.handle(Event::TakeOver);
+    node.wait(12_000);
     assert!(node.stored.agreement.hosts().eq(["new", "old"]));
 }
 
