@@ -60,6 +60,8 @@ pub(crate) struct Link {
     /// Address to try first in the next attempt. Only once, because that server may refuse this node.
     preferred: Option<SocketAddr>,
     probe: Probe,
+    /// Identity from the TLS handshake, until it is reported.
+    certified: Option<u64>,
     state: State,
 }
 
@@ -92,6 +94,7 @@ impl Link {
             lookup: None,
             preferred: None,
             probe: Probe::default(),
+            certified: None,
             state: State::Idle,
         }
     }
@@ -142,6 +145,7 @@ impl Link {
     /// the next [`connect`](Self::connect).
     pub(crate) fn disconnect(&mut self) {
         self.probe = Probe::default();
+        self.certified = None;
         self.state = State::Idle;
     }
 
@@ -184,6 +188,9 @@ impl Link {
     /// Returns the next event. Waits for ever if there is neither a connection nor an attempt.
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Event {
+        if let Some(identity) = self.certified.take() {
+            return Event::Certified(identity);
+        }
         if let State::Resolving(end) = self.state {
             match self.resolved().await {
                 Ok(mut resolved) => {
@@ -233,6 +240,7 @@ impl Link {
                         tell(Level::Warning, &misdated);
                     }
                     let (has_certificate, limits) = (*has_certificate, *limits);
+                    self.certified = transport.peer_identity();
                     let framed = Framed::new(transport, limits.receive);
                     self.state = State::Up { framed, limits };
                     Event::TlsUp { has_certificate }

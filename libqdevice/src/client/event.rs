@@ -42,6 +42,9 @@ pub enum Link {
     Up,
     /// The TLS handshake succeeded.
     TlsUp { has_certificate: bool },
+    /// The server's certificate shows this identity: the `key_number` of its CA. Follows
+    /// [`TlsUp`](Self::TlsUp).
+    Certified(u64),
     /// A complete frame arrived.
     Received(Result<Message, Malformed>),
     /// A message could not be queued.

@@ -33,7 +33,11 @@ impl LeftVote {
         let outlasts =
             |lease: &Lease| lease.limit(turn.local.config.timeout, false) >= Some(cast_at);
         let mut leases = BTreeMap::new();
-        for link in servers.iter() {
+        // The next daemon does not know yet which name leads to another server than the agreed one.
+        for (server, link) in servers.iter().enumerate() {
+            if !quorum.counts(&[server]) {
+                continue;
+            }
             let lease = link.lasting_lease().filter(outlasts);
             leases.extend(lease.map(|lease| (link.host().to_owned(), lease.terms())));
         }

@@ -164,12 +164,13 @@ impl Node {
             let link = node.servers.get_mut(server);
             match link.and_then(|link| link.on_event(event, &mut turn.of(server))) {
                 Some(News::Accepted) => {
-                    node.servers.on_init_reply(server, None);
+                    node.servers.on_init_reply(None, &mut turn.of(server));
                     let outcome = node.heuristics.request(Purpose::Connect, turn);
                     report(outcome, &mut node.servers, turn);
                 }
                 Some(News::Refused { duplicate_at }) => {
-                    node.servers.on_init_reply(server, duplicate_at);
+                    node.servers
+                        .on_init_reply(duplicate_at, &mut turn.of(server));
                 }
                 Some(News::Vote {
                     vote: vote @ (Vote::Ack | Vote::Nack),

@@ -91,6 +91,11 @@ pub enum Reason {
     )]
     OtherAddress(String),
     #[error(
+        "Another server replies at the other address, or it is less protected. Disconnecting from server. \
+         Fix: let all addresses of the name lead to one server"
+    )]
+    OtherServerAtAddress,
+    #[error(
         "This process did not run for {0} ms, so the server may have given its vote to other nodes. \
          Disconnecting from server"
     )]
@@ -161,7 +166,9 @@ impl Reason {
             }
             Self::LinkLost(fault) => (Next::Retry, Level::Error, fault.loss()),
             Self::ConnectTimeout => (Next::Retry, Level::Error, ServerLoss::ConnectTimeout),
-            Self::EchoTimeout => (Next::Retry, Level::Error, ServerLoss::Silent),
+            Self::EchoTimeout | Self::OtherServerAtAddress => {
+                (Next::Retry, Level::Error, ServerLoss::Silent)
+            }
             Self::OtherAddress(_) => (Next::Retry, Level::Warning, ServerLoss::Silent),
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),

@@ -1,5 +1,5 @@
 use super::fault::{TlsFault, explained};
-use crate::certs::Side;
+use crate::certs::{Side, key_number};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -27,6 +27,15 @@ pub struct Encrypted {
 }
 
 impl Transport {
+    /// Returns the identity of the peer: the [`key_number`] of the CA that has issued its certificate. `None` without TLS.
+    pub fn peer_identity(&self) -> Option<u64> {
+        let Self::Tls(encrypted) = self else {
+            return None;
+        };
+        let chain = encrypted.stream.ssl().verified_chain()?;
+        key_number(chain.iter().take(2).next_back()?).ok()
+    }
+
     /// Returns the stream for a TLS handshake. Fails if the connection already uses TLS.
     pub(super) fn plain(self) -> Result<TcpStream, TlsFault> {
         match self {

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 pub struct Arbiter {
     /// Name in corosync.conf.
     pub host: String,
-    /// Identity of the server. `None` if it has no certificates, or if the node has not reached it yet: any server with this
-    /// name then counts.
+    /// Identity of the server, or [`Arbiter::NO_IDENTITY`]. `None` if the node has not reached it yet, and in agreements of
+    /// earlier releases on a server without an identity. Any server with this name then counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
 }
@@ -67,6 +67,9 @@ pub struct Announcement {
 }
 
 impl Arbiter {
+    /// Stands for a server that has shown no certificates. It differs from every server that has.
+    pub const NO_IDENTITY: u64 = 0;
+
     /// Whether a server with this name and identity is this arbiter. An unknown identity matches.
     pub fn is(&self, host: &str, id: Option<u64>) -> bool {
         self.host == host && self.id.is_none_or(|own| id.is_none_or(|id| own == id))

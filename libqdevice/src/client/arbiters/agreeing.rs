@@ -138,7 +138,7 @@ impl Agreeing {
         turn: &mut Turn<'_>,
     ) {
         if let Some(id) = relay.server {
-            servers.identify(server, Some(id).filter(|id| *id != 0));
+            servers.identify(id, &mut turn.of(server));
             self.channels.entry(server).or_default();
         }
         if let Some((node, channel)) = relay.node.zip(self.channels.get_mut(&server)) {

@@ -5,7 +5,7 @@
 
 use super::quorum::Quorum;
 use crate::base::{Millis, Time, Vote, VoteReason};
-use crate::client::link::ServerLink;
+use crate::client::link::{ServerLink, Session};
 use crate::client::reason::Next;
 use crate::client::turn::Turn;
 use crate::wire::{Agreement, Arbiter};
@@ -125,25 +125,33 @@ impl Servers {
         arbiter.is(&arbiter.host, id).then_some(server)
     }
 
-    /// Stores the identity of a server. `None` if it has none.
-    pub(super) fn identify(&mut self, server: usize, id: Option<u64>) {
-        self.identities.remove(&server);
-        self.identities.extend(id.map(|id| (server, id)));
+    /// Stores the identity of the server of this turn. A vote that the link has kept from another server ends.
+    pub(super) fn identify(&mut self, id: u64, turn: &mut Turn<'_>) {
+        let before = self.identities.insert(turn.server, id);
+        if before.is_some_and(|before| before != id) {
+            self.links[turn.server].on_other_server(turn);
+        }
     }
 
     /// Handles the reply to INIT. A server process that already knows this node may be connected under another name.
-    pub(in crate::client) fn on_init_reply(&mut self, server: usize, duplicate_at: Option<u64>) {
+    pub(in crate::client) fn on_init_reply(
+        &mut self,
+        duplicate_at: Option<u64>,
+        turn: &mut Turn<'_>,
+    ) {
+        let server = turn.server;
         let run = |link: &ServerLink| link.session()?.server().run;
         let connected = self
             .iter()
             .position(|link| duplicate_at.is_some() && run(link) == duplicate_at);
         self.same_as.remove(&server);
         self.same_as.extend(connected.map(|other| (server, other)));
-        if self[server]
-            .session()
-            .is_some_and(|one| !one.server().relay)
-        {
-            self.identify(server, None);
+        // A server with the relay sends its identity next.
+        match self[server].session().map(Session::server) {
+            Some(features) if !features.relay && turn.local.agreed.is_some() => {
+                self.identify(features.certified_id.unwrap_or(Arbiter::NO_IDENTITY), turn);
+            }
+            Some(_) | None => {}
         }
     }
 
@@ -216,7 +224,11 @@ impl Servers {
         let is_known =
             self.same_as.get(&one) == Some(&other) || self.same_as.get(&other) == Some(&one);
         let ids = self.identities.get(&one).zip(self.identities.get(&other));
-        is_known || !quorum.counts(&[one, other]) && ids.is_none_or(|(one, other)| one == other)
+        is_known
+            || !quorum.counts(&[one, other])
+                && ids.is_none_or(|(one, other)| {
+                    one == other || *one.min(other) == Arbiter::NO_IDENTITY
+                })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Phases of the connection to one server, and the attempts to connect.
 
 use super::handshake::Handshake;
-use super::session::{LastSeq, News, Session};
+use super::session::{Features, LastSeq, News, Session};
 use crate::base::{Millis, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
 use crate::client::notice::Notice;
@@ -16,6 +16,8 @@ pub(in crate::client) struct Connection {
     phase: Phase,
     /// Sequence number at the end of the last connection.
     seq: LastSeq,
+    /// Server that the node has left for another address of its name, and the end of that session's lease.
+    moved_from: Option<(Features, Time)>,
     rng: SplitMix64,
 }
 
@@ -46,6 +48,7 @@ impl Connection {
             host: host.to_owned(),
             phase: Phase::Starting,
             seq: LastSeq(1),
+            moved_from: None,
             rng: SplitMix64::new(seed),
         }
     }
@@ -139,8 +142,10 @@ impl Connection {
             (Phase::Handshake(handshake, _), Link::TlsUp { has_certificate }) => {
                 handshake.on_tls_up(has_certificate, &self.host, turn);
             }
+            (Phase::Handshake(handshake, _), Link::Certified(id)) => handshake.on_certified(id),
             (Phase::Handshake(handshake, _), Link::Received(Ok(message))) => {
                 if let Some(session) = handshake.on_message(&message, &self.host, turn)? {
+                    self.check_move(&session, turn.now)?;
                     self.phase = Phase::Accepted(session);
                     return Ok(Some(News::Accepted));
                 }
@@ -155,6 +160,7 @@ impl Connection {
             }
             // Without a lease, the vote would end with the connection, although the reply may still come.
             (Phase::Accepted(session), Link::OtherAddress(address)) if session.server().lease => {
+                self.moved_from = Some((session.server(), session.lease().end()));
                 return Err(Reason::OtherAddress(address));
             }
             (_, Link::Received(Err(malformed))) if is_open => {
@@ -165,6 +171,21 @@ impl Connection {
             _ => {}
         }
         Ok(None)
+    }
+
+    /// Checks that a change of address has led to the same server process, and is protected at least as well.
+    ///
+    /// Another server may be the right one only after the old lease, like after any other loss of the connection.
+    fn check_move(&mut self, session: &Session, now: Time) -> Result<(), Reason> {
+        match self.moved_from {
+            Some((left, until)) if now < until && !session.server().continues(&left) => {
+                Err(Reason::OtherServerAtAddress)
+            }
+            Some(_) | None => {
+                self.moved_from = None;
+                Ok(())
+            }
+        }
     }
 
     pub(super) fn connect(&mut self, turn: &mut Turn<'_>) {

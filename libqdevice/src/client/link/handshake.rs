@@ -21,6 +21,7 @@ use crate::wire::{
 pub(super) struct Handshake {
     step: Step,
     seq: LastSeq,
+    certified_id: Option<u64>,
 }
 
 /// The last message sent.
@@ -47,6 +48,7 @@ impl Handshake {
         Self {
             step: Step::PreInit,
             seq,
+            certified_id: None,
         }
     }
 
@@ -90,7 +92,7 @@ impl Handshake {
                 },
             ) => {
                 check_seq(reply.seq)?;
-                let server = accept(reply, protection, turn)?;
+                let server = accept(reply, protection, self.certified_id, turn)?;
                 Ok(Some(Session::new(server, ring, lease, self.seq, turn)))
             }
             (Message::ServerError(error), _) => Err(server_error(*error)),
@@ -143,6 +145,10 @@ impl Handshake {
         }
     }
 
+    pub(super) const fn on_certified(&mut self, id: u64) {
+        self.certified_id = Some(id);
+    }
+
     fn send_init(&mut self, protection: Protection, host: &str, turn: &mut Turn<'_>) {
         let Local {
             config,
@@ -184,6 +190,7 @@ impl Handshake {
 fn accept(
     reply: &InitReply,
     protection: Protection,
+    certified_id: Option<u64>,
     turn: &mut Turn<'_>,
 ) -> Result<Features, Reason> {
     let (config, missing) = (
@@ -233,5 +240,6 @@ fn accept(
         relay: turn.local.agreed.is_some() && messages.contains(&MsgType::Relay.number()),
         id: reply.server_id,
         run: reply.run,
+        certified_id,
     })
 }

@@ -202,6 +202,11 @@ impl ServerLink {
         }
     }
 
+    /// Ends a vote from an earlier connection, because another server answers now.
+    pub(super) fn on_other_server(&mut self, turn: &mut Turn<'_>) {
+        self.grant.end_kept_lease(turn);
+    }
+
     /// Sends an echo request if the lease is too old for a poll. The reply renews it, unless it is from an earlier connection.
     fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
         let limit = self.backing(turn.local).limit();

@@ -50,6 +50,15 @@ pub(in crate::client) struct Features {
     pub(super) id: Option<u64>,
     /// Random number of the server process, if it has one.
     pub(in crate::client) run: Option<u64>,
+    /// Identity that the certificate of the server shows. A C server does not send it.
+    pub(in crate::client) certified_id: Option<u64>,
+}
+
+impl Features {
+    /// Whether these are of the same server process as `earlier`, on a connection that is protected at least as well.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        self.run == earlier.run && self.id == earlier.id && self.protection >= earlier.protection
+    }
 }
 
 /// Event of a connection that matters beyond it.

@@ -18,6 +18,8 @@ pub(super) struct Node {
     /// Number of the other node's last announcement.
     pub(super) number: u64,
     pub(super) is_disk_full: bool,
+    /// Number of the server process that accepts the next connection.
+    pub(super) server_run: u64,
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
@@ -40,6 +42,7 @@ impl Node {
             now: 1_000,
             number: 1_000,
             is_disk_full: false,
+            server_run: 9,
             texts: Vec::new(),
             votes: Vec::new(),
             seq: 0,
@@ -122,8 +125,23 @@ impl Node {
         options.push(OptType::Lease.number());
         let messages = accepted.supported_messages.as_mut().unwrap();
         messages.push(MsgType::Relay.number());
-        (accepted.error, accepted.run) = (Some(error), Some(9));
+        (accepted.error, accepted.run) = (Some(error), Some(self.server_run));
         self.receive(server, Message::InitReply(accepted));
+    }
+
+    /// Connects to a C server. With a `certified_id`, it has a certificate of that CA.
+    pub(super) fn connect_to_c(&mut self, server: usize, certified_id: Option<u64>) {
+        self.wait(1_000);
+        self.link(server, Link::Up);
+        if let Some(id) = certified_id {
+            self.receive(server, preinit_reply(self.seq, TlsSupport::Supported));
+            let has_certificate = true;
+            self.link(server, Link::TlsUp { has_certificate });
+            self.link(server, Link::Certified(id));
+        } else {
+            self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
+        }
+        self.receive(server, Message::InitReply(init_reply(self.seq)));
     }
 
     pub(super) fn wait(&mut self, millis: u64) {

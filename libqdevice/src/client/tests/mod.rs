@@ -9,6 +9,7 @@ mod handshake;
 pub(super) mod harness;
 mod heartbeat;
 mod heuristics;
+mod identity;
 mod kept_vote;
 mod membership;
 mod properties;

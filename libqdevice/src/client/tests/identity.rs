@@ -1,0 +1,77 @@
+//! Tests of a name that leads to another server than before.
+
+use crate::base::{TlsSupport, Vote};
+use crate::client::tests::agreeing_node::{Node, agreed_on, set};
+use crate::client::tests::harness::config_with_servers;
+use crate::client::{ClientConfig, Link, LinkFault};
+use crate::wire::Arbiter;
+
+fn with_tls() -> Node {
+    let config = ClientConfig {
+        tls: TlsSupport::Supported,
+        ..config_with_servers(&["a"])
+    };
+    Node::with(config, agreed_on(&[&[("a", 5)]]))
+}
+
+fn casts(node: &Node) -> bool {
+    node.servers.view().is_cast()
+}
+
+#[test]
+fn server_without_identity_is_not_the_agreed_one() {
+    let mut node = with_tls();
+    node.connect(0, Arbiter::NO_IDENTITY);
+    node.vote(0, Vote::Ack);
+    assert!(!casts(&node));
+}
+
+#[test]
+fn c_server_counts_only_with_the_agreed_ca() {
+    for (certified_id, counts) in [(Some(5), true), (Some(6), false), (None, false)] {
+        let mut node = with_tls();
+        node.connect_to_c(0, certified_id);
+        node.vote(0, Vote::Ack);
+        assert_eq!(casts(&node), counts, "{certified_id:?}");
+    }
+}
+
+#[test]
+fn all_nodes_can_agree_on_server_without_identity() {
+    let unnamed = [("a", Arbiter::NO_IDENTITY)];
+    let mut node = with_tls();
+    node.connect(0, Arbiter::NO_IDENTITY);
+    node.vote(0, Vote::Ack);
+    node.hear(0, &[("a", 5)]);
+    assert_eq!(node.sets(), [set(&[("a", 5)])]);
+    node.hear(0, &unnamed);
+    node.hear(0, &unnamed);
+    assert_eq!(node.sets(), [set(&unnamed)]);
+    assert!(casts(&node));
+}
+
+#[test]
+fn kept_vote_of_other_server_never_counts() {
+    let mut node = with_tls();
+    node.connect(0, 6);
+    node.vote(0, Vote::Ack);
+    node.link(0, Link::Down(LinkFault::Closed));
+    node.connect(0, 5);
+    assert!(!node.votes.contains(&true));
+}
+
+#[test]
+fn other_address_must_lead_to_same_process() {
+    let unnamed = [("a", Arbiter::NO_IDENTITY)];
+    let mut node = Node::new(&["a"], agreed_on(&[&unnamed]));
+    let is_connected = |node: &Node| node.servers.view().reaches_majority();
+    node.connect(0, Arbiter::NO_IDENTITY);
+    node.vote(0, Vote::Ack);
+    node.link(0, Link::OtherAddress("192.0.2.2".into()));
+    for (run, is_accepted) in [(10, false), (10, false), (9, true)] {
+        node.server_run = run;
+        node.start_handshake(0, 0);
+        assert_eq!(is_connected(&node), is_accepted);
+        assert!(casts(&node), "the lease of the first server runs");
+    }
+}
