@@ -1,6 +1,8 @@
 use crate::base::{Heuristics, NodeList, Quorate, Vote};
-use crate::client::tests::harness::{Bench, OTHER_RING, RING, config, list_reply, vote_info};
-use crate::client::{Action, CastFault, Corosync, Event, Link, Reason};
+use crate::client::tests::harness::{
+    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, vote_info,
+};
+use crate::client::{Action, CastFault, Corosync, Event, HeuristicsMode, Link, Reason};
 use crate::wire::{
     Echo, HeuristicsReply, Malformed, Message, NodeListKind, NodeListReply, Options, Plain,
     SendFault, ServerError, VoteReply,
@@ -37,6 +39,17 @@ fn vote_for_other_ring_is_only_confirmed() {
     assert_eq!(bench.actions(), []);
     bench.wait(5_000);
     assert_eq!(bench.cast(), []);
+}
+
+/// The server knows only the ring of INIT until the heuristics allow the first reports.
+#[test]
+fn vote_for_ring_of_init_ends_with_that_ring() {
+    let mut bench = Bench::init_sent(config());
+    bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
+    bench.receive(Message::InitReply(init_reply(2)));
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    assert!(!bench.cast().contains(&(OTHER_RING, true)));
 }
 
 #[test]
