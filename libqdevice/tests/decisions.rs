@@ -268,6 +268,7 @@ impl Table {
         }
         let (lease, heuristics) = match heuristics {
             ["kept", rest @ ..] => (Some(LeaseUpdate::Kept), rest),
+            ["cannot-use", rest @ ..] => (Some(LeaseUpdate::CannotUse), rest),
             _ => (None, heuristics),
         };
         let (nodes, heuristics) = (NodeList::of_ids(ids), heuristics_of(heuristics));

@@ -25,6 +25,14 @@ words! {
         LowestConnected = "lowest-connected",
             "the partitions are tied, none contains the tie-breaker node, and it has the connected node with the lowest id",
             "lowest connected node id";
+        /// A partition that ranks higher cannot become quorate, even with the vote.
+        Usable = "usable",
+            "the partition that ranks higher cannot become quorate, even with the vote",
+            "the other partition cannot become quorate";
+        /// A partition that ranks higher has another node list than nodes that may be quorate without the vote.
+        NodeList = "node-list",
+            "the partition that ranks higher has another node list than nodes that may be quorate without the vote",
+            "the other partition has another node list";
         /// No partition may have the vote.
         Nobody = "nobody", "no partition can get the vote";
         /// Some nodes have not reported yet, or the nodes disagree on their membership.

@@ -1,5 +1,6 @@
 use super::RunningVotes;
 use crate::base::{ConfiguredVotes, NodeList, Quorate, RingId};
+use crate::vote::WaitForAll;
 
 /// Last state reported by votequorum.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -24,6 +25,18 @@ impl Membership {
     /// Whether the members need the vote of the device to be quorate.
     pub(super) fn needs_device(&self, votes: &ConfiguredVotes) -> bool {
         votes.votes_of(self.nodes.ids()) < self.quorum()
+    }
+
+    /// Whether the members can be quorate with the vote of the device.
+    ///
+    /// With `wait_for_all`, a node without quorum needs all expected votes.
+    pub(super) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
+        let device = votes.device_votes().max(self.running.device_votes.into());
+        let needed = match (self.running.wait_for_all, self.quorate) {
+            (WaitForAll::Yes, Quorate::No) => self.running.expected_votes.into(),
+            (WaitForAll::Yes, Quorate::Yes) | (WaitForAll::No, _) => self.quorum(),
+        };
+        votes.votes_of(self.nodes.ids()) + device >= needed
     }
 
     /// Returns the votes that a partition needs.

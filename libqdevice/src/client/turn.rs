@@ -81,6 +81,11 @@ impl Local {
             && self.votes.are_absent_quorate(|node| members.contains(node))
     }
 
+    /// Whether the vote can make this partition quorate.
+    pub(super) fn can_use_vote(&self) -> bool {
+        !self.withholds_vote() && self.membership.can_use_vote(&self.votes)
+    }
+
     /// Whether the members need the vote of the device to be quorate.
     pub(super) fn needs_device(&self) -> bool {
         self.membership.needs_device(&self.votes)

@@ -120,6 +120,9 @@ impl Server {
                 Trigger::Quorum
             }
         };
+        if trigger != Trigger::Config {
+            member.cannot_use_vote = report.lease == Some(LeaseUpdate::CannotUse);
+        }
         let has_kept_vote = report.lease == Some(LeaseUpdate::Kept)
             && trigger == Trigger::Membership
             && member.membership.contains(sender.1);

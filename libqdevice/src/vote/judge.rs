@@ -59,6 +59,7 @@ impl Judge {
             Rules::LastMan(last_man) => last_man.judge(votes, now, trigger, view),
             Rules::Test => Ok(test_algorithm::judge(trigger)),
         }?;
+        votes.winner_lists.update(&verdict.finding, view);
         if votes.round.has_kept_vote(view) {
             verdict.reply = Vote::Ack;
         }
@@ -158,11 +159,13 @@ impl Judge {
     /// Ignore the reply in the verdict.
     pub fn leave(&mut self, now: Time, view: View<'_>, departure: Departure) -> Verdict {
         self.forget(view.subject(), departure);
-        match &mut self.rules {
+        let verdict = match &mut self.rules {
             Rules::FfSplit => self.votes.decide_ffsplit(now, view),
             Rules::LastMan(last_man) => last_man.decide(&mut self.votes, now, view),
             Rules::Test => Verdict::only(Vote::NoChange),
-        }
+        };
+        self.votes.winner_lists.update(&verdict.finding, view);
+        verdict
     }
 
     /// Returns the disconnected node whose vote must expire before the winning partition gets the

@@ -4,6 +4,7 @@
 //! The algorithms judge a view of the cluster and return votes. They do not depend on the wire
 //! format.
 
+mod candidates;
 mod ffsplit;
 mod handover;
 mod judge;

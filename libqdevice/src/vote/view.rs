@@ -54,6 +54,8 @@ pub struct Member {
     pub about: Diagnostic<AboutNode>,
     /// Latest heuristics result.
     pub heuristics: Heuristics,
+    /// Whether the node has said that its partition cannot become quorate, even with the vote. A C node never does.
+    pub cannot_use_vote: bool,
     /// Latest quorum state.
     pub quorate: Diagnostic<Quorate>,
 }

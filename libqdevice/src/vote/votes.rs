@@ -1,3 +1,4 @@
+use super::candidates::WinnerLists;
 use super::{Round, VoteState};
 use crate::base::{NodeId, TieBreaker};
 use std::collections::BTreeSet;
@@ -10,6 +11,7 @@ pub(super) struct Votes {
     ///
     /// With lms, a disconnected node is removed when it can no longer cast the vote.
     pub(super) active: BTreeSet<NodeId>,
+    pub(super) winner_lists: WinnerLists,
     /// Sends the votes. Stays empty with the algorithm `test`, which does not track them.
     pub(super) round: Round,
 }
@@ -20,6 +22,7 @@ impl Votes {
         Self {
             tie_breaker,
             active: before.active,
+            winner_lists: WinnerLists::default(),
             round: Round::with_grants(
                 before.outstanding_grants,
                 before.unknown_until,

@@ -68,6 +68,8 @@ numbered! {
         SameServer = 3;
         /// All configured nodes use leases, so none of them keeps a vote as long as a C node. Sent in INIT.
         OnAllNodes = 4;
+        /// The client's partition cannot become quorate, even with the vote. Sent in membership and quorum lists.
+        CannotUse = 5;
     }
 }
 

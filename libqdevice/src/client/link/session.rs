@@ -12,7 +12,7 @@ use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, Time, Vote};
 use crate::client::event::Action;
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Reason};
-use crate::client::turn::Turn;
+use crate::client::turn::{Local, Turn};
 use crate::wire::{
     Echo, HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReport, Options,
     Plain, Relay, ReplyErrorCode, ServerError,
@@ -333,7 +333,7 @@ impl Session {
         let nodes = membership.nodes.ids().collect();
         turn.send(Message::NodeList(NodeListReport {
             heuristics,
-            lease,
+            lease: lease.or(self.use_of_vote(turn.local)),
             ..NodeListReport::membership(self.seq.next(), self.reported, nodes)
         }));
     }
@@ -351,11 +351,25 @@ impl Session {
         let membership = &turn.local.membership;
         let nodes = membership.quorum_nodes.0.iter().copied();
         let nodes = NodeList(nodes.filter(|node| node.id.0 != 0).collect());
+        let lease = if self.server.lease && turn.local.may_keep_vote() {
+            Some(LeaseUpdate::Kept)
+        } else {
+            self.use_of_vote(turn.local)
+        };
         turn.send(Message::NodeList(NodeListReport {
             quorate: Some(membership.quorate),
-            lease: (self.server.lease && turn.local.may_keep_vote()).then_some(LeaseUpdate::Kept),
+            lease,
             ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
         }));
+    }
+
+    /// Returns the option that lets the server prefer another partition, if this one has no use for the vote.
+    fn use_of_vote(&self, local: &Local) -> Option<LeaseUpdate> {
+        if self.server.lease && !local.can_use_vote() {
+            Some(LeaseUpdate::CannotUse)
+        } else {
+            None
+        }
     }
 
     /// Reports the result of a regular run if it has changed.

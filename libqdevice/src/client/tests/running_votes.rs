@@ -9,7 +9,7 @@ use crate::client::{
 };
 use crate::report::{DeviceReport, Heading, HealthState, Moment, judge};
 use crate::vote::{Strategy, WaitForAll};
-use crate::wire::{Message, NodeListKind};
+use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
 
 fn report(bench: &Bench) -> DeviceReport {
     let wall = |at: Time| Moment(at.as_millis());
@@ -154,4 +154,25 @@ fn vote_without_lease_ends_with_its_proof() {
     bench.actions();
     bench.hear_waits_for_all(WaitForAll::No);
     assert_eq!(bench.cast(), [(RING, false)]);
+}
+
+#[test]
+fn node_that_waits_for_all_has_no_use_for_the_vote() {
+    let reported = |quorate, nodes: &[u32]| {
+        let mut bench = Bench::init_sent(config());
+        let mut reply = init_reply(2);
+        reply.supported_options = Some(OptType::offered().map(OptType::number).collect());
+        bench.receive(Message::InitReply(reply));
+        bench.start_with(WaitForAll::Yes);
+        bench.quorum(quorate);
+        bench.actions();
+        bench.membership(OTHER_RING, nodes);
+        let Some(Message::NodeList(list)) = bench.sent().pop() else {
+            panic!("no membership was reported")
+        };
+        list.lease
+    };
+    assert_eq!(reported(Quorate::No, &[1]), Some(LeaseUpdate::CannotUse));
+    assert_eq!(reported(Quorate::No, &[1, 2]), None);
+    assert_eq!(reported(Quorate::Yes, &[1]), None);
 }

@@ -68,7 +68,13 @@ impl Votes {
             tie_breaker: self.tie_breaker,
             active: keeps_active_partition(view).then_some(&self.active),
         };
-        let choice = choose(&partitions, view, rules).filter(|_| may_choose);
+        let chosen = if may_choose {
+            let lists = &self.winner_lists;
+            lists.choose(&partitions, view, |some| choose(some, view, rules))
+        } else {
+            None
+        };
+        let choice = chosen.as_ref().map(|(winner, reason)| (winner, *reason));
         if choice.is_none() && !configuration.is_common {
             return self.wait_for_nodes();
         }

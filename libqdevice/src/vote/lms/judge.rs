@@ -150,10 +150,7 @@ impl LastMan {
             active: &votes.active,
             established: &self.established,
         };
-        let choice = found
-            .as_ref()
-            .and_then(|all| choose(all, view, history, votes.tie_breaker));
-        let (Some(found), Some((winner, reason))) = (&found, choice) else {
+        let Some(found) = &found else {
             votes.round.cancel();
             return Verdict {
                 reply: Vote::WaitForReply,
@@ -161,13 +158,20 @@ impl LastMan {
                 finding: Finding::Unsettled,
             };
         };
-        if !votes.round.has_all_nodes(view) {
+        let tie_breaker = votes.tie_breaker;
+        let choice = if votes.round.has_all_nodes(view) {
+            let lists = &votes.winner_lists;
+            lists.choose(found, view, |some| choose(some, view, history, tie_breaker))
+        } else {
+            None
+        };
+        let Some((winner, reason)) = choice else {
             return Verdict {
                 announce: votes.round.start_among_reported(now, view, None),
                 reply: votes.round.reply(now, view.subject()),
                 finding: Finding::Nobody,
             };
-        }
+        };
         let judged = found
             .iter()
             .filter(|partition| !history.excludes(partition, found));
@@ -175,9 +179,10 @@ impl LastMan {
             .flat_map(|partition| &partition.connected)
             .copied()
             .collect();
-        let announce = votes.round.start_among_reported(now, view, Some(winner));
+        let announce = votes.round.start_among_reported(now, view, Some(&winner));
         if votes.round.blocking_grant(now).is_none() {
             self.established.extend(judged);
+            self.established.extend(&winner.connected);
             votes.active = winner.connected.iter().copied().collect();
         }
         Verdict {

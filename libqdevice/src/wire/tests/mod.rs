@@ -475,7 +475,7 @@ fn unknown_lease_value_is_ignored() {
         })
     };
     assert_eq!(lease(0), Ok(options(Some(LeaseUpdate::Goodbye))));
-    assert_eq!(lease(5), Ok(options(None)));
+    assert_eq!(lease(200), Ok(options(None)));
     assert_eq!(
         fault(&[(0x8000, &[0, 0])]),
         DecodeFault::WrongLength(OptType::Lease)
