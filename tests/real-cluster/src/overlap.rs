@@ -1,9 +1,14 @@
 //! Finds times at which two partitions were quorate, which must never happen.
+//!
+//! A node that has entered a new ring still tells applications "quorate" until that ring has formed. Such a claim counts
+//! too, if another partition is already in service.
 
 use crate::clock::Moment;
+use crate::quorum_status::QuorumStatus;
 use crate::votes::{Entry, Present};
 use libqdevice::base::NodeId;
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 /// Time during which two partitions were quorate at once.
@@ -11,10 +16,40 @@ use std::time::Duration;
 pub struct Overlap {
     /// A quorate node of each partition.
     pub nodes: (NodeId, NodeId),
+    /// State of the first node's ring. That of the second node has formed.
+    pub ring: Ring,
     /// Start of the overlap.
     pub from: Moment,
     /// Duration of the overlap.
     pub length: Duration,
+}
+
+/// State of the ring of a node that claims quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ring {
+    /// The node is in service.
+    Formed,
+    /// The node claims quorum, but its corosync delivers no messages.
+    Forming,
+}
+
+/// The nodes of an [`Overlap`], and the state of the first one's ring.
+type Conflict = ((NodeId, NodeId), Ring);
+
+impl Overlap {
+    /// Returns the longest part of the overlap that lies in none of these periods.
+    #[must_use]
+    pub fn longest_outside(&self, periods: &[Range<Moment>]) -> Duration {
+        let end = self.from + self.length;
+        let mut periods = periods.to_vec();
+        periods.sort_by_key(|period| period.start);
+        let (mut longest, mut from) = (Duration::ZERO, self.from);
+        for period in periods {
+            longest = longest.max(period.start.min(end).since(from));
+            from = from.max(period.end);
+        }
+        longest.max(end.since(from))
+    }
 }
 
 /// Finds every overlap in a history that ends at `end`.
@@ -28,13 +63,13 @@ pub fn overlaps(entries: &[Entry], end: Moment) -> Vec<Overlap> {
     entries.sort_by_key(|entry| entry.at);
     let mut found = Vec::new();
     let mut present = Present::default();
-    let mut open: Option<((NodeId, NodeId), Moment)> = None;
+    let mut open: Option<(Conflict, Moment)> = None;
     for entry in entries {
         present.apply(entry);
         let now = conflict(&present);
-        if open.map(|(nodes, _)| nodes) != now {
+        if open.map(|(conflict, _)| conflict) != now {
             found.extend(open.map(|open| {
-                let (one, other) = open.0;
+                let (((one, other), _), _) = open;
                 let is_of_pair = [one, other].contains(&entry.node);
                 let until = if is_of_pair {
                     entry.confirmed
@@ -43,7 +78,7 @@ pub fn overlaps(entries: &[Entry], end: Moment) -> Vec<Overlap> {
                 };
                 close(open, until)
             }));
-            open = now.map(|nodes| (nodes, entry.at));
+            open = now.map(|conflict| (conflict, entry.at));
         }
     }
     found.extend(open.map(|open| close(open, end)));
@@ -70,9 +105,10 @@ pub fn time_without_service(entries: &[Entry], from: Moment, end: Moment) -> Dur
     sum + since.map_or(Duration::ZERO, |since| end.since(since))
 }
 
-fn close((nodes, from): ((NodeId, NodeId), Moment), until: Moment) -> Overlap {
+fn close(((nodes, ring), from): (Conflict, Moment), until: Moment) -> Overlap {
     Overlap {
         nodes,
+        ring,
         from,
         length: until.since(from),
     }
@@ -82,31 +118,45 @@ fn close((nodes, from): ((NodeId, NodeId), Moment), until: Moment) -> Overlap {
 ///
 /// Two nodes whose memberships have a common member count as one partition. Their ring ids may
 /// differ for a moment, because nodes do not enter a new ring at the same time.
-fn conflict(present: &Present) -> Option<(NodeId, NodeId)> {
-    let serving: Vec<_> = present.iter().filter(|(_, s)| s.in_service()).collect();
-    serving.iter().enumerate().find_map(|(at, (one, ours))| {
-        let (other, _) = serving[at + 1..]
-            .iter()
-            .find(|(_, theirs)| !ours.members.iter().any(|id| theirs.members.contains(id)))?;
-        Some((*one, *other))
-    })
+fn conflict(present: &Present) -> Option<Conflict> {
+    let beside_service = |claims: fn(&QuorumStatus) -> bool| {
+        let mut claiming = present.iter().filter(|(_, status)| claims(status));
+        claiming.find_map(|(one, ours)| {
+            let (other, _) = present.iter().find(|(_, theirs)| {
+                theirs.in_service() && !ours.members.iter().any(|id| theirs.members.contains(id))
+            })?;
+            Some((one, other))
+        })
+    };
+    if let Some(nodes) = beside_service(QuorumStatus::in_service) {
+        return Some((nodes, Ring::Formed));
+    }
+    let nodes = beside_service(|status| status.syncing && status.claims_quorum())?;
+    Some((nodes, Ring::Forming))
 }
 
 impl fmt::Display for Overlap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (one, other) = self.nodes;
         let length = self.length.as_millis();
-        write!(
-            f,
-            "nodes {one} and {other} were in separate quorate partitions for {length} ms"
-        )
+        match self.ring {
+            Ring::Formed => write!(
+                f,
+                "nodes {one} and {other} were in separate quorate partitions for {length} ms"
+            ),
+            Ring::Forming => write!(
+                f,
+                "node {one} claimed quorum in a forming ring for {length} ms while node {other} \
+                 was in a separate quorate partition"
+            ),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quorum_status::{Flag, QuorumStatus};
+    use crate::quorum_status::Flag;
 
     fn entry(at: u64, node: u32, members: &[u32], flags: u32) -> Entry {
         Entry {
@@ -132,10 +182,51 @@ mod tests {
         ];
         let expected = Overlap {
             nodes: (NodeId(1), NodeId(2)),
+            ring: Ring::Formed,
             from: Moment::from_millis(10),
             length: Duration::from_millis(30),
         };
         assert_eq!(overlaps(&log, Moment::from_millis(99)), [expected]);
+    }
+
+    /// Creates the entry of a node that is alone in a forming ring. Only its last notification said "quorate".
+    fn forming(at: u64, node: u32) -> Entry {
+        let mut entry = entry(at, node, &[node], 0);
+        let status = entry.quorum_status.as_mut().unwrap();
+        (status.syncing, status.notified) = (true, true);
+        entry
+    }
+
+    #[test]
+    fn forming_ring_counts_once_other_node_serves() {
+        let log = [
+            forming(0, 2),
+            forming(0, 1),
+            entry(10, 1, &[1], QUORATE),
+            entry(40, 2, &[2], 0),
+        ];
+        let expected = Overlap {
+            nodes: (NodeId(2), NodeId(1)),
+            ring: Ring::Forming,
+            from: Moment::from_millis(10),
+            length: Duration::from_millis(30),
+        };
+        assert_eq!(overlaps(&log, Moment::from_millis(99)), [expected]);
+    }
+
+    #[test]
+    fn periods_cover_only_their_part_of_an_overlap() {
+        let log = [forming(0, 2), entry(10, 1, &[1], QUORATE)];
+        let found = overlaps(&log, Moment::from_millis(50));
+        let outside = |periods: &[(u64, u64)]| {
+            let period = |&(from, to)| Moment::from_millis(from)..Moment::from_millis(to);
+            let periods: Vec<_> = periods.iter().map(period).collect();
+            found[0].longest_outside(&periods).as_millis()
+        };
+        assert_eq!(outside(&[(0, 5), (60, 70)]), 40);
+        assert_eq!(outside(&[(0, 45)]), 5);
+        assert_eq!(outside(&[(30, 99), (0, 20)]), 10);
+        assert_eq!(outside(&[(0, 99), (20, 30)]), 0);
     }
 
     #[test]

@@ -11,9 +11,13 @@ pub struct QuorumStatus {
     pub ring: String,
     /// Members of the ring.
     pub members: Vec<NodeId>,
-    /// Whether a membership change is in progress. Until it ends, the other fields keep their old
-    /// values.
+    /// Whether the ring is still forming: votequorum waits for the devices of its members.
     pub syncing: bool,
+    /// Whether the last quorum notification said "quorate".
+    ///
+    /// While a ring forms, votequorum sends none, although [`Flag::Quorate`] may change. `quorum_getquorate` then
+    /// returns the old value on a new connection, and blocks on an older one.
+    pub notified: bool,
     /// Expected votes.
     pub expected: u32,
     /// Present votes.
@@ -54,7 +58,13 @@ impl QuorumStatus {
         self.flags & flag as u32 != 0
     }
 
-    /// Returns whether applications on this node see a quorate partition.
+    /// Returns whether libquorum or votequorum tells an application "quorate", even if the ring is still forming.
+    #[must_use]
+    pub const fn claims_quorum(&self) -> bool {
+        self.notified || self.has(Flag::Quorate)
+    }
+
+    /// Returns whether the node is quorate in a ring that has formed. Only then does corosync deliver messages.
     #[must_use]
     pub const fn in_service(&self) -> bool {
         self.has(Flag::Quorate) && !self.syncing
@@ -69,10 +79,11 @@ impl fmt::Display for QuorumStatus {
         let flags: Vec<&str> = flags.map(|(_, name)| *name).collect();
         write!(
             f,
-            "ring={} members={} syncing={} expected={} total={} quorum={} flags={}",
+            "ring={} members={} syncing={} notified={} expected={} total={} quorum={} flags={}",
             self.ring,
             members.join(","),
             self.syncing,
+            self.notified,
             self.expected,
             self.total,
             self.quorum,
@@ -98,6 +109,7 @@ impl FromStr for QuorumStatus {
                     quorum_status.members = ids.map_err(|_| wrong())?;
                 }
                 "syncing" => quorum_status.syncing = value.parse().map_err(|_| wrong())?,
+                "notified" => quorum_status.notified = value.parse().map_err(|_| wrong())?,
                 "expected" => quorum_status.expected = number()?,
                 "total" => quorum_status.total = number()?,
                 "quorum" => quorum_status.quorum = number()?,
@@ -128,6 +140,7 @@ mod tests {
             ring: "1.1c".into(),
             members: vec![NodeId(1), NodeId(3)],
             syncing: true,
+            notified: true,
             expected: 3,
             total: 2,
             quorum: 2,
@@ -136,7 +149,7 @@ mod tests {
         let line = quorum_status.to_string();
         assert_eq!(
             line,
-            "ring=1.1c members=1,3 syncing=true expected=3 total=2 quorum=2 flags=quorate,cast"
+            "ring=1.1c members=1,3 syncing=true notified=true expected=3 total=2 quorum=2 flags=quorate,cast"
         );
         assert_eq!(line.parse(), Ok(quorum_status));
         let empty = QuorumStatus::default();

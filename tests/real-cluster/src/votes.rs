@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 use libqdevice::base::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -39,6 +40,7 @@ pub struct Present(BTreeMap<NodeId, QuorumStatus>);
 struct Log {
     entries: Vec<Entry>,
     present: Present,
+    excused: Vec<Range<Moment>>,
 }
 
 /// Time for which a condition must hold to count as stable.
@@ -125,6 +127,20 @@ impl Votes {
             held = entry.quorum_status.as_ref().is_some_and(&holds);
         }
         if held { Some(Moment::now()) } else { last }
+    }
+
+    /// Lets nodes claim quorum in a forming ring during the next `bound`, although another partition is in service.
+    ///
+    /// Only for the limits in docs/timing.md: votequorum waits for a device that is killed or hangs.
+    pub fn excuse_claims(&self, bound: Duration) {
+        let now = Moment::now();
+        self.lock().excused.push(now..now + bound);
+    }
+
+    /// Returns the periods of [`Self::excuse_claims`].
+    #[must_use]
+    pub fn excused(&self) -> Vec<Range<Moment>> {
+        self.lock().excused.clone()
     }
 
     /// Returns all recorded changes.

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use corosync_qdevice::corosync::CsError;
 use corosync_qdevice::corosync::Event;
 use corosync_qdevice::corosync::ffi::{ConnectFault, Votequorum};
-use libqdevice::base::NodeId;
+use libqdevice::base::{NodeId, Quorate};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::Write as _;
 use std::time::Duration;
@@ -55,7 +55,10 @@ fn read_status(
                 quorum_status.members = nodes.ids().collect();
                 quorum_status.syncing = true;
             }
-            Event::Quorum { .. } => quorum_status.syncing = false,
+            Event::Quorum { quorate, .. } => {
+                quorum_status.syncing = false;
+                quorum_status.notified = quorate == Quorate::Yes;
+            }
             Event::Votequorum(_)
             | Event::ExpectedVotes(_)
             | Event::Config(_)

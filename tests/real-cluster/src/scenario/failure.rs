@@ -89,6 +89,9 @@ fn qdevice_started_in_sync(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.boot()?;
         cluster.node_mut(1)?.take_qdevice()?.kill()?;
         cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
+        // The new qdevice starts well within this time.
+        let bound = cluster.conf().device.sync_timeout;
+        cluster.votes().excuse_claims(bound);
         cluster
             .votes()
             .settle("node 1 waits", EVENT_TIMEOUT, |now| {

@@ -38,11 +38,12 @@ mod two_networks;
 use crate::clock::Moment;
 use crate::cluster::Cluster;
 use crate::conf::Conf;
-use crate::overlap::overlaps;
+use crate::overlap::{Ring, overlaps};
 use crate::program::{Pairing, Programs, Side};
 use crate::reports;
 use crate::run_folder::RunFolder;
 use anyhow::{Result, ensure};
+use std::cmp::Reverse;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -200,7 +201,7 @@ impl Stage<'_> {
     /// Runs `act` with a new cluster. Then checks the rules for every scenario:
     ///
     /// - No daemon exited unexpectedly.
-    /// - No two partitions were quorate at once.
+    /// - No two partitions were quorate at once: see [`check_overlaps`].
     /// - The reports of our daemons are valid.
     ///
     /// An error includes the logs.
@@ -239,19 +240,34 @@ impl Stage<'_> {
 }
 
 /// Fails if two partitions were quorate at once for longer than `tolerated`.
+///
+/// With only our programs, the claim of a node whose ring is forming counts too, unless the scenario has
+/// [excused](crate::votes::Votes::excuse_claims) it.
 pub(crate) fn check_overlaps(cluster: &Cluster, tolerated: Duration) -> Result<()> {
-    let found = overlaps(&cluster.votes().entries(), Moment::now());
-    let worst = found.iter().max_by_key(|overlap| overlap.length);
-    if let Some(overlap) = worst {
-        ensure!(overlap.length < tolerated, "{overlap}");
+    let is_ours = [cluster.pairing().qdevice, cluster.pairing().qnetd] == [Side::Ours; 2];
+    let mut found = overlaps(&cluster.votes().entries(), Moment::now());
+    found.sort_by_key(|overlap| Reverse(overlap.length));
+    for overlap in found {
+        let counted = match overlap.ring {
+            Ring::Formed => overlap.length,
+            Ring::Forming if is_ours => overlap.longest_outside(&cluster.votes().excused()),
+            Ring::Forming => Duration::ZERO,
+        };
+        ensure!(counted < tolerated, "{overlap}");
     }
     Ok(())
 }
 
-/// Returns the total time for which two partitions were quorate at once.
+/// Returns the total time for which two partitions were in service at once.
 fn total_overlap(cluster: &Cluster) -> Duration {
+    time_beside_service(cluster, Ring::Formed)
+}
+
+/// Returns the total time for which a node in such a ring claimed quorum while another partition was in service.
+fn time_beside_service(cluster: &Cluster, ring: Ring) -> Duration {
     let found = overlaps(&cluster.votes().entries(), Moment::now());
-    found.iter().map(|overlap| overlap.length).sum()
+    let chosen = found.iter().filter(|overlap| overlap.ring == ring);
+    chosen.map(|overlap| overlap.length).sum()
 }
 
 /// Time for which two partitions may seem quorate at once. The watchers of two nodes may notice a

@@ -281,6 +281,9 @@ fn kept_without_server(stage: &Stage<'_>) -> Result<Outcome> {
         interrupt::pause(Duration::from_secs(10))?;
         cluster.node_mut(1)?.take_qdevice()?.kill()?;
         cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
+        // The new qdevice starts well within this time.
+        let bound = cluster.conf().device.sync_timeout;
+        cluster.votes().excuse_claims(bound);
         let goal = "node 2 is quorate alone";
         cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
             now.node(2).in_service() && now.node(2).members.len() == 1

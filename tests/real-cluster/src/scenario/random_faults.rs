@@ -121,6 +121,7 @@ pub(super) fn cause_fault(
         8 => {
             let length = millis(rng, 10, 3_000);
             cluster.note(format!("qdevice of node {id} killed for {length:?}"));
+            cluster.votes().excuse_claims(length + FIRST_POLL);
             cluster.node_mut(id)?.take_qdevice()?.kill()?;
             interrupt::pause(length)?;
             cluster.start_qdevice(id)?;
@@ -128,6 +129,7 @@ pub(super) fn cause_fault(
         9 => {
             let length = millis(rng, 100, long);
             cluster.note(format!("qdevice of node {id} frozen for {length:?}"));
+            cluster.votes().excuse_claims(length + FIRST_POLL);
             cluster.node(id)?.qdevice()?.suspend()?;
             interrupt::pause(length)?;
             cluster.node(id)?.qdevice()?.resume()?;
@@ -135,6 +137,7 @@ pub(super) fn cause_fault(
         _ => {
             let length = millis(rng, 1, 5_000);
             cluster.note(format!("qdevice of node {id} restarted after {length:?}"));
+            cluster.votes().excuse_claims(length + FIRST_POLL);
             cluster.restart_qdevice(id, length)?;
         }
     }
@@ -177,5 +180,8 @@ pub(super) fn restart_ended_qdevices(cluster: &mut Cluster) -> Result<()> {
 pub(super) fn millis(rng: &mut SplitMix64, low: u32, high: u32) -> Duration {
     Duration::from_millis(u64::from(low + rng.below(high - low)))
 }
+
+/// Time in which a qdevice that starts or resumes must poll votequorum, on a busy machine.
+pub(super) const FIRST_POLL: Duration = Duration::from_secs(2);
 
 const DURATION: Duration = Duration::from_secs(300);
