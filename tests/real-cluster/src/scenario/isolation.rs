@@ -1,7 +1,8 @@
 //! Tests two nodes, one of which loses its connections.
 
 use super::lease::random_fraction;
-use super::{Outcome, Scenario, Stage, TOLERANCE};
+use super::partitions::{wait_for_no_quorum, wait_for_service};
+use super::{Outcome, Scenario, Stage, TOLERANCE, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
@@ -23,6 +24,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "isolate1-short",
             "like isolate1, but sooner, with a short heartbeat of our qdevice",
             |stage| isolate_with(stage, "2000", Duration::from_secs(6)),
+        ),
+        Scenario::new(
+            "isolate-minority",
+            "one of four nodes is cut off while qnetd dies: it gives up its quorum before the others serve",
+            only_ours(minority),
         ),
         Scenario::new(
             "steady-split",
@@ -81,6 +87,17 @@ fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<O
         let healed = cluster.heal()?;
         outcome.add("healed", cluster.wait_for_all_votes()?.since(healed));
         Ok(())
+    })
+}
+
+/// The three other nodes need no vote, so they serve at once. Node 4 must not keep its old quorum by waiting for qnetd.
+fn minority(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(4, Device::default()), |cluster, _| {
+        cluster.boot()?;
+        cluster.isolate(Place::Node(4))?;
+        cluster.take_qnetd()?.kill()?;
+        wait_for_service(cluster, &[1, 2, 3])?;
+        wait_for_no_quorum(cluster, &[4]).map(drop)
     })
 }
 

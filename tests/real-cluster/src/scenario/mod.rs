@@ -4,9 +4,12 @@ mod added_node;
 mod administrator;
 mod advice;
 mod advised_votes;
+mod back_to_c;
 mod changed_arbiters;
+mod claims;
 mod device_section;
 mod doctor;
+mod expected_votes;
 mod failure;
 mod forecast;
 mod frozen;
@@ -17,7 +20,9 @@ mod lease;
 mod moved_arbiter;
 mod no_arbiter;
 mod one_fault;
+mod other_server;
 mod overlapping;
+mod partitions;
 mod qnetd_loss;
 mod random_changes;
 mod random_faults;
@@ -34,6 +39,7 @@ mod texts;
 mod tls;
 mod two_failures;
 mod two_networks;
+mod wait_for_all;
 
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -107,6 +113,10 @@ pub fn all() -> Vec<Scenario> {
         several_arbiters::scenarios(),
         texts::scenarios(),
         service::scenarios(),
+        wait_for_all::scenarios(),
+        other_server::scenarios(),
+        expected_votes::scenarios(),
+        back_to_c::scenarios(),
         lease::scenarios(),
         two_networks::scenarios(),
         one_fault::scenarios(),
@@ -134,6 +144,7 @@ pub fn all() -> Vec<Scenario> {
         reload::scenarios(),
         start_stop::scenarios(),
         two_failures::scenarios(),
+        claims::scenarios(),
     ];
     groups.into_iter().flatten().collect()
 }

@@ -101,11 +101,11 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// Longer than a lease and the wait of a server for a silent node, with the times of [`Device::default`].
 const OBSERVED: Duration = Duration::from_secs(12);
 
-const CERTIFICATES: CertificateSource = CertificateSource::Library(KeyKind::P256);
+pub(super) const CERTIFICATES: CertificateSource = CertificateSource::Library(KeyKind::P256);
 
 /// Indexes of the arbiters.
-const OLD: usize = 0;
-const NEW: usize = 1;
+pub(super) const OLD: usize = 0;
+pub(super) const NEW: usize = 1;
 
 /// Moment at which corosync reloads. `pvecm` does it last, but Proxmox's file system may be faster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -398,7 +398,7 @@ fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
 /// Time from `--take-over` to quorum that docs/lost-arbiter.md promises.
 const TAKE_OVER: Duration = Duration::from_secs(20);
 
-fn with_arbiter(index: usize, tls: Tls) -> Conf {
+pub(super) fn with_arbiter(index: usize, tls: Tls) -> Conf {
     let device = Device {
         host: addresses(2)[index].to_string(),
         tls,
@@ -408,7 +408,7 @@ fn with_arbiter(index: usize, tls: Tls) -> Conf {
 }
 
 /// Starts the nodes and waits until they have stored that the old arbiter counts.
-fn boot(cluster: &mut Cluster) -> Result<()> {
+pub(super) fn boot(cluster: &mut Cluster) -> Result<()> {
     cluster.start_cluster()?;
     cluster.wait_for_all_votes()?;
     wait_for_agreement(cluster, OLD)
@@ -422,13 +422,13 @@ fn change_arbiter(cluster: &mut Cluster) -> Result<()> {
     restart_qdevices(cluster)
 }
 
-fn restart_qdevices(cluster: &mut Cluster) -> Result<()> {
+pub(super) fn restart_qdevices(cluster: &mut Cluster) -> Result<()> {
     let mut ids = cluster.ids().into_iter();
     ids.try_for_each(|id| cluster.restart_qdevice(id, Duration::ZERO))
 }
 
 /// Waits until our nodes count this arbiter alone. C nodes agree on nothing.
-fn wait_for_agreement(cluster: &Cluster, index: usize) -> Result<()> {
+pub(super) fn wait_for_agreement(cluster: &Cluster, index: usize) -> Result<()> {
     if cluster.pairing().qdevice == Side::C {
         return Ok(());
     }

@@ -1,0 +1,115 @@
+//! Tests a node that reaches another server than its partner does. The two servers must not both back a partition.
+
+use super::partitions::{
+    outlast_handover, split, wait_for_no_quorum, wait_for_service, wait_for_status,
+};
+use super::random_changes::reload;
+use super::stored::{CERTIFICATES, NEW, OLD, boot, with_arbiter};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::{self, Arbiters, addresses};
+use crate::clock::Moment;
+use crate::cluster::Cluster;
+use crate::conf::{CLUSTER, Tls};
+use crate::interrupt;
+use crate::keys::enrol;
+use crate::process::Finished;
+use crate::program::Side;
+use anyhow::{Context as _, Result};
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "other-address",
+            "a server without TLS runs at the second address of the arbiter's name; node 2 stalls, then the nodes split",
+            only_ours(second_address),
+        ),
+        Scenario::new(
+            "other-take-over-node",
+            "node 2 serves until the old arbiter stops; --take-over on node 1, which was long cut off, waits for its lease",
+            only_ours(|stage| take_over(stage, ask_node)),
+        ),
+        Scenario::new(
+            "other-take-over-server",
+            "the same with --take-over on the new server",
+            only_ours(|stage| take_over(stage, ask_server)),
+        ),
+    ]
+}
+
+const NAME: &str = "arbiter.test";
+
+fn second_address(stage: &Stage<'_>) -> Result<Outcome> {
+    let mut conf = with_arbiter(OLD, Tls::On);
+    NAME.clone_into(&mut conf.device.host);
+    stage.with_cluster(conf, |cluster, _| {
+        let [first, second] = [OLD, NEW].map(|index| addresses(2)[index].to_string());
+        enrol(cluster, CERTIFICATES)?;
+        for id in cluster.ids() {
+            let names = format!("{first} {NAME}\n{second} {NAME}\n");
+            cluster.node(id)?.host().set_names(&names)?;
+        }
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        arbiters.kill(NEW)?;
+        cluster.remove_qnetd_state(&second)?;
+        cluster.start_cluster()?;
+        cluster.wait_for_all_votes()?;
+        for id in cluster.ids() {
+            wait_for_status(cluster, id, "has stored the arbiter", |status| {
+                status["agreement"]["is_configured"] == true
+            })?;
+        }
+        let _other = cluster.run_qnetd(Side::Ours, &second, &["-l", &second, "-s", "off"])?;
+
+        arbiters.cut(cluster, 2, OLD)?;
+        interrupt::pause(STALL)?;
+        cluster.heal()?;
+        split(cluster, &[1], &[2])?;
+        wait_for_service(cluster, &[1])?;
+        outlast_handover(cluster)
+    })
+}
+
+/// Long enough for a node to try the other address, and shorter than its lease.
+const STALL: Duration = Duration::from_secs(4);
+
+/// Node 1 lost the old arbiter long ago. But node 2 keeps the vote of that arbiter for a whole lease after its end.
+fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result<Outcome> {
+    stage.with_cluster(with_arbiter(OLD, Tls::Off), |cluster, outcome| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        boot(cluster)?;
+        arbiters.cut(cluster, 1, OLD)?;
+        split(cluster, &[1], &[2])?;
+        wait_for_no_quorum(cluster, &[1])?;
+        wait_for_service(cluster, &[2])?;
+        cluster.node(1)?.configure(&with_arbiter(NEW, Tls::Off))?;
+        reload(cluster, 1)?;
+        interrupt::pause(Duration::from_secs(1))?;
+        cluster.restart_qdevice(1, Duration::ZERO)?;
+        outlast_handover(cluster)?;
+
+        arbiters.kill(OLD)?;
+        let asked = Moment::now();
+        ask(cluster)?.success("--take-over")?;
+        outcome.add("node 1 in", wait_for_service(cluster, &[1])?.since(asked));
+        wait_for_no_quorum(cluster, &[2]).map(drop)
+    })
+}
+
+/// Runs the command of docs/lost-arbiter.md on node 1.
+fn ask_node(cluster: &Cluster) -> Result<Finished> {
+    let guide = include_str!("../../../../docs/lost-arbiter.md");
+    let mut commands = guide.lines().filter_map(|line| line.strip_prefix("    "));
+    let line = commands.find(|line| line.contains("--take-over"));
+    let words = line
+        .context("the guide has no --take-over")?
+        .split_whitespace();
+    let words: Vec<&str> = words.take_while(|word| *word != "#").collect();
+    let program = cluster.programs().ours.join(words[0]);
+    cluster.node(1)?.host().run(program, &words[1..])
+}
+
+fn ask_server(cluster: &Cluster) -> Result<Finished> {
+    let socket = arbiters::socket(NEW);
+    cluster.qnetd_tool(Side::Ours, &["--take-over", "-c", CLUSTER, "-p", &socket])
+}
