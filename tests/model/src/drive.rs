@@ -1,35 +1,41 @@
 //! Applies the steps of the model checker to the state of a cluster.
 
 use crate::world::{Item, Node, Path, START, Size, State, Step};
-use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, Time};
+use libqdevice::base::{RingId, Time};
 use libqdevice::client::{
-    self, Action, CastFault, ClientConfig, Corosync, Event as ClientEvent, LastServers, Link,
+    self, Action, ClientConfig, Corosync, Event as ClientEvent, LastServers, Link,
 };
 use libqdevice::wire::Message;
 use sim::invariants::{Checked, ClientWatch, Violation, majority_decided, no_deadline_expired};
-use sim::{PollResult, SYNC_TIMEOUT, TIMEOUT, Votequorum, client_config};
+use sim::{client_config, driver, form_at_once, started};
+use votequorum::{Notification, Votequorum, ring};
 
 impl State {
     /// Creates a state in which the servers run and every node has entered the first membership.
     pub(crate) fn initial(size: &Size) -> Self {
-        let nodes = (0..size.count())
-            .map(|node| {
-                let (ring, members) = size.ring(0, node);
-                let (algorithm, count) = (size.algorithm, size.count());
-                let mut votequorum =
-                    Votequorum::booted(algorithm, count, size.wait_for_all, node, ring);
-                votequorum.form(ring, members, 0);
-                votequorum.syncing = false;
-                Node {
-                    client: None,
-                    stored: LastServers::default(),
-                    votequorum,
-                    at: 0,
-                    is_stopped: false,
-                    paths: vec![Path::default(); size.servers],
-                }
-            })
+        let file = size.plan().file();
+        let ids = file.nodes.keys();
+        let mut votequorums: Vec<Votequorum> = ids
+            .map(|&id| started(id, &file, RingId::new(id, 1)))
             .collect();
+        for node in 0..size.count() {
+            let (ring, members) = size.ring(0, node);
+            if votequorums[node].ring() != ring {
+                let in_ring = votequorums
+                    .iter_mut()
+                    .filter(|one| members.contains(&one.id()));
+                form_at_once(&mut in_ring.collect::<Vec<_>>(), ring);
+            }
+        }
+        let node = |votequorum| Node {
+            client: None,
+            stored: LastServers::default(),
+            votequorum,
+            at: 0,
+            is_stopped: false,
+            paths: vec![Path::default(); size.servers],
+        };
+        let nodes = votequorums.into_iter().map(node).collect();
         Self {
             now: START,
             servers: (0..size.servers).map(|_| size.server()).collect(),
@@ -81,8 +87,14 @@ impl State {
             has_several_servers: size.servers > 1,
             ..client_config(&size.plan(), node)
         };
+        let registered = self.nodes[node].votequorum.register();
+        registered.expect("no old message cancels a registration");
+        self.pass_token(node)?;
         let node_state = &mut self.nodes[node];
-        let (start, stored) = (node_state.votequorum.facts(), &node_state.stored);
+        let (start, stored) = (
+            driver::start_facts(&node_state.votequorum),
+            &node_state.stored,
+        );
         let client = client::Node::new(config, start, |host| stored.id(host), 7);
         let client = client.map_err(|_| Violation {
             rule: sim::invariants::Rule::NoPanic,
@@ -93,84 +105,44 @@ impl State {
         for path in &mut node_state.paths {
             path.watch = ClientWatch::default();
         }
-        node_state.votequorum.register();
-        let running = Corosync::Votequorum(node_state.votequorum.running_votes());
-        self.handle_client_event(node, ClientEvent::Corosync(running))?;
-        self.notify_membership(node)?;
-        self.notify_quorum(node)
+        let notifications = node_state.votequorum.track().into();
+        self.notify(node, notifications)
     }
 
     fn enter(&mut self, size: &Size, node: usize) -> Checked {
-        self.nodes[node].at += 1;
-        let (ring, members) = size.ring(self.nodes[node].at, node);
-        let deadline = self.now + SYNC_TIMEOUT;
-        self.nodes[node].votequorum.form(ring, members, deadline);
-        self.notify_membership(node)?;
-        self.activate_if_ready(node)
+        let node_state = &mut self.nodes[node];
+        node_state.at += 1;
+        let (ring, members) = size.ring(node_state.at, node);
+        node_state.votequorum.enter_ring(ring, members, self.now);
+        node_state.votequorum.announce();
+        self.pass_token(node)?;
+        self.forward_notifications(node)
     }
 
-    fn notify_membership(&mut self, node: usize) -> Checked {
-        let votequorum = &self.nodes[node].votequorum;
-        let ids = votequorum
-            .members
-            .iter()
-            .zip(1..)
-            .map(|(index, _)| id(*index));
-        let event = Corosync::Membership {
-            ring: votequorum.ring,
-            nodes: ids.collect(),
-        };
-        self.handle_client_event(node, ClientEvent::Corosync(event))
-    }
-
-    fn notify_quorum(&mut self, node: usize) -> Checked {
-        let votequorum = &self.nodes[node].votequorum;
-        let quorate = if votequorum.quorate {
-            Quorate::Yes
-        } else {
-            Quorate::No
-        };
-        let info = |index| NodeInfo {
-            state: Some(if votequorum.members.contains(&index) {
-                NodeState::Member
-            } else {
-                NodeState::Dead
-            }),
-            ..id(index).into()
-        };
-        let nodes = NodeList((0..self.nodes.len()).map(info).collect());
-        self.handle_client_event(
-            node,
-            ClientEvent::Corosync(Corosync::Quorum { quorate, nodes }),
-        )
-    }
-
-    /// Completes a membership change once every qdevice that votequorum waits for has polled.
-    pub(crate) fn activate_if_ready(&mut self, node: usize) -> Checked {
-        let (ring, members) = {
-            let node_state = &self.nodes[node].votequorum;
-            (node_state.ring, node_state.members.clone())
-        };
-        let ready = members.iter().all(|&index| {
-            let other = &self.nodes[index].votequorum;
-            other.ring == ring && !other.awaits_poll
-        });
-        if !ready {
+    /// Delivers the messages of votequorum in the ring of a node, and ends its membership change if nothing waits.
+    ///
+    /// Nodes that are still in a formed ring receive its messages, so no message arrives in a later ring. The token always
+    /// starts at the lowest id. The simulator tries the other cases.
+    fn pass_token(&mut self, node: usize) -> Checked {
+        let own = &self.nodes[node].votequorum;
+        let (id, size, is_syncing) = (own.ring(), own.members().len(), own.is_syncing());
+        let all = self.nodes.iter_mut().map(|one| &mut one.votequorum);
+        let mut present: Vec<&mut Votequorum> = all.filter(|one| one.ring() == id).collect();
+        if is_syncing && present.len() < size {
             return Ok(());
         }
-        for index in members {
-            let votequorum = &mut self.nodes[index].votequorum;
-            if std::mem::take(&mut votequorum.syncing) {
-                votequorum.update_quorum(false);
-                self.notify_quorum(index)?;
-            }
-        }
-        Ok(())
+        ring::settle(&mut present, &mut |_| 0);
+        (0..self.nodes.len()).try_for_each(|index| self.forward_notifications(index))
     }
 
-    pub(crate) fn update_quorum(&mut self, node: usize) -> Checked {
-        if self.nodes[node].votequorum.update_quorum(false) {
-            self.notify_quorum(node)?;
+    fn forward_notifications(&mut self, node: usize) -> Checked {
+        let notifications = self.nodes[node].votequorum.take_notifications();
+        self.notify(node, notifications)
+    }
+
+    fn notify(&mut self, node: usize, notifications: Vec<Notification>) -> Checked {
+        for event in driver::events(&self.nodes[node].votequorum, notifications) {
+            self.handle_client_event(node, ClientEvent::Corosync(event))?;
         }
         Ok(())
     }
@@ -228,22 +200,20 @@ impl State {
                         let paths = self.nodes[node].paths.iter();
                         majority_decided(paths.map(|path| &path.watch), ring)?;
                     }
-                    let deadline = self.now + TIMEOUT;
-                    match self.nodes[node].votequorum.poll(ring, vote, deadline) {
-                        PollResult::Stored => {
-                            self.activate_if_ready(node)?;
-                            self.update_quorum(node)?;
-                        }
-                        PollResult::OldRing | PollResult::NotRegistered => {
+                    match self.nodes[node].votequorum.poll(ring, vote, self.now) {
+                        Ok(()) => self.pass_token(node)?,
+                        Err(refusal) => {
                             refused = true;
-                            let fault = Corosync::CastFailed(CastFault::OldRing);
+                            let fault = Corosync::CastFailed(driver::cast_fault(refusal));
                             self.handle_client_event(node, ClientEvent::Corosync(fault))?;
                         }
                     }
                 }
                 Action::Exit { .. } => {
                     self.nodes[node].client = None;
-                    self.nodes[node].votequorum.unregister();
+                    // The daemon only logs a failure.
+                    let _ = self.nodes[node].votequorum.unregister();
+                    self.pass_token(node)?;
                 }
                 Action::RememberServer(id) => {
                     let Node { client, stored, .. } = &mut self.nodes[node];
@@ -281,7 +251,7 @@ impl State {
         let votequorums = self
             .nodes
             .iter()
-            .filter_map(|node_state| node_state.votequorum.timer);
+            .filter_map(|node_state| node_state.votequorum.timer());
         cores.map(Time::as_millis).chain(votequorums).min()
     }
 
@@ -312,10 +282,9 @@ impl State {
                 self.run_client_actions(node, out)?;
             }
             let votequorum = &mut self.nodes[node].votequorum;
-            if votequorum.timer.is_some_and(|at| at <= self.now) {
+            if votequorum.timer().is_some_and(|at| at <= self.now) {
                 votequorum.time_out_device();
-                self.activate_if_ready(node)?;
-                self.update_quorum(node)?;
+                self.pass_token(node)?;
             }
         }
         self.echo()
@@ -341,8 +310,4 @@ impl State {
         }
         Ok(())
     }
-}
-
-fn id(index: usize) -> NodeId {
-    NodeId(u32::try_from(index + 1).unwrap_or_default())
 }

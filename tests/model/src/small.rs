@@ -76,13 +76,19 @@ impl System for Size {
         }
         let mut parts: BTreeMap<_, (BTreeSet<u32>, usize)> = BTreeMap::new();
         for (node_state, id) in state.nodes.iter().zip(1..) {
-            let part = parts.entry(node_state.votequorum.ring).or_default();
+            let part = parts.entry(node_state.votequorum.ring()).or_default();
             part.0.insert(id);
-            part.1 += usize::from(node_state.votequorum.cast && !node_state.votequorum.syncing);
+            part.1 += usize::from(
+                node_state.votequorum.flags().cast && !node_state.votequorum.is_syncing(),
+            );
         }
         let parts: Vec<StablePartition> = parts
             .into_values()
-            .map(|(nodes, casting)| StablePartition { nodes, casting })
+            .map(|(nodes, casting)| StablePartition {
+                nodes,
+                casting,
+                must_withhold: false,
+            })
             .collect();
         vote_is_settled(self.algorithm, self.count(), None, &parts)
             .map_err(|violation| violation.to_string())
@@ -127,15 +133,14 @@ impl Size {
             .zip(1..)
             .filter(|(node_state, _)| {
                 let votequorum = &node_state.votequorum;
-                let is_complete = votequorum
-                    .members
-                    .iter()
-                    .all(|&index| state.nodes[index].votequorum.ring.seq <= votequorum.ring.seq);
-                votequorum.quorate && !votequorum.syncing && is_complete
+                let is_complete = votequorum.members().iter().all(|&id| {
+                    state.nodes[id as usize - 1].votequorum.ring().seq <= votequorum.ring().seq
+                });
+                votequorum.is_quorate() && !votequorum.is_syncing() && is_complete
             })
             .map(|(node_state, node)| ActiveNode {
                 node,
-                ring: node_state.votequorum.ring,
+                ring: node_state.votequorum.ring(),
             })
             .collect();
         one_partition(&active)
@@ -160,7 +165,7 @@ fn fault_steps(state: &State, node: usize, steps: &mut Vec<Step>) {
     if remaining_faults.stops > 0 && runs {
         steps.push(Step::Stop(node));
     }
-    if node_state.client.is_none() && node_state.votequorum.registered {
+    if node_state.client.is_none() && node_state.votequorum.flags().registered {
         steps.push(Step::Start(node));
     }
 }

@@ -35,7 +35,7 @@ impl State {
             seq: 1,
             cluster: "sim".into(),
             node: NodeId(2),
-            ring: node.votequorum.ring,
+            ring: node.votequorum.ring(),
         };
         for message in expected.all_messages() {
             server_isolates(&self.servers[server].server, now, peer, &message)?;

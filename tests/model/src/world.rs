@@ -6,10 +6,11 @@ use libqdevice::base::{Algorithm, Handover, RingId, Time};
 use libqdevice::client::{self, LastServers};
 use libqdevice::server::{PeerId, Server, ServerConfig};
 use libqdevice::wire::Message;
+use sim::Plan;
 use sim::admission::IDENTITY;
 use sim::invariants::{ClientWatch, ServerWatch};
-use sim::{Plan, Votequorum};
 use std::collections::VecDeque;
+use votequorum::Votequorum;
 
 /// Size of a cluster and its possible faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,14 +149,12 @@ impl Size {
         self.rings[0].len()
     }
 
-    /// Returns the ring of a node in membership number `at`, and the members of this ring.
-    pub(crate) fn ring(&self, at: usize, node: usize) -> (RingId, Vec<usize>) {
+    /// Returns the ring of a node in membership number `at`, and the ids of its members.
+    pub(crate) fn ring(&self, at: usize, node: usize) -> (RingId, Vec<u32>) {
         let parts = self.rings[at];
-        let members: Vec<usize> = (0..parts.len())
-            .filter(|&other| parts[other] == parts[node])
-            .collect();
-        let lowest = u32::try_from(members[0] + 1).unwrap_or_default();
-        (RingId::new(lowest, (at as u64 + 2) * 4), members)
+        let members = (1..).zip(parts).filter(|(_, part)| **part == parts[node]);
+        let members: Vec<u32> = members.map(|(id, _)| id).collect();
+        (RingId::new(members[0], (at as u64 + 2) * 4), members)
     }
 
     pub(crate) fn plan(&self) -> Plan {

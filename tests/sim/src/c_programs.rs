@@ -62,10 +62,9 @@ impl World {
         }
         let device = &node_state.device;
         let polls = node_state.device_runs() && node_state.busy == 0 && device.has_cast;
-        if polls && node_state.votequorum.cast && !node_state.votequorum.syncing {
-            let deadline = self.now + node_state.clock.true_millis(TIMEOUT);
-            node_state.votequorum.timer = Some(deadline);
-            self.schedule_at(deadline, Event::DeviceTimeout(node));
+        if polls && node_state.casts() && !node_state.votequorum.is_syncing() {
+            node_state.votequorum.move_timer(|_| TIMEOUT);
+            self.start_device_timer(node);
         }
         self.schedule_c_poll(node);
     }

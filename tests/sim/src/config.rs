@@ -1,11 +1,13 @@
 //! Configuration of the simulated nodes.
 
+use crate::file::id_of;
 use crate::plan::{Plan, RENAMED};
-use libqdevice::base::{Algorithm, TieBreaker};
+use libqdevice::base::TieBreaker;
 use libqdevice::client::{
     ClientConfig, CmapSnapshot, CmapValue, HeuristicsMode, HeuristicsPlan, QdeviceSettings,
 };
 use libqdevice::settings::Settings as _;
+use votequorum::Conf;
 
 /// Returns the configuration of a node; nodes are numbered from 0.
 ///
@@ -14,7 +16,7 @@ use libqdevice::settings::Settings as _;
 /// Never: all keys are set.
 #[must_use]
 pub fn client_config(plan: &Plan, node: usize) -> ClientConfig {
-    config_from(plan, &cmap_of(plan, node))
+    config_from(plan, &cmap_of(plan, &plan.file(), node))
 }
 
 pub(crate) fn config_from(plan: &Plan, cmap: &CmapSnapshot) -> ClientConfig {
@@ -45,8 +47,8 @@ pub(crate) fn set_heuristics(plan: &Plan, heuristics: &mut HeuristicsPlan) {
 }
 
 /// Returns the cmap keys that corosync.conf of a node sets.
-pub(crate) fn cmap_of(plan: &Plan, node: usize) -> CmapSnapshot {
-    let id = u32::try_from(node + 1).expect("few nodes");
+pub(crate) fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
+    let id = id_of(node);
     let tie_breaker = match plan.tie_breaker {
         TieBreaker::Lowest => "lowest".to_owned(),
         TieBreaker::Highest => "highest".to_owned(),
@@ -65,17 +67,23 @@ pub(crate) fn cmap_of(plan: &Plan, node: usize) -> CmapSnapshot {
         ),
         (
             "quorum.wait_for_all",
-            CmapValue::U8(u8::from(plan.wait_for_all)),
+            CmapValue::U8(u8::from(file.wait_for_all == Some(true))),
         ),
         ("runtime.votequorum.this_node_id", CmapValue::U32(id)),
         ("totem.cluster_name", "sim".into()),
         ("totem.config_version", CmapValue::U64(1)),
     ]);
-    if plan.algorithm == Algorithm::FfSplit {
-        cmap.set("quorum.device.votes", CmapValue::U32(1));
+    if let Some(votes) = file.device.and_then(|device| device.votes) {
+        cmap.set("quorum.device.votes", CmapValue::U32(votes));
     }
-    for index in 0..plan.nodes {
-        add_node(&mut cmap, index);
+    if let Some(votes) = file.expected_votes {
+        cmap.set("quorum.expected_votes", CmapValue::U32(votes));
+    }
+    for (index, (&id, &votes)) in file.nodes.iter().enumerate() {
+        let key = |name| format!("nodelist.node.{index}.{name}");
+        cmap.set(key("nodeid"), CmapValue::U32(id));
+        cmap.set(key("quorum_votes"), CmapValue::U32(votes));
+        cmap.set(key("ring0_addr"), format!("192.0.2.{id}").as_str().into());
     }
     cmap
 }
@@ -95,14 +103,4 @@ pub(crate) fn name_of(host: &str) -> usize {
     let address = host.strip_prefix("192.0.2.").map(str::parse);
     let address = address.map(|address| address.unwrap_or(100) - 100);
     server.or(address).expect("a name from `host`")
-}
-
-pub(crate) fn add_node(cmap: &mut CmapSnapshot, index: usize) {
-    let id = u32::try_from(index + 1).expect("few nodes");
-    cmap.set(format!("nodelist.node.{index}.nodeid"), CmapValue::U32(id));
-    let address = format!("192.0.2.{id}");
-    cmap.set(
-        format!("nodelist.node.{index}.ring0_addr"),
-        address.as_str().into(),
-    );
 }

@@ -2,11 +2,12 @@
 
 use crate::c_programs::set_c_timing;
 use crate::config::{cmap_of, config_from, host, name_of, set_heuristics, settings};
+use crate::driver::{events, start_facts, vote_facts};
+use crate::file::Key;
 use crate::node::Connection;
 use crate::world::{Event, World};
-use libqdevice::client::{
-    ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node, StartFacts, VoteFacts,
-};
+use libqdevice::client::{ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node, StartFacts};
+use votequorum::{Conf, Refusal};
 
 impl World {
     /// Starts the qdevice process, as systemd does. The process registers and receives the current membership.
@@ -21,6 +22,9 @@ impl World {
         if self.nodes[node].suspended > 0 {
             return self.schedule_in(1_000, Event::StartDevice(node));
         }
+        if !self.register(node) {
+            return self.schedule_in(200, Event::StartDevice(node));
+        }
         self.log(|| format!("node {}: qdevice starts", node + 1));
         self.set_up_connections(node);
         let cmap = self.cmap(node);
@@ -29,7 +33,7 @@ impl World {
         if node < self.plan.c_nodes {
             set_c_timing(&mut config);
         }
-        let facts = self.nodes[node].votequorum.facts();
+        let facts = start_facts(&self.nodes[node].votequorum);
         let seed = self.rng.below(u64::from(u32::MAX));
         let device = &self.nodes[node].device;
         let start = StartFacts {
@@ -37,7 +41,10 @@ impl World {
             ..facts
         };
         let client = Node::new(config, start, |host| device.last_servers.id(host), seed);
-        let mut client = client.expect("all votes are 1");
+        let Ok(mut client) = client else {
+            // ffsplit does not start while votequorum has other votes than 1.
+            return self.exited(node, false);
+        };
         if node >= self.plan.c_nodes {
             let agreement = device.last_servers.agreement.clone();
             client = client.agreeing(agreement.unwrap_or_default(), self.now);
@@ -53,14 +60,31 @@ impl World {
         }
         node_state.device.wakeup = None;
         node_state.device.has_cast = false;
-        node_state.votequorum.register();
-        let ring = node_state.votequorum.ring;
-        let running = node_state.votequorum.running_votes();
-        self.notify(node, Corosync::Votequorum(running));
-        self.notify_membership(node, ring);
-        self.notify_quorum(node);
+        let master_wins = node_state.votequorum.set_master_wins(self.plan.master_wins);
+        master_wins.expect("the device has just registered");
+        let votequorum = &node_state.votequorum;
+        for event in events(votequorum, votequorum.track().into()) {
+            self.notify(node, event);
+        }
+        self.request_token(node);
         self.update_group(node);
         self.schedule_c_poll(node);
+    }
+
+    /// Registers the device of a node. Returns false if votequorum refuses, or cannot reply for lack of the token.
+    pub(crate) fn register(&mut self, node: usize) -> bool {
+        let has_token = self.has_token(node);
+        let votequorum = &mut self.nodes[node].votequorum;
+        if !has_token && !votequorum.flags().registered {
+            return false;
+        }
+        let mut result = votequorum.register();
+        if result == Err(Refusal::OtherDevice) && has_token {
+            votequorum.unregister_nameless();
+            result = votequorum.register();
+        }
+        self.pass_token(node);
+        result.is_ok() && self.nodes[node].votequorum.flags().registered
     }
 
     /// Creates a connection for each server in corosync.conf. Called before the process starts.
@@ -105,7 +129,7 @@ impl World {
 
     /// Returns the cmap keys of a node, including the changes made by active faults.
     fn cmap(&self, node: usize) -> CmapSnapshot {
-        let mut cmap = cmap_of(&self.plan, node);
+        let mut cmap = cmap_of(&self.plan, self.nodes[node].votequorum.conf(), node);
         let timeout = u32::try_from(self.timeout_of(node)).expect("a short timeout");
         let hosts: Vec<String> = self.nodes[node]
             .list
@@ -118,14 +142,48 @@ impl World {
         let address = format!("r(0) ip(10.0.{network}.{id}) ");
         cmap.set(format!("runtime.members.{id}.ip"), address.as_str().into());
         if self.nodes[node].added_nodes > 0 {
-            crate::config::add_node(&mut cmap, self.plan.nodes);
             cmap.set("totem.config_version", CmapValue::U64(2));
         }
         cmap
     }
 
+    /// Returns corosync.conf of a node, including the changes made by active faults.
+    pub(crate) fn file_of(&self, node: usize) -> Conf {
+        let mut file = self.nodes[node].file.clone();
+        file.device.get_or_insert_default().timeout = self.timeout_of(node);
+        if self.nodes[node].added_nodes > 0 {
+            Key::AddNode(self.plan.nodes).apply(&mut file);
+        }
+        file
+    }
+
+    /// Reloads corosync.conf in the ring of a node, or tries again later. Does nothing if the node is off.
+    pub(crate) fn reload_ring(&mut self, node: usize) {
+        if !self.nodes[node].powered {
+            return;
+        }
+        if !self.has_token(node) || self.nodes[node].votequorum.is_syncing() {
+            return self.schedule_in(500, Event::Reload(node));
+        }
+        let listed = |world: &Self| -> Vec<usize> {
+            let nodes = world.nodes.iter();
+            nodes.map(|one| one.votequorum.conf().nodes.len()).collect()
+        };
+        let before = listed(self);
+        for member in self.nodes[node].members().collect::<Vec<_>>() {
+            self.reload(member);
+        }
+        self.pass_token(node);
+        if listed(self) != before {
+            self.topology_changed();
+        }
+    }
+
     /// Reloads corosync.conf on a node.
     pub(crate) fn reload(&mut self, node: usize) {
+        let file = self.file_of(node);
+        self.nodes[node].votequorum.reload(&file);
+        self.request_token(node);
         let settings = settings(&self.plan);
         let mut config = ClusterConfig::from_cmap(&self.cmap(node), &settings);
         if let Ok(ClusterConfig {
@@ -135,7 +193,7 @@ impl World {
         {
             set_heuristics(&self.plan, heuristics);
         }
-        let facts = VoteFacts::default();
+        let facts = vote_facts(&self.nodes[node].votequorum);
         self.notify(node, Corosync::Reloaded { config, facts });
     }
 

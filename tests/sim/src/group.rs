@@ -8,7 +8,7 @@ use libqdevice::client::Corosync;
 impl World {
     /// Reports the members of the group to the nodes in the ring of this one, if they have changed.
     pub(crate) fn update_group(&mut self, node: usize) {
-        let ring = self.nodes[node].votequorum.members.clone();
+        let ring = self.nodes[node].members().collect::<Vec<_>>();
         let members = ring.iter().filter(|&&index| self.is_in_group(index));
         let members: Vec<(usize, u64)> = members
             .map(|&index| (index, self.nodes[index].device.incarnation))
@@ -36,7 +36,7 @@ impl World {
             return;
         }
         let id = NodeId(self.nodes[node].id);
-        for index in self.nodes[node].votequorum.members.clone() {
+        for index in self.nodes[node].members().collect::<Vec<_>>() {
             if index != node && self.is_in_group(index) {
                 let text = text.clone();
                 self.notify(index, Corosync::Announced { node: id, text });
@@ -49,6 +49,6 @@ impl World {
     }
 
     fn can_send(&self, node: usize) -> bool {
-        !self.nodes[node].votequorum.syncing && self.has_token(node)
+        !self.nodes[node].votequorum.is_syncing() && self.has_token(node)
     }
 }

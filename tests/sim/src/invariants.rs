@@ -16,6 +16,8 @@ use std::fmt;
 pub enum Rule {
     /// At any time, at most one partition of a cluster is quorate and can provide service.
     OnePartition,
+    /// A running qdevice has withdrawn its vote before another partition serves with the vote, also while its ring forms.
+    FormingClaim,
     /// The server sends ACK only after all NACKs of the round are confirmed.
     LosersFirst,
     /// A node casts the vote only for a ring for which the server sent ACK. With several servers, it
@@ -25,6 +27,8 @@ pub enum Rule {
     Admission,
     /// A stable partition that should have the vote gets it in time and keeps it.
     Liveness,
+    /// A partition that cannot become quorate never takes the vote from one that is.
+    UselessHandover,
     /// When all nodes are together with the same corosync.conf, can store, and reach its servers, the vote counts within 30 s,
     /// whatever they had stored.
     StoredState,
@@ -317,6 +321,8 @@ pub struct StablePartition {
     pub nodes: BTreeSet<u32>,
     /// Number of nodes that cast the vote in their common ring.
     pub casting: usize,
+    /// Whether the partition must not cast the vote, because the other nodes could be quorate without it.
+    pub must_withhold: bool,
 }
 
 /// Checks [`Rule::Liveness`] in a stable cluster: the right partition must have the vote.
@@ -344,7 +350,10 @@ pub fn vote_is_settled(
         Algorithm::Test | Algorithm::TwoNodeLms | Algorithm::Lms => parts.iter().collect(),
     };
     let [winner] = winners[..] else {
-        return match (winners.len(), deserving.is_empty()) {
+        return match (
+            winners.len(),
+            deserving.iter().all(|part| part.must_withhold),
+        ) {
             (0, true) => Ok(()),
             (0, false) => wrong("no partition has the vote"),
             _ if algorithm == Algorithm::Test => Ok(()),

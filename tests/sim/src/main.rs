@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [--replace]
-           [--with KINDS] [--short-fault] [--stored]
+           [--with KINDS] [--short-fault] [--stored] [--admin]
        sim --seed SEED [--whole] [--servers COUNT] [--replace] [--with KINDS]
        sim --scenario NAME|all [--log]
 
@@ -15,6 +15,8 @@ usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [-
     --replace  other servers replace some or all of them
     --short-fault  some nodes are lost for good, and one short fault must not cost the quorum
     --stored   administrators set up again, clone, roll back, fill disks and swap in C servers
+    --admin    votes, expected_votes and wait_for_all are random; nodes boot while cut off; administrators
+               change keys, add and remove nodes, and take over, with faults between their steps
     --with     adds faults of these kinds, separated by commas:
                lists, steps, take-overs, timeouts, flaps, ragged, rings, c-nodes, c-servers,
                wait-for-all, burst (default: some of flaps, ragged, rings, c-nodes, wait-for-all
@@ -53,7 +55,11 @@ fn main() -> ExitCode {
     };
     let has_short_fault = words.iter().any(|word| word == "--short-fault");
     let changes_stored = words.iter().any(|word| word == "--stored");
+    let has_administration = words.iter().any(|word| word == "--admin");
     let plan = |seed| {
+        if has_administration {
+            return Plan::with_administration(seed);
+        }
         if changes_stored {
             return Plan::with_stored_state(seed);
         }
@@ -126,6 +132,10 @@ fn campaign(
         "{count} simulations, {} events, {} with a violation",
         findings.steps,
         findings.failures.len()
+    );
+    let (claim, seed) = findings.longest_claim;
+    println!(
+        "A forming node claimed quorum beside a serving partition for up to {claim} ms (seed {seed})"
     );
     if findings.failures.is_empty() {
         ExitCode::SUCCESS

@@ -154,7 +154,7 @@ impl World {
             let is_listed = |server: usize| server < node.list.len();
             client.is_some_and(|client| client.view().suffice(is_listed))
         };
-        match nodes.find(|node| !node.votequorum.cast || !counts_list(node)) {
+        match nodes.find(|node| !node.casts() || !counts_list(node)) {
             Some(node) => {
                 let how = format!("node {} does not cast the vote of its servers", node.id);
                 broken(Rule::StoredState, how)

@@ -63,6 +63,17 @@ fn detects_nodes_that_talk_only_through_servers() {
 }
 
 #[test]
+fn detects_vote_in_forming_ring() {
+    assert!(breaks(Flaw::LongLease, Rule::FormingClaim));
+}
+
+#[test]
+fn detects_handover_to_waiting_partition() {
+    let (plan, flaw) = (Plan::with_administration, Flaw::WaitForAllUnnoticed);
+    assert!(breaks_in(plan, 0, flaw, Rule::UselessHandover));
+}
+
+#[test]
 fn same_seed_gives_same_run() {
     for seed in 0..5 {
         let plan = Plan::of_seed(seed);

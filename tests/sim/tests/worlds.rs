@@ -26,6 +26,12 @@ fn random_faults_keep_every_rule() {
     );
 }
 
+#[test]
+fn random_settings_and_changes_keep_every_rule() {
+    let findings = simulate_all(0..300, 2, Plan::with_administration);
+    assert!(findings.failures.is_empty(), "{:?}", findings.failures);
+}
+
 /// Two arbiters back different halves after the nodes have replaced their old arbiter.
 #[test]
 fn halves_return_votes_after_change_of_arbiters() {

@@ -59,7 +59,7 @@ pub struct DeviceFlags {
     pub master_wins: bool,
 }
 
-/// What a node tells its ring about itself: the `nodeinfo` message.
+/// State that a node tells its ring: the `nodeinfo` message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Report {
     votes: u32,

@@ -51,7 +51,7 @@ pub enum Call {
 /// One line of [`Shown`] for each running node.
 pub type Observation = BTreeMap<u32, String>;
 
-/// What a node shows after a step.
+/// State and notifications of a node after a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown {
     /// `votequorum_getinfo` for the node itself.

@@ -20,7 +20,7 @@ use votequorum::{Comparison, Conf, Observation, Step, TieBreaker};
 const TOKEN: u64 = 600;
 /// Time for which the nodes must show the same before a step counts as settled.
 const QUIET: Duration = Duration::from_millis(150);
-/// The same if the model disagrees.
+/// [`QUIET`] if the model disagrees.
 const QUIET_IF_DIFFERENT: Duration = Duration::from_millis(1_500);
 
 /// Error of a sequence in which totem or the clock did something else than the step says.

@@ -1,0 +1,277 @@
+//! Random settings of votequorum, and the steps with which administrators change them.
+//!
+//! Faults happen between the steps, and some procedures stay unfinished. The settings never let two partitions be
+//! quorate without any vote of the device, because no device can prevent that.
+
+use crate::extra::Extra;
+use crate::file::Key;
+use crate::plan::{Fault, FaultKind, Plan};
+use crate::rng::Rng;
+use libqdevice::base::{Algorithm, TieBreaker};
+use votequorum::Conf;
+
+const FOR_GOOD: u64 = u64::MAX;
+
+impl Plan {
+    /// Returns the plan of a seed with random votes and `wait_for_all`, nodes that boot while they are cut off, and
+    /// changes by administrators.
+    #[must_use]
+    pub fn with_administration(seed: u64) -> Self {
+        let mut rng = Rng::new(seed.wrapping_mul(0xa076_1d64_78bd_642f) ^ 0x6262);
+        let algorithm = match rng.below(10) {
+            0..5 => Algorithm::Lms,
+            5 => Algorithm::TwoNodeLms,
+            _ => Algorithm::FfSplit,
+        };
+        let mut plan = Self::of(seed, algorithm);
+        plan.c_nodes = 0;
+        plan.wait_for_all = rng.chance(40);
+        // These faults change cmap on single nodes, and so would apply half of a procedure.
+        let reloads =
+            |kind: &FaultKind| matches!(kind, FaultKind::AddNode(_) | FaultKind::Timeout(_));
+        plan.faults.retain(|fault| !reloads(&fault.kind));
+        if rng.chance(30) {
+            plan = plan.with(&[Extra::Burst]);
+        }
+        let mut script = Script { plan, rng, at: 0 };
+        script.draw_votes();
+        script.add_procedure();
+        script.add_isolation();
+        let mut plan = script.plan;
+        plan.faults.sort_by_key(|fault| fault.at);
+        plan
+    }
+}
+
+/// A plan that is being drawn.
+struct Script {
+    plan: Plan,
+    rng: Rng,
+    /// Time of the administrator's last step.
+    at: u64,
+}
+
+impl Script {
+    fn draw_votes(&mut self) {
+        let is_free = self.plan.algorithm != Algorithm::FfSplit;
+        let mut votes = self.plan.usual_votes();
+        if is_free && self.rng.chance(60) {
+            if self.rng.chance(30) {
+                votes.nodes.fill_with(|| self.number(1, 3));
+            }
+            votes.device = Some(self.device_votes(votes.nodes.iter().sum()));
+        }
+        if let (Some(device), true) = (votes.device, self.rng.chance(30)) {
+            votes.expected = Some(self.expected_votes(votes.nodes.iter().sum(), device));
+        }
+        self.plan.votes = Some(votes);
+    }
+
+    fn device_votes(&mut self, of_nodes: u32) -> u32 {
+        match self.rng.below(3) {
+            0 => 1,
+            1 => of_nodes - 1,
+            _ => self.number(1, of_nodes),
+        }
+    }
+
+    fn expected_votes(&mut self, of_nodes: u32, of_device: u32) -> u32 {
+        let all = of_nodes + of_device;
+        if self.rng.chance(70) {
+            return all;
+        }
+        self.number(of_nodes.max(of_device + 2), all)
+    }
+
+    fn add_procedure(&mut self) {
+        self.at = self.rng.between(5_000, 30_000);
+        let may_resize = self.plan.algorithm != Algorithm::TwoNodeLms;
+        match self.rng.below(10) {
+            0..3 => self.change_key(),
+            3 if may_resize => self.add_node(),
+            4 if may_resize && self.plan.nodes > 2 => self.remove_node(),
+            5 => self.take_over(),
+            _ => return,
+        }
+        self.plan.faults_end = self.plan.faults_end.max(self.at + 20_000);
+    }
+
+    /// Changes a key on all nodes. A reload and restarts may follow.
+    fn change_key(&mut self) {
+        let file = self.plan.file();
+        let key = loop {
+            let key = self.draw_key(&file);
+            let mut changed = file.clone();
+            key.apply(&mut changed);
+            let expects_all_nodes = changed
+                .expected_votes
+                .is_none_or(|it| it >= changed.node_votes());
+            if changed != file && changed.conflict().is_none() && expects_all_nodes {
+                break key;
+            }
+        };
+        self.step(FOR_GOOD, FaultKind::Edit(key));
+        if self.rng.chance(80) {
+            self.reload();
+        }
+        let usual = self.rng.below(3);
+        for node in 0..self.plan.nodes {
+            let restart = if self.rng.chance(80) {
+                usual
+            } else {
+                self.rng.below(3)
+            };
+            match restart {
+                0 => self.step(1, FaultKind::RestartDevice(node)),
+                1 => {
+                    self.step(1_000, FaultKind::EndDevice(node));
+                    self.add(self.at + 500, 2_000, FaultKind::Crash(node));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn draw_key(&mut self, file: &Conf) -> Key {
+        let (of_nodes, of_device) = (file.node_votes(), file.device_votes().unwrap_or(1));
+        // With other votes, a qdevice with ffsplit does not run.
+        let is_free = self.plan.algorithm != Algorithm::FfSplit;
+        match self.rng.below(8) {
+            0 if is_free => Key::DeviceVotes(None),
+            1 if is_free => Key::DeviceVotes(Some(self.device_votes(of_nodes))),
+            2 if is_free => {
+                // Majorities of the old and the new file still overlap after a change by one vote.
+                let node = self.rng.index(self.plan.nodes);
+                let votes = file.nodes.values().nth(node).copied().unwrap_or(1);
+                Key::NodeVotes(node, self.number((votes - 1).max(1), votes + 1))
+            }
+            3 => Key::ExpectedVotes(None),
+            4 => Key::ExpectedVotes(Some(self.expected_votes(of_nodes, of_device))),
+            _ => Key::WaitForAll(!self.plan.wait_for_all),
+        }
+    }
+
+    /// Adds a node. It starts before or after the others reload their files.
+    fn add_node(&mut self) {
+        let node = self.plan.nodes;
+        self.plan.nodes += 1;
+        self.plan.rates.insert(node, 10_000);
+        for fault in &mut self.plan.faults {
+            if let FaultKind::Partition(parts) = &mut fault.kind {
+                parts.push(u8::from(self.rng.chance(50)));
+            }
+        }
+        self.step(FOR_GOOD, FaultKind::Edit(Key::AddNode(node)));
+        let reloads_first = self.rng.chance(40);
+        if reloads_first {
+            self.reload();
+        }
+        self.step(FOR_GOOD, FaultKind::Install(node));
+        if !reloads_first {
+            self.reload();
+        }
+    }
+
+    /// Removes the node with the highest id.
+    fn remove_node(&mut self) {
+        let node = self.plan.nodes - 1;
+        let mut file = self.plan.file();
+        Key::RemoveNode(node).apply(&mut file);
+        if file.conflict().is_some() || file.node_votes() + 1 < self.plan.file().node_votes() {
+            return;
+        }
+        self.plan.tie_breaker = TieBreaker::Lowest;
+        self.step(1_000, FaultKind::EndDevice(node));
+        self.add(self.at + 500, FOR_GOOD, FaultKind::Uninstall(node));
+        self.at += 500;
+        self.step(FOR_GOOD, FaultKind::Edit(Key::RemoveNode(node)));
+        self.reload();
+    }
+
+    /// Replaces the arbiter. The old one is switched off before one node takes over, as the guide demands.
+    fn take_over(&mut self) {
+        self.plan.spare_servers = 1;
+        self.at += self.rng.below(40_000);
+        for fault in &mut self.plan.faults {
+            if fault.kind.is_of_server() && self.rng.chance(70) {
+                fault.kind = FaultKind::Only(vec![0], Box::new(fault.kind.clone()));
+            }
+        }
+        let first = self.rng.index(self.plan.nodes);
+        let list = |node| FaultKind::List {
+            node,
+            list: vec![1],
+        };
+        let loss = FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer));
+        let mut steps = [list(first), loss];
+        steps.rotate_left(self.rng.index(2));
+        for kind in steps {
+            self.step(FOR_GOOD, kind);
+        }
+        self.step(FOR_GOOD, FaultKind::TakeOverOn(first));
+        for node in (0..self.plan.nodes).filter(|&node| node != first) {
+            self.step(FOR_GOOD, list(node));
+        }
+    }
+
+    /// Adds splits in which some nodes also lose the arbiter, or boot.
+    fn add_isolation(&mut self) {
+        for _ in 0..self.rng.below(3) {
+            let is_at_start = self.rng.chance(20);
+            let at = if is_at_start {
+                0
+            } else {
+                self.rng.between(4_000, self.plan.faults_end - 1)
+            };
+            let length = self.rng.between(10_000, 120_000);
+            let parts = (0..self.plan.nodes).map(|_| u8::from(self.rng.chance(50)));
+            let parts: Vec<u8> = parts.collect();
+            for part in [0, 1] {
+                let (loses_arbiter, boots) = (self.rng.chance(50), self.rng.chance(35));
+                let delay = if self.rng.chance(50) {
+                    0
+                } else {
+                    self.rng.below(30_000)
+                };
+                let (from, lasting) = (self.latest(at + delay), self.rng.between(5_000, length));
+                let off = self.rng.between(1_000, 40_000);
+                for node in (0..parts.len()).filter(|&node| parts[node] == part) {
+                    if loses_arbiter && self.rng.chance(85) {
+                        let (up, down) = (true, true);
+                        self.add(from, lasting, FaultKind::Cut { node, up, down });
+                    }
+                    if boots && !is_at_start {
+                        self.add(at, off, FaultKind::Crash(node));
+                    }
+                }
+            }
+            self.add(at, length, FaultKind::Partition(parts));
+        }
+    }
+
+    fn reload(&mut self) {
+        let node = self.rng.index(self.plan.file().nodes.len() - 1);
+        self.step(FOR_GOOD, FaultKind::Reload(node));
+    }
+
+    /// Adds the next step of the administrator, after a pause.
+    fn step(&mut self, duration: u64, kind: FaultKind) {
+        let longest = if self.rng.chance(60) { 3_000 } else { 30_000 };
+        self.at += self.rng.between(200, longest);
+        self.add(self.at, duration, kind);
+    }
+
+    fn add(&mut self, at: u64, duration: u64, kind: FaultKind) {
+        self.plan.faults.push(Fault { at, duration, kind });
+    }
+
+    /// Limits a time to the period of the faults.
+    fn latest(&self, at: u64) -> u64 {
+        at.min(self.plan.faults_end - 1)
+    }
+
+    fn number(&mut self, low: u32, high: u32) -> u32 {
+        let number = self.rng.between(low.into(), high.into());
+        u32::try_from(number).unwrap_or(high)
+    }
+}
