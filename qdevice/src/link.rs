@@ -556,6 +556,7 @@ mod tests {
         let client = async {
             let has_certificate = false;
             assert_eq!(link.next().await, Event::TlsUp { has_certificate });
+            assert!(matches!(link.next().await, Event::Certified(_)));
             assert_eq!(link.next().await, Event::Received(Ok(echo(2))));
             link.disconnect();
         };
