@@ -17,10 +17,12 @@ impl WinnerLists {
     /// Follows a decision, and the lists of the winners that are connected.
     pub(super) fn update(&mut self, finding: &Finding, view: View<'_>) {
         if let Finding::Partition { nodes, .. } = finding {
-            self.0.retain(|(node, _)| nodes.contains(node));
-            for (node, _) in view.members().filter(|(node, _)| nodes.contains(node)) {
-                if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
-                    self.0.insert(at, (node, Vec::new()));
+            let winners = || view.members().filter(|(node, _)| nodes.contains(node));
+            // A partition that gets the vote for lack of a better one does not serve.
+            if winners().any(|(_, member)| !member.cannot_use_vote) {
+                self.0.retain(|(node, _)| nodes.contains(node));
+                for (node, _) in winners() {
+                    self.add(node);
                 }
             }
         }
@@ -31,6 +33,12 @@ impl WinnerLists {
             if !reported.is_empty() && !reported.iter().eq(list.iter()) {
                 *list = reported.iter().copied().collect();
             }
+        }
+    }
+
+    fn add(&mut self, node: NodeId) {
+        if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
+            self.0.insert(at, (node, Vec::new()));
         }
     }
 
