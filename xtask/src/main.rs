@@ -132,7 +132,7 @@ fn conclude(mut results: Results) -> ExitCode {
 }
 
 /// Packages whose tests only compute. They are built with the profile `simulation`.
-const SIMULATIONS: [&str; 2] = ["sim", "model"];
+const SIMULATIONS: [&str; 3] = ["sim", "model", "votequorum"];
 
 /// Least number of tests that run at a time. Most tests wait for daemons, so one per processor leaves a small machine idle.
 const TEST_THREADS: usize = 4;
