@@ -17,6 +17,7 @@ as_installed() { # ROOT
     check "the node gets a certificate" enrol
     check "corosync and the device start" sh_inside 'systemctl restart corosync && systemctl start corosync-qdevice'
     soon "the node has the vote" is_connected
+    hung_node
     server_options
     two_option_files
     permitted_users
@@ -29,6 +30,16 @@ as_installed() { # ROOT
 }
 
 smoke_test() { inside runuser -u nobody -- sh -c "$(cat "$here/../../dist/smoke-test")"; }
+
+# The watchdog of the unit would take a minute.
+hung_node() {
+    local pid
+    pid=$(inside systemctl show --value -p MainPID corosync-qdevice)
+    sh_inside "kill -STOP $pid"
+    soon "a daemon that hangs is replaced within 30 s" sh_inside \
+        "systemctl is-active corosync-qdevice && test \$(systemctl show --value -p MainPID corosync-qdevice) != $pid"
+    soon "the node has the vote" is_connected
+}
 
 # A server that a cluster manager or an init script starts.
 started_by_others() {

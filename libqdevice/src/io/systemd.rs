@@ -31,6 +31,10 @@ pub fn stopping() {
 pub struct Watchdog {
     schedule: Option<Schedule>,
     last_status: String,
+    /// Watchdog timeout of the unit. `None` if the service manager does not watch the daemon.
+    unit_timeout: Option<Duration>,
+    /// Watchdog timeout that the service manager uses now.
+    timeout: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +47,12 @@ impl Watchdog {
     /// Creates a watchdog for the service manager that started the daemon. Without a service manager, it sends nothing.
     pub fn start() -> Self {
         let managed = std::env::var_os("NOTIFY_SOCKET").is_some();
-        Self::every(managed.then(|| period(watchdog_enabled())), clock::now())
+        let timeout = watchdog_enabled();
+        Self {
+            unit_timeout: timeout,
+            timeout,
+            ..Self::every(managed.then(|| period(timeout)), clock::now())
+        }
     }
 
     fn every(period: Option<Millis>, next: Time) -> Self {
@@ -52,7 +61,28 @@ impl Watchdog {
         Self {
             schedule,
             last_status,
+            unit_timeout: None,
+            timeout: None,
         }
+    }
+
+    /// Lets the service manager restart the daemon soon after it has hung for `stall`, but no later than the unit says.
+    pub fn tolerate(&mut self, stall: Millis) {
+        let Some(timeout) = self.timeout_for(stall) else {
+            return;
+        };
+        // Longer times do not fit the message, and no unit has them.
+        let micros = u32::try_from(timeout.as_micros()).unwrap_or(u32::MAX);
+        if self.timeout != Some(timeout) && send(&[NotifyState::WatchdogUsec(micros)], Busy::GiveUp)
+        {
+            self.timeout = Some(timeout);
+        }
+    }
+
+    /// Returns the watchdog timeout that a stall does not reach, even if it begins just before a notification is due.
+    fn timeout_for(&self, stall: Millis) -> Option<Duration> {
+        let millis = u64::from(stall.0) + u64::from(self.schedule?.period.0);
+        Some(Duration::from_millis(millis).min(self.unit_timeout?))
     }
 
     /// Returns when the next notification is due.
@@ -166,6 +196,15 @@ mod tests {
         assert!(next.since(start) >= 5_000);
         assert!(!watchdog.is_due_soon(Time::from_millis(next.as_millis() - 1_001)));
         assert!(watchdog.is_due_soon(Time::from_millis(next.as_millis() - 1_000)));
+    }
+
+    #[test]
+    fn timeout_covers_the_stall_within_that_of_the_unit() {
+        let mut watchdog = Watchdog::every(Some(DEFAULT_PERIOD), clock::now());
+        assert_eq!(watchdog.timeout_for(Millis(11_200)), None);
+        watchdog.unit_timeout = Some(Duration::from_secs(60));
+        let timeout = |stall| watchdog.timeout_for(Millis(stall)).unwrap().as_millis();
+        assert_eq!([timeout(11_200), timeout(90_000)], [16_200, 60_000]);
     }
 
     #[test]
