@@ -10,7 +10,18 @@ const START: u64 = 30_000;
 
 /// Returns whether node 1 withdraws its vote after these faults, each with its duration in milliseconds.
 fn withdraws(seed: u64, settings: &str, faults: &[(u64, FaultKind)]) -> bool {
-    let mut plan = Plan::quiet(seed, Algorithm::FfSplit, 2);
+    happens("node 1 casts false", 2, seed, settings, faults)
+}
+
+/// Returns whether the trace has this text after the first fault has begun.
+fn happens(
+    text: &str,
+    nodes: usize,
+    seed: u64,
+    settings: &str,
+    faults: &[(u64, FaultKind)],
+) -> bool {
+    let mut plan = Plan::quiet(seed, Algorithm::FfSplit, nodes);
     (plan.token, plan.faults_end) = (3_000, 60_000);
     plan.settings = settings.into();
     // The faults begin at different times between two echoes.
@@ -23,7 +34,7 @@ fn withdraws(seed: u64, settings: &str, faults: &[(u64, FaultKind)]) -> bool {
         .trace
         .iter()
         .skip_while(|line| !line.contains("begins"));
-    lines.any(|line| line.contains("node 1 casts false"))
+    lines.any(|line| line.contains(text))
 }
 
 const fn cut(node: usize) -> FaultKind {
@@ -50,6 +61,20 @@ fn outage_of_9_s_keeps_vote() {
         for (seed, faults) in (0..).zip(outages(seconds * 1_000)) {
             assert!(!withdraws(seed + seconds, "", &faults), "{faults:?}");
         }
+    }
+}
+
+/// Each node is alone for a moment, and the others could be quorate without it. The arbiter returns after the nodes.
+#[test]
+fn total_outage_keeps_quorum_of_larger_clusters() {
+    for nodes in 3..=5 {
+        let loses_quorum = |millis| {
+            let mut faults = vec![(millis, Partition((0..nodes).collect()))];
+            faults.extend((0..usize::from(nodes)).map(|node| (20_000, cut(node))));
+            happens("is quorate: false", nodes.into(), 0, "", &faults)
+        };
+        assert!(!loses_quorum(6_000), "{nodes}");
+        assert!(loses_quorum(15_000), "{nodes}");
     }
 }
 

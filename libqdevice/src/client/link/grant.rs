@@ -136,7 +136,6 @@ impl Grant {
     /// Returns what the vote is worth. `session` is the lease of the connection.
     pub(super) fn backing(&self, session: Option<Lease>, local: &Local) -> Backing {
         match self.state {
-            _ if local.withholds_vote() => Backing::Against,
             _ if self.progress == Progress::Unreported => Backing::Awaited { has_grant: false },
             State::Against => Backing::Against,
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
@@ -306,6 +305,10 @@ impl Grant {
         self.revoke(*self.reason_without_server, turn);
     }
 
+    /// Accepts the vote, unless the node must withhold it.
+    ///
+    /// Such a node still waits for the decision under its lease. After a short outage of the whole network, every node is
+    /// alone, and a vote against would end the quorum just before the ring forms again.
     fn grant(&mut self, kept: Option<Kept>, turn: &mut Turn<'_>) {
         if turn.local.withholds_vote() {
             return self.revoke(VoteReason::AbsentQuorate, turn);

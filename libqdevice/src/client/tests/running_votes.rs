@@ -81,8 +81,7 @@ fn reload_three(bench: &mut Bench, expected_votes: Option<u32>) {
 #[test]
 fn no_vote_while_absent_nodes_could_be_quorate() {
     let mut bench = alone_of_three(None);
-    let polls = bench.cast();
-    assert!(!polls.is_empty() && polls.iter().all(|(_, vote)| !vote));
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
     let report = report(&bench);
     assert_eq!(report.cast.vote, Vote::Nack);
     let health = judge(&report, None);
