@@ -85,6 +85,9 @@ enum Kept {
 enum Progress {
     /// The connected server does not know the membership yet, so its votes are for the old one.
     Unreported,
+    /// Like `Unreported`, but the server has taken the vote of the old membership back. corosync claims the quorum of that
+    /// vote until the node polls in the new ring.
+    Revoked,
     Undecided,
     Decided,
 }
@@ -136,6 +139,7 @@ impl Grant {
     /// Returns what the vote is worth. `session` is the lease of the connection.
     pub(super) fn backing(&self, session: Option<Lease>, local: &Local) -> Backing {
         match self.state {
+            _ if self.progress == Progress::Revoked => Backing::Against,
             _ if self.progress == Progress::Unreported => Backing::Awaited { has_grant: false },
             State::Against => Backing::Against,
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
@@ -164,7 +168,12 @@ impl Grant {
         let is_kept = self.state == State::Granted && self.kept.is_some();
         match vote {
             Vote::Ack => self.grant(None, turn),
-            Vote::Nack => self.revoke(VoteReason::ServerDecision, turn),
+            Vote::Nack => {
+                if self.progress == Progress::Unreported && self.has_grant() {
+                    self.progress = Progress::Revoked;
+                }
+                self.revoke(VoteReason::ServerDecision, turn);
+            }
             Vote::AskLater | Vote::WaitForReply if !is_kept => self.wait(vote, turn),
             Vote::AskLater | Vote::WaitForReply | Vote::NoChange => {}
         }
@@ -230,7 +239,7 @@ impl Grant {
         if let Some(reason) = reason {
             *self.reason_without_server = reason;
         }
-        if self.progress == Progress::Unreported {
+        if self.progress != Progress::Decided {
             self.progress = Progress::Undecided;
         }
         let is_running_out = self.deadline().is_some_and(|end| end > turn.now);

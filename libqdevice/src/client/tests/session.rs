@@ -52,6 +52,19 @@ fn vote_for_ring_of_init_ends_with_that_ring() {
     assert!(!bench.cast().contains(&(OTHER_RING, true)));
 }
 
+/// The confirmation lets the server give the vote to others, while the heuristics still delay the report of the new ring.
+#[test]
+fn nack_for_old_ring_ends_its_quorum_in_the_new_one() {
+    let mut bench = Bench::voting();
+    bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
+    bench.membership(OTHER_RING, &[1]);
+    bench.actions();
+    bench.receive(vote_info(2, Vote::Nack, RING));
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+    bench.receive(vote_info(3, Vote::Ack, RING));
+    assert!(!bench.cast().contains(&(OTHER_RING, true)));
+}
+
 #[test]
 fn vote_before_membership_reply_counts() {
     let mut bench = Bench::running();
