@@ -358,21 +358,22 @@ impl Consensus {
 }
 
 /// Returns the arbiters in the corosync.conf of all nodes. `None` if they differ.
+///
+/// An identity counts even if only some nodes know it. Nodes of earlier releases never announce [`Arbiter::NO_IDENTITY`].
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
-    let (first, others) = all.split_first()?;
-    let mut others = others.iter();
-    // An identity that only some nodes know is missing in the agreement. Any server with this name then counts.
-    let known = |arbiter: &Arbiter| {
-        let mut all = all.iter();
-        all.all(|one| one.wanted.contains(arbiter))
+    let agrees = |one: &&Announcement| all.iter().all(|other| is_same(&one.wanted, &other.wanted));
+    if !all.iter().all(agrees) {
+        return None;
+    }
+    let identify = |arbiter: &Arbiter| {
+        let announced = all.iter().flat_map(|one| &one.wanted);
+        let mut same_name = announced.filter(|other| other.host == arbiter.host);
+        Arbiter {
+            host: arbiter.host.clone(),
+            id: same_name.find_map(|other| other.id),
+        }
     };
-    let common = first.wanted.iter().map(|arbiter| Arbiter {
-        host: arbiter.host.clone(),
-        id: arbiter.id.filter(|_| known(arbiter)),
-    });
-    others
-        .all(|one| is_same(&one.wanted, &first.wanted))
-        .then(|| common.collect())
+    Some(all.first()?.wanted.iter().map(identify).collect())
 }
 
 #[cfg(test)]
@@ -566,10 +567,6 @@ mod tests {
         };
         cluster.nodes[0].own.wanted = [known.clone()].into();
         cluster.announce(0);
-        cluster.settle();
-        assert_eq!(cluster.sets(0), [set(&["a"])]);
-        cluster.nodes[1].own.wanted = [known.clone()].into();
-        cluster.announce(1);
         cluster.settle();
         assert_eq!(cluster.sets(0), [BTreeSet::from([known.clone()])]);
         let new = Arbiter {

@@ -1,10 +1,10 @@
 //! Tests of a name that leads to another server than before.
 
-use crate::base::{TlsSupport, Vote};
+use crate::base::{NodeId, TlsSupport, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::config_with_servers;
-use crate::client::{ClientConfig, Link, LinkFault};
-use crate::wire::Arbiter;
+use crate::client::{ClientConfig, Corosync, Event, Link, LinkFault};
+use crate::wire::{Announcement, Arbiter};
 
 fn with_tls() -> Node {
     let config = ClientConfig {
@@ -47,6 +47,30 @@ fn all_nodes_can_agree_on_server_without_identity() {
     node.hear(0, &unnamed);
     node.hear(0, &unnamed);
     assert_eq!(node.sets(), [set(&unnamed)]);
+    assert!(casts(&node));
+}
+
+/// A node of an earlier release announces no identity for a C server.
+#[test]
+fn identity_that_one_node_knows_is_agreed() {
+    let mut node = with_tls();
+    node.connect_to_c(0, None);
+    node.vote(0, Vote::Ack);
+    for number in 1..=2 {
+        let host = "a".to_owned();
+        let announcement = Announcement {
+            number,
+            nodes: [NodeId(1), NodeId(2)].into(),
+            wanted: [Arbiter { host, id: None }].into(),
+            is_ready: true,
+            agreement: node.stored.agreement.clone(),
+            ..Announcement::default()
+        };
+        node.handle(Event::Corosync(Corosync::Announced {
+            node: NodeId(2),
+            text: announcement.to_text(),
+        }));
+    }
     assert!(casts(&node));
 }
 
