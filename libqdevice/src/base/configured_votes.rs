@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn explicit_device_votes_are_not_expected_at_start() {
+    fn explicit_device_is_not_expected_at_start() {
         assert_eq!(votes(&[1; 3], None, None).expected_at_start(), 5);
         assert_eq!(votes(&[1; 3], Some(1), None).expected_at_start(), 3);
         assert_eq!(votes(&[1; 3], Some(1), Some(4)).expected_at_start(), 4);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn wait_for_all_needs_the_device_among_expected_votes() {
+    fn wait_for_all_needs_expected_device() {
         assert!(votes(&[1; 2], None, None).waits_for_every_node());
         assert!(votes(&[1; 2], Some(1), Some(3)).waits_for_every_node());
         assert!(!votes(&[1; 2], Some(1), None).waits_for_every_node());

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn timeout_covers_the_stall_within_that_of_the_unit() {
+    fn timeout_covers_stall_within_unit_limit() {
         let mut watchdog = Watchdog::every(Some(DEFAULT_PERIOD), clock::now());
         assert_eq!(watchdog.timeout_for(Millis(11_200)), None);
         watchdog.unit_timeout = Some(Duration::from_secs(60));

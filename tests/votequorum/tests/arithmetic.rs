@@ -1,9 +1,11 @@
 //! Checks the arithmetic by which a node refuses its vote against the model of votequorum, for every small corosync.conf.
 
+#![expect(clippy::unwrap_used, reason = "a failed helper fails its test")]
+
 use libqdevice::base::{Algorithm, ConfiguredVotes, NodeId, RingId};
 use votequorum::{Conf, Votequorum, ring};
 
-/// What the nodes of a partition have seen since their corosync started.
+/// History of the nodes of a partition since their corosync started.
 #[derive(Debug, Clone, Copy)]
 enum Past {
     /// They have started by themselves.
@@ -119,7 +121,7 @@ fn can_be_quorate(file: &Conf, members: &[u32], cast: bool) -> bool {
 
 /// The node refuses no vote without need, and the doctor reports exactly the files in which a refusal matters.
 #[test]
-fn vote_is_refused_if_and_only_if_the_others_can_be_quorate() {
+fn refuses_exactly_if_others_can_be_quorate() {
     let (mut safe, mut unsafe_files) = (0, 0);
     for file in files() {
         let votes = votes_of(&file);
@@ -142,7 +144,7 @@ fn vote_is_refused_if_and_only_if_the_others_can_be_quorate() {
 }
 
 #[test]
-fn proof_of_wait_for_all_holds_for_every_partition() {
+fn wait_for_all_stops_every_partition() {
     let mut proved = 0;
     for mut file in files() {
         file.wait_for_all = Some(true);

@@ -252,7 +252,7 @@ impl Grant {
         }
     }
 
-    /// Keeps the vote, or goes on waiting for it, under the lease of the connection that has ended.
+    /// Keeps the vote, or continues to wait for it, under the lease of the connection that has ended.
     fn keep(&mut self, lease: Lease, turn: &mut Turn<'_>) {
         let is_awaited = self.state != State::Against && self.progress == Progress::Undecided;
         if self.is_granted() {

@@ -37,7 +37,7 @@ fn c_server_counts_only_with_the_agreed_ca() {
 }
 
 #[test]
-fn all_nodes_can_agree_on_server_without_identity() {
+fn nodes_agree_on_server_without_identity() {
     let unnamed = [("a", Arbiter::NO_IDENTITY)];
     let mut node = with_tls();
     node.connect(0, Arbiter::NO_IDENTITY);

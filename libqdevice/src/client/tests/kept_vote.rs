@@ -259,7 +259,7 @@ fn vote_of_killed_process_stays_for_a_while() {
 
 /// The server may have given the vote to another partition meanwhile, and may now wait for that one.
 #[test]
-fn vote_of_killed_process_ends_also_with_a_server() {
+fn inherited_vote_ends_also_with_a_server() {
     let start = StartFacts {
         has_old_vote: true,
         ..StartFacts::default()

@@ -27,7 +27,7 @@ fn reloaded_wait_for_all_keeps_no_vote() {
 }
 
 #[test]
-fn reloaded_wait_for_all_needs_restart_of_corosync() {
+fn reloaded_wait_for_all_names_the_restart() {
     let mut bench = Bench::voting();
     bench.start_with(WaitForAll::No);
     assert_eq!(judge(&report(&bench), None).state, HealthState::Healthy);
@@ -156,7 +156,7 @@ fn vote_without_lease_ends_with_its_proof() {
 }
 
 #[test]
-fn node_that_waits_for_all_has_no_use_for_the_vote() {
+fn waiting_node_has_no_use_for_the_vote() {
     let reported = |quorate, nodes: &[u32]| {
         let mut bench = Bench::init_sent(config());
         let mut reply = init_reply(2);

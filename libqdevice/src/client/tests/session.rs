@@ -54,7 +54,7 @@ fn vote_for_ring_of_init_ends_with_that_ring() {
 
 /// The confirmation lets the server give the vote to others, while the heuristics still delay the report of the new ring.
 #[test]
-fn nack_for_old_ring_ends_its_quorum_in_the_new_one() {
+fn nack_for_old_ring_is_polled_in_new_one() {
     let mut bench = Bench::voting();
     bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
     bench.membership(OTHER_RING, &[1]);
