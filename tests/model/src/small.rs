@@ -84,11 +84,7 @@ impl System for Size {
         }
         let parts: Vec<StablePartition> = parts
             .into_values()
-            .map(|(nodes, casting)| StablePartition {
-                nodes,
-                casting,
-                must_withhold: false,
-            })
+            .map(|(nodes, casting)| StablePartition { nodes, casting })
             .collect();
         vote_is_settled(self.algorithm, self.count(), None, &parts)
             .map_err(|violation| violation.to_string())

@@ -11,6 +11,8 @@ use libqdevice::base::{Algorithm, TieBreaker};
 use votequorum::Conf;
 
 const FOR_GOOD: u64 = u64::MAX;
+/// Time within which new nodes agree on their arbiter, in milliseconds.
+const FIRST_AGREEMENT: u64 = 10_000;
 
 impl Plan {
     /// Returns the plan of a seed with random votes and `wait_for_all`, nodes that boot while they are cut off, and
@@ -35,8 +37,14 @@ impl Plan {
         }
         let mut script = Script { plan, rng, at: 0 };
         script.draw_votes();
+        let begin = script.rng.between(5_000, 50_000);
+        script.at = begin;
         script.add_procedure();
-        script.add_isolation();
+        let end = script.at;
+        for _ in 0..=script.rng.below(2) {
+            script.add_isolation(begin, end);
+        }
+        script.spare_new_arbiter();
         let mut plan = script.plan;
         plan.faults.sort_by_key(|fault| fault.at);
         plan
@@ -84,13 +92,12 @@ impl Script {
     }
 
     fn add_procedure(&mut self) {
-        self.at = self.rng.between(5_000, 30_000);
         let may_resize = self.plan.algorithm != Algorithm::TwoNodeLms;
         match self.rng.below(10) {
             0..3 => self.change_key(),
-            3 if may_resize => self.add_node(),
-            4 if may_resize && self.plan.nodes > 2 => self.remove_node(),
-            5 => self.take_over(),
+            3 | 4 if may_resize => self.add_node(),
+            5 if may_resize && self.plan.nodes > 2 => self.remove_node(),
+            6 | 7 => self.take_over(),
             _ => return,
         }
         self.plan.faults_end = self.plan.faults_end.max(self.at + 20_000);
@@ -151,7 +158,7 @@ impl Script {
         }
     }
 
-    /// Adds a node. It starts before or after the others reload their files.
+    /// Adds a node. It starts before or after the others reload their files, or they forget that.
     fn add_node(&mut self) {
         let node = self.plan.nodes;
         self.plan.nodes += 1;
@@ -167,7 +174,7 @@ impl Script {
             self.reload();
         }
         self.step(FOR_GOOD, FaultKind::Install(node));
-        if !reloads_first {
+        if !reloads_first && self.rng.chance(60) {
             self.reload();
         }
     }
@@ -191,12 +198,6 @@ impl Script {
     /// Replaces the arbiter. The old one is switched off before one node takes over, as the guide demands.
     fn take_over(&mut self) {
         self.plan.spare_servers = 1;
-        self.at += self.rng.below(40_000);
-        for fault in &mut self.plan.faults {
-            if fault.kind.is_of_server() && self.rng.chance(70) {
-                fault.kind = FaultKind::Only(vec![0], Box::new(fault.kind.clone()));
-            }
-        }
         let first = self.rng.index(self.plan.nodes);
         let list = |node| FaultKind::List {
             node,
@@ -214,39 +215,60 @@ impl Script {
         }
     }
 
-    /// Adds splits in which some nodes also lose the arbiter, or boot.
-    fn add_isolation(&mut self) {
-        for _ in 0..self.rng.below(3) {
-            let is_at_start = self.rng.chance(20);
-            let at = if is_at_start {
+    /// Limits most faults of the servers to the old arbiter, if there is a new one.
+    ///
+    /// The nodes must also have agreed on the old one. `docs/timing.md` states the limit for nodes that have never met.
+    fn spare_new_arbiter(&mut self) {
+        if self.plan.spare_servers == 0 {
+            return;
+        }
+        self.plan.faults_end += FIRST_AGREEMENT;
+        for fault in &mut self.plan.faults {
+            fault.at += FIRST_AGREEMENT;
+            if fault.kind.is_of_server() && self.rng.chance(80) {
+                fault.kind = FaultKind::Only(vec![0], Box::new(fault.kind.clone()));
+            }
+        }
+    }
+
+    /// Adds a split in which some nodes also lose the arbiter, or boot. It usually begins shortly before, during or after
+    /// the procedure from `begin` to `end`.
+    fn add_isolation(&mut self, begin: u64, end: u64) {
+        let at = match self.rng.below(10) {
+            0 => 0,
+            1..4 => self.rng.between(begin.saturating_sub(30_000), begin),
+            4..6 => self.rng.between(begin, end),
+            _ => end + self.rng.below(20_000),
+        };
+        let length = self.rng.between(10_000, 150_000);
+        self.plan.faults_end = self.plan.faults_end.max(at + length.min(100_000));
+        let apart = self.rng.index(self.plan.nodes);
+        let part_of = |node| u8::from(node == apart || self.rng.chance(25));
+        let parts: Vec<u8> = (0..self.plan.nodes).map(part_of).collect();
+        for part in [0, 1] {
+            let (loses_arbiter, boots) = (self.rng.chance(50), self.rng.chance(30));
+            let delay = if self.rng.chance(50) {
                 0
             } else {
-                self.rng.between(4_000, self.plan.faults_end - 1)
+                self.rng.below(length.min(30_000))
             };
-            let length = self.rng.between(10_000, 120_000);
-            let parts = (0..self.plan.nodes).map(|_| u8::from(self.rng.chance(50)));
-            let parts: Vec<u8> = parts.collect();
-            for part in [0, 1] {
-                let (loses_arbiter, boots) = (self.rng.chance(50), self.rng.chance(35));
-                let delay = if self.rng.chance(50) {
-                    0
-                } else {
-                    self.rng.below(30_000)
-                };
-                let (from, lasting) = (self.latest(at + delay), self.rng.between(5_000, length));
-                let off = self.rng.between(1_000, 40_000);
-                for node in (0..parts.len()).filter(|&node| parts[node] == part) {
-                    if loses_arbiter && self.rng.chance(85) {
-                        let (up, down) = (true, true);
-                        self.add(from, lasting, FaultKind::Cut { node, up, down });
-                    }
-                    if boots && !is_at_start {
-                        self.add(at, off, FaultKind::Crash(node));
-                    }
+            let lasting = if self.rng.chance(50) {
+                length
+            } else {
+                self.rng.between(5_000, length)
+            };
+            let off = self.rng.between(1_000, 40_000);
+            for node in (0..parts.len()).filter(|&node| parts[node] == part) {
+                if loses_arbiter && self.rng.chance(90) {
+                    let (up, down) = (true, true);
+                    self.add(at + delay, lasting, FaultKind::Cut { node, up, down });
+                }
+                if boots && at > 0 {
+                    self.add(at, off, FaultKind::Crash(node));
                 }
             }
-            self.add(at, length, FaultKind::Partition(parts));
         }
+        self.add(at, length, FaultKind::Partition(parts));
     }
 
     fn reload(&mut self) {
@@ -263,11 +285,6 @@ impl Script {
 
     fn add(&mut self, at: u64, duration: u64, kind: FaultKind) {
         self.plan.faults.push(Fault { at, duration, kind });
-    }
-
-    /// Limits a time to the period of the faults.
-    fn latest(&self, at: u64) -> u64 {
-        at.min(self.plan.faults_end - 1)
     }
 
     fn number(&mut self, low: u32, high: u32) -> u32 {

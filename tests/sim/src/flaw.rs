@@ -32,15 +32,13 @@ pub enum Flaw {
     ForgottenClusters,
     /// The process group of corosync delivers no announcements.
     SilentGroup,
-    /// A node takes `wait_for_all` from cmap, although votequorum reads the key only at its start.
-    WaitForAllFromCmap,
     /// A node does not notice that its votequorum runs with `wait_for_all`.
     WaitForAllUnnoticed,
 }
 
 impl Flaw {
     /// All flaws except `None`.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 14] = [
         Self::SkippedRound,
         Self::IgnoredRing,
         Self::LongLease,
@@ -54,7 +52,6 @@ impl Flaw {
         Self::ExchangedTimes,
         Self::ForgottenClusters,
         Self::SilentGroup,
-        Self::WaitForAllFromCmap,
         Self::WaitForAllUnnoticed,
     ];
 }

@@ -321,8 +321,6 @@ pub struct StablePartition {
     pub nodes: BTreeSet<u32>,
     /// Number of nodes that cast the vote in their common ring.
     pub casting: usize,
-    /// Whether the partition must not cast the vote, because the other nodes could be quorate without it.
-    pub must_withhold: bool,
 }
 
 /// Checks [`Rule::Liveness`] in a stable cluster: the right partition must have the vote.
@@ -350,10 +348,7 @@ pub fn vote_is_settled(
         Algorithm::Test | Algorithm::TwoNodeLms | Algorithm::Lms => parts.iter().collect(),
     };
     let [winner] = winners[..] else {
-        return match (
-            winners.len(),
-            deserving.iter().all(|part| part.must_withhold),
-        ) {
+        return match (winners.len(), deserving.is_empty()) {
             (0, true) => Ok(()),
             (0, false) => wrong("no partition has the vote"),
             _ if algorithm == Algorithm::Test => Ok(()),
