@@ -83,7 +83,7 @@ impl WinnerLists {
     }
 }
 
-/// Whether this list differs from that of a partition, and has a majority outside it.
+/// Whether this list differs from that of a partition, and a majority of its nodes may use it outside that partition.
 ///
 /// Lists without a common node belong to different clusters that only share their name.
 fn is_rival<'a>(
@@ -95,8 +95,12 @@ fn is_rival<'a>(
     let differs = |own: &BTreeSet<NodeId>| {
         !own.iter().eq(list.clone()) && list.clone().any(|node| own.contains(node))
     };
-    let outside = list.clone().filter(|node| !partition.ids.contains(node));
-    outside.count() * 2 > list.clone().count()
+    let may_use_list = |node: &&NodeId| match view.member(**node) {
+        _ if partition.ids.contains(node) => false,
+        Some(member) => member.config.is_empty() || member.config.ids().iter().eq(list.clone()),
+        None => true,
+    };
+    list.clone().filter(may_use_list).count() * 2 > list.clone().count()
         && members(partition, view).all(|member| differs(member.config.ids()))
 }
 
