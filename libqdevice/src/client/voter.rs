@@ -105,6 +105,11 @@ impl Voter {
     /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(super) fn on_quorum(&mut self, now: Time) {
         self.repeat(now);
+        if let (PollResult::Outdated, Some(last)) = (self.result, &mut self.last) {
+            // The ring has formed without a poll, so votequorum has given up the vote. It must not get it back.
+            last.vote = false;
+            self.result = PollResult::Accepted;
+        }
         if self.is_withdrawn() {
             self.poll_again_at(now.after(REPEAT_DELAY));
         }

@@ -58,6 +58,18 @@ fn periodic_poll_restarts_without_lease() {
     assert_eq!(bench.cast(), [(RING, true)]);
 }
 
+/// An old message can restore the vote after votequorum has given up waiting for the poll.
+#[test]
+fn ring_that_forms_without_poll_gets_withdrawal() {
+    let mut bench = Bench::voting();
+    let ring = crate::base::RingId::new(1, 99);
+    bench.membership(ring, &[1]);
+    bench.wait_with_server(30_000);
+    assert_eq!(bench.cast(), []);
+    bench.quorum(Quorate::Yes);
+    assert_eq!(bench.cast(), [(ring, false)]);
+}
+
 #[test]
 fn quorum_notification_repeats_the_vote() {
     let mut bench = Bench::voting();
@@ -91,14 +103,6 @@ fn quorum_notification_repeats_withdrawal() {
     bench.cast();
     bench.quorum(Quorate::Yes);
     assert_eq!(bench.cast(), [(RING, false)]);
-}
-
-#[test]
-fn quorum_notification_keeps_new_ring_waiting() {
-    let mut bench = Bench::voting();
-    bench.membership(OTHER_RING, &[1]);
-    bench.quorum(Quorate::Yes);
-    assert_eq!(bench.cast(), []);
 }
 
 #[test]
