@@ -5,6 +5,7 @@
 
 use crate::extra::Extra;
 use crate::file::Key;
+use crate::invariants::may_keep;
 use crate::plan::{Fault, FaultKind, Plan};
 use crate::rng::Rng;
 use libqdevice::base::{Algorithm, TieBreaker};
@@ -209,7 +210,10 @@ impl Script {
         for kind in steps {
             self.step(FOR_GOOD, kind);
         }
-        self.step(FOR_GOOD, FaultKind::TakeOverOn(first));
+        // A partition that keeps its vote without an arbiter would have to be off too.
+        if !may_keep(self.plan.algorithm, self.plan.wait_for_all) {
+            self.step(FOR_GOOD, FaultKind::TakeOverOn(first));
+        }
         for node in (0..self.plan.nodes).filter(|&node| node != first) {
             self.step(FOR_GOOD, list(node));
         }
