@@ -12,7 +12,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
     ("settings", &["base"]),
     ("corosync_conf", &["base"]),
     ("ipc", &["base"]),
-    ("report", &["base", "vote"]),
+    ("report", &["corosync_conf", "base", "vote"]),
     ("forecast", &["base", "vote", "report"]),
     ("server", &["base", "wire", "vote", "settings", "report"]),
     (

@@ -14,4 +14,6 @@ mod votequorum;
 pub use edit::{Refusal, device_section};
 pub use fault::{ConfFault, Reason};
 pub use reader::{ConfKey, CorosyncConf, ValueType};
-pub use votequorum::{Conflict, EXCLUDED_UNTIL_RESTART, Problem, RESTART_CLUSTER, Remedy};
+pub use votequorum::{
+    Conflict, EXCLUDED_UNTIL_RESTART, Problem, RESTART_CLUSTER, Remedy, START_DEVICE,
+};

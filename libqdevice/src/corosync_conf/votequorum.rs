@@ -105,6 +105,9 @@ pub const EXCLUDED_UNTIL_RESTART: [&str; 3] =
 pub const RESTART_CLUSTER: &str =
     "stop the cluster on all nodes, including corosync, and only then start it again";
 
+/// Last step of a restart of the cluster.
+pub const START_DEVICE: &str = "Then run systemctl start corosync-qdevice on every node";
+
 impl Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {

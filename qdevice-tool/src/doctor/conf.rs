@@ -1,5 +1,5 @@
 use libqdevice::client::{CmapSnapshot, CmapValue};
-use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER};
+use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, START_DEVICE};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity};
 
@@ -38,9 +38,6 @@ impl Edit {
         }
     }
 }
-
-/// Last step of a restart of the cluster.
-pub(super) const START_DEVICE: &str = "Then run systemctl start corosync-qdevice on every node";
 
 /// Commands that change `corosync.conf` on Proxmox. [Proxmox VE Administration Guide, "Edit corosync.conf"]
 pub(super) const PROXMOX: &str = "\

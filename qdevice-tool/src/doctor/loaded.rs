@@ -2,8 +2,9 @@
 //!
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
-use super::conf::START_DEVICE;
-use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER};
+use libqdevice::corosync_conf::{
+    CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
+};
 use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
 

@@ -7,6 +7,7 @@ use crate::client::tests::harness::{
 use crate::client::{
     ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes, VoteFacts, device_report,
 };
+use crate::corosync_conf::RESTART_CLUSTER;
 use crate::report::{DeviceReport, Heading, HealthState, Moment, judge};
 use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
@@ -34,7 +35,7 @@ fn reloaded_wait_for_all_names_the_restart() {
     bench.config_mut().wait_for_all = WaitForAll::Yes;
     let health = judge(&report(&bench), None);
     assert_eq!(health.state, HealthState::RestartCorosync);
-    assert!(health.to_string().contains("systemctl restart corosync "));
+    assert!(health.to_string().contains(RESTART_CLUSTER));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use super::device::{
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use crate::base::{Heuristics, NodeId, NodeNames, Vote};
+use crate::corosync_conf::{RESTART_CLUSTER, START_DEVICE};
 
 /// Returns the most urgent problem of a node.
 ///
@@ -319,8 +320,7 @@ impl<'a> Case<'a> {
         }
         let finding = Finding::warning(
             format!("{keys} has changed, but corosync reads it only when it starts"),
-            "while all nodes are up, run systemctl restart corosync corosync-qdevice on one node after the other. \
-             Move its services to another node first",
+            format!("{RESTART_CLUSTER}. {START_DEVICE}"),
         );
         Some((HealthState::RestartCorosync, finding))
     }
