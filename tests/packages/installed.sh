@@ -185,7 +185,8 @@ node_programs() {
     soon "and pass with it" heuristics_are pass
     sh_inside 'cat >/usr/local/bin/view; chmod 755 /usr/local/bin/view' <<'VIEW'
 #!/bin/sh
-exec >/run/view 2>&1
+# The command runs several times in a row, so the file is replaced only when it is complete.
+exec >/run/view.$$ 2>&1
 grep -e ^Cap -e ^NoNewPrivs -e "^Seccomp:" -e ^Umask -e ^Uid -e ^Groups /proc/self/status
 for name in mnt uts ipc net user; do
     [ "$(readlink /proc/self/ns/$name)" = "$(readlink /proc/1/ns/$name)" ] && echo "$name of the machine"
@@ -194,6 +195,7 @@ ulimit -a
 pwd
 [ -e /dev/trial ] || mknod /dev/trial b 7 0
 dd if=/dev/trial of=/dev/null count=0 && echo "reads devices"
+mv /run/view.$$ /run/view
 VIEW
     configure_heuristics /usr/local/bin/view
     soon "they see the machine as a command of root does" sh_inside 'grep "reads devices" /run/view &&

@@ -8,6 +8,7 @@ use super::partitions::{
 };
 use super::random_changes::reload;
 use super::{Outcome, Scenario, Stage, only_ours};
+use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
 use crate::conf::{Conf, Device};
 use crate::interrupt;
@@ -153,7 +154,9 @@ fn half_boots(stage: &Stage<'_>, nodes: u32, half: &[u32]) -> Result<Outcome> {
         for &id in half {
             cluster.start_node(id)?;
         }
-        let began = wait_for_service(cluster, half)?;
+        wait_for_service(cluster, half)?;
+        // The watchers of the nodes report the quorum at slightly different times.
+        let began = Moment::now();
         interrupt::pause(cluster.conf().device.timeout * 2)?;
         half.iter()
             .try_for_each(|&id| ensure_served(cluster, id, began))
