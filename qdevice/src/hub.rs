@@ -13,12 +13,13 @@ use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
 use crate::links::Links;
 use crate::resolve::resolve_nodes;
+use crate::service_manager::{feed_watchdog, report_ready};
 use crate::signals::Signals;
-use libqdevice::base::{self, Millis, NodeId, Time, vote_times};
+use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
     Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event,
     HeuristicsMode, LeftVote, Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport,
-    summary, unresolved_names, vote_text,
+    unresolved_names, vote_text,
 };
 use libqdevice::events::Source;
 use libqdevice::io::clock::{self, Alarm};
@@ -26,7 +27,7 @@ use libqdevice::io::detach::Readiness;
 use libqdevice::io::ipc_server::{Ipc, IpcEvent, Question, Then};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
-use libqdevice::io::systemd::{self, Watchdog};
+use libqdevice::io::systemd::Watchdog;
 use libqdevice::ipc::Reply;
 use libqdevice::notify::{Incoming, Requests, lines};
 use libqdevice::tls::Connector;
@@ -162,19 +163,8 @@ impl<C: Corosync> Hub<'_, C> {
             }
             self.corosync.set_text(vote_text(&self.node));
             self.log_health();
-            self.feed_watchdog();
+            feed_watchdog(&mut self.watchdog, &self.node);
         }
-    }
-
-    /// Tells the service manager that the daemon runs.
-    ///
-    /// A daemon that hangs for longer than its lease has lost the vote. But in a new ring, corosync claims the old quorum until
-    /// the next process polls. So that process should start soon.
-    fn feed_watchdog(&mut self) {
-        let lease = vote_times::lease(self.node.config().heartbeat);
-        self.watchdog.tolerate(lease.max(MIN_TOLERATED_STALL));
-        self.watchdog
-            .beat_if_due_soon(clock::now(), || summary(&self.node));
     }
 
     /// Waits for the next event. Messages from the server come last, so that they cannot delay
@@ -457,18 +447,6 @@ impl<C: Corosync> Hub<'_, C> {
     }
 }
 
-/// Notifies the service manager and the parent process that the daemon has started.
-pub(crate) fn report_ready(readiness: &mut Option<Readiness>) {
-    systemd::ready();
-    if let Some(Err(error)) = readiness.take().map(Readiness::ready) {
-        tell!(
-            Warning,
-            "Can't detach from the terminal {}",
-            Numbered(&error)
-        );
-    }
-}
-
 const fn is_not_failed_cast((_, failure): &(usize, Event)) -> bool {
     !matches!(failure, Event::Corosync(FromCorosync::CastFailed(_)))
 }
@@ -491,9 +469,6 @@ fn discard_link_events(failures: &mut VecDeque<(usize, Event)>, server: usize) {
 /// Maximum time from the decision to cast a vote until the vote is cast, in milliseconds. After a
 /// lease has ended, the server waits at least this long before it gives the vote to other nodes.
 const MAX_CAST_DELAY: u64 = 250;
-
-/// Stall after which the daemon may be restarted, however short its lease is. A busy machine causes shorter ones.
-const MIN_TOLERATED_STALL: Millis = Millis(10_000);
 
 /// Waits for a reply of corosync. After a shutdown request, it waits only for a limited time.
 async fn wait_for<T>(

@@ -24,6 +24,7 @@ mod probe;
 mod quorum_view;
 mod resolve;
 pub mod run;
+mod service_manager;
 mod signals;
 mod start;
 

@@ -1,9 +1,9 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 
+mod change;
+
 use super::checks::{Finding, Severity};
-use super::device::{
-    AgreementReport, AwaitedFor, BackingServer, ConnectionState, DeviceReport, QuorumView,
-};
+use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport, QuorumView};
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use crate::base::{Heuristics, NodeId, NodeNames, Vote};
@@ -323,109 +323,6 @@ impl<'a> Case<'a> {
             format!("{RESTART_CLUSTER}. {START_DEVICE}"),
         );
         Some((HealthState::RestartCorosync, finding))
-    }
-
-    /// Says why the arbiters in corosync.conf do not count yet.
-    fn unfinished(&self, change: &AgreementReport) -> Finding {
-        let (old, new) = (change.servers.join(", "), change.configured.join(", "));
-        let state = if old == new {
-            let other = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
-            let other = if other.is_empty() { new } else { other };
-            format!("The vote of {other} does not count, because it has another CA than before")
-        } else if self.reaches_agreed() {
-            format!("The nodes count the vote of {old}, not yet of {new} as in corosync.conf")
-        } else {
-            format!(
-                "The vote of {new} does not count yet, and the earlier arbiter {old} does not answer"
-            )
-        };
-        let (obstacle, mut remedy) = self.obstacle(change);
-        if let (Some(_), Ok(())) = (&obstacle, self.check_take_over()) {
-            remedy = format!("{remedy}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}");
-        }
-        let obstacle = obstacle.map(|text| format!(". All nodes must agree, but {text}"));
-        Finding::error(state + &obstacle.unwrap_or_default(), remedy)
-    }
-
-    /// Returns what keeps the nodes from changing their arbiters, and the fix.
-    fn obstacle(&self, change: &AgreementReport) -> (Option<String>, String) {
-        let awaited = |reason| {
-            let awaited = change.awaited.iter().filter(|one| one.reason == reason);
-            let ids: Vec<NodeId> = awaited.map(|one| one.node).collect();
-            (!ids.is_empty()).then(|| self.nodes(&ids))
-        };
-        let is_lost =
-            |one: &BackingServer| change.configured.contains(&one.host) && !one.is_connected();
-        // The new name of a connected arbiter has no connection of its own, but the node does not wait for that.
-        let is_unready = change
-            .awaited
-            .iter()
-            .any(|one| one.node == self.report.node);
-        let lost = self
-            .lost(is_lost)
-            .filter(|_| is_unready && !self.reaches_configured());
-        let (text, remedy) = if let Some((_, remedy)) = lost {
-            (
-                format!("this node cannot connect to {}", self.hosts(is_lost)),
-                remedy,
-            )
-        } else if !self.absent.is_empty() {
-            (self.down(), self.start_absent())
-        } else if let Some(who) = awaited(AwaitedFor::Configuration) {
-            (
-                format!("corosync-qdevice on {who} has started with other arbiters"),
-                "make quorum.device.net.host the same in corosync.conf on all nodes, run corosync-cfgtool -R, and restart \
-                 corosync-qdevice where it has changed"
-                    .to_owned(),
-            )
-        } else if let Some(who) = awaited(AwaitedFor::Connection) {
-            (
-                format!("this node gets no message from corosync-qdevice on {who}"),
-                format!("run systemctl restart corosync-qdevice on {who}"),
-            )
-        } else if let Some(who) = awaited(AwaitedFor::NewServers) {
-            (
-                format!(
-                    "the vote of {} does not reach {who}",
-                    change.configured.join(", ")
-                ),
-                format!(
-                    "run corosync-qnetd-tool --doctor on {}",
-                    change.configured.join(", ")
-                ),
-            )
-        } else {
-            return (
-                None,
-                "wait some seconds: the nodes are changing the arbiter".to_owned(),
-            );
-        };
-        (Some(text), remedy)
-    }
-
-    fn check_take_over(&self) -> Result<(), NoTakeOver> {
-        if let [_, ..] = &self.report.yields_to[..] {
-            let mut others = self.report.yields_to.iter();
-            let present = others.find(|node| !self.absent.contains(node));
-            return present.map_or(Ok(()), |node| {
-                Err(NoTakeOver::OtherName(self.names.phrase(*node)))
-            });
-        }
-        let Some(change) = self.change else {
-            return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));
-        };
-        let own = self.reaches_agreed().then_some(self.report.node);
-        let reaching = (self.report.reaching.clone()).unwrap_or_else(|| Vec::from_iter(own));
-        if !reaching.is_empty() {
-            return Err(NoTakeOver::OldArbiter {
-                nodes: sentence(&self.nodes(&reaching)),
-                arbiters: change.servers.join(", "),
-            });
-        }
-        if !self.reaches_configured() {
-            return Err(NoTakeOver::NotConnected(change.configured.join(", ")));
-        }
-        Ok(())
     }
 
     fn has_vote(&self) -> bool {
