@@ -23,6 +23,8 @@ pub(super) struct Voter {
     /// `None` before the first poll: votequorum may still count the vote of a killed process.
     last: Option<Poll>,
     result: PollResult,
+    /// Whether votequorum has rejected the last withdrawal, because it was already in the next ring.
+    has_missed_withdrawal: bool,
     /// Servers whose grants cover the vote of the last poll.
     cover: BTreeSet<usize>,
     /// Time of the next poll. `None` while the node waits for a server.
@@ -126,8 +128,11 @@ impl Voter {
         self.last = self.last.map(|last| Poll { again_at, ..last });
     }
 
-    /// Repeats the confirmations without another poll. votequorum is in another ring, so it does not count the vote.
+    /// Repeats the confirmations without another poll, because votequorum is in another ring.
+    ///
+    /// corosync claims the quorum of the old vote until the node polls in that ring. So a withdrawal is repeated there.
     pub(super) fn on_old_ring(&mut self) {
+        self.has_missed_withdrawal = self.last.is_some_and(|last| !last.vote);
         self.held.append(&mut self.released);
     }
 
@@ -173,6 +178,7 @@ impl Voter {
                 again_at,
             });
             self.result = PollResult::Accepted;
+            self.has_missed_withdrawal = false;
             self.cover.clear();
             self.update_cover(backings);
             turn.actions.insert(0, (0, Action::Cast { ring, vote }));
@@ -216,9 +222,11 @@ impl Voter {
         if quorum.suffice(|server| self.cover.contains(&server)) {
             return None;
         }
-        let may_count = self
-            .last
-            .map_or(withdraws, |_| !self.is_due() && !self.is_withdrawn());
+        let may_count = match self.last {
+            None => withdraws,
+            Some(_) if self.is_due() => self.has_missed_withdrawal,
+            Some(_) => !self.is_withdrawn(),
+        };
         // Otherwise corosync waits: more servers may still decide in favour.
         let is_hopeless = !quorum.suffice(|server| backings[server] != Backing::Against);
         (may_count || is_hopeless).then_some(false)

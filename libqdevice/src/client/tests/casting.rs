@@ -344,6 +344,16 @@ fn nack_is_confirmed_when_its_ring_ends() {
 }
 
 #[test]
+fn rejected_withdrawal_is_repeated_in_new_ring() {
+    let mut bench = Bench::voting();
+    bench.receive(vote_info(2, Vote::Nack, RING));
+    bench.corosync(Corosync::CastFailed(CastFault::OldRing));
+    bench.actions();
+    bench.membership(OTHER_RING, &[1]);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+}
+
+#[test]
 fn poll_for_old_ring_keeps_connection() {
     let mut bench = Bench::voting();
     bench.corosync(Corosync::CastFailed(CastFault::OldRing));
