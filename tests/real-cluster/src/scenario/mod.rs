@@ -261,7 +261,9 @@ pub(crate) fn check_overlaps(cluster: &Cluster, tolerated: Duration) -> Result<(
     for overlap in found {
         let counted = match overlap.ring {
             Ring::Formed => overlap.length,
-            Ring::Forming if is_ours => overlap.longest_outside(&cluster.votes().excused()),
+            Ring::Forming if is_ours => overlap
+                .longest_outside(&cluster.votes().excused())
+                .saturating_sub(NOTIFICATION_DELAY),
             Ring::Forming => Duration::ZERO,
         };
         ensure!(counted < tolerated, "{overlap}");
@@ -284,6 +286,10 @@ fn time_beside_service(cluster: &Cluster, ring: Ring) -> Duration {
 /// Time for which two partitions may seem quorate at once. The watchers of two nodes may notice a
 /// change at slightly different times.
 pub(crate) const TOLERANCE: Duration = Duration::from_millis(100);
+
+/// Time that corosync may need to notify a node whose device has withdrawn the vote in a forming ring. The ring must form
+/// first, and its token may be resting on another node.
+const NOTIFICATION_DELAY: Duration = Duration::from_millis(900);
 
 /// Logs of a cluster, as context of an error.
 #[derive(Debug)]
