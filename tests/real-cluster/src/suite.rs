@@ -25,10 +25,17 @@ const WITH_C_NODES: [&str; 5] = [
     "lms3-die",
 ];
 
-/// Scenarios of [`Suite::Quick`] with our nodes and a C arbiter: TLS, failover, tie-breaker, 2nodelms and node lists.
+/// Scenarios of [`Suite::Quick`] with our nodes and a C arbiter: TLS, failover, heuristics, 2nodelms and node lists.
 ///
-/// None restarts the arbiter. If several nodes reconnect at once, the C server can leave one without its vote.
-const WITH_C_ARBITER: [&str; 5] = ["tls", "isolate1", "split4-highest", "lms2-power", "reload"];
+/// None restarts the arbiter or splits four nodes. If several nodes reconnect at once, as after a stall of the machine, the
+/// C server can leave one without its vote.
+const WITH_C_ARBITER: [&str; 5] = [
+    "tls",
+    "isolate1",
+    "heuristics-split",
+    "lms2-power",
+    "reload",
+];
 
 impl Suite {
     /// All suites.
