@@ -22,3 +22,4 @@ complete -c corosync-qdevice-net-certutil -l replace -d 'Replace an existing dat
 complete -c corosync-qdevice-net-certutil -l json -d 'Print JSON (with --list and --check)'
 complete -c corosync-qdevice-net-certutil -s h -d 'Show the short usage text'
 complete -c corosync-qdevice-net-certutil -l help -d 'Show this help'
+complete -c corosync-qdevice-net-certutil -l version -d 'Show the version'

@@ -4,3 +4,4 @@ complete -c corosync-qdevice -s f -d 'Stay in the foreground and log to stderr t
 complete -c corosync-qdevice -s d -d 'Log debug messages; -dd logs them with level info'
 complete -c corosync-qdevice -s h -d 'Show the short usage text'
 complete -c corosync-qdevice -l help -d 'Show this help'
+complete -c corosync-qdevice -l version -d 'Show the version'

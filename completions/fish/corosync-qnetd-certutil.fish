@@ -33,3 +33,4 @@ complete -c corosync-qnetd-certutil -s G -d 'Do not let the group write new file
 complete -c corosync-qnetd-certutil -l json -d 'Print JSON (with --list, --check and --token)'
 complete -c corosync-qnetd-certutil -s h -d 'Show the short usage text'
 complete -c corosync-qnetd-certutil -l help -d 'Show this help'
+complete -c corosync-qnetd-certutil -l version -d 'Show the version'

@@ -15,3 +15,4 @@ complete -c corosync-qnetd -s d -d 'Log debug messages; -dd logs them with level
 complete -c corosync-qnetd -s v -d 'Show version, algorithms and message types'
 complete -c corosync-qnetd -s h -d 'Show the short usage text'
 complete -c corosync-qnetd -l help -d 'Show this help'
+complete -c corosync-qnetd -l version -d 'Show the version'

@@ -9,20 +9,20 @@ use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::checks;
 use libqdevice::report::{DeviceReport, Forecast, Prediction, SingleFailure};
 use tool_common::answer::{Failed, Source};
-use tool_common::command_line::Form;
+use tool_common::cli::Format;
 use tool_common::tool::{Exit, Tool, print};
 use tool_common::words;
 
 /// Runs `--forecast`.
-pub(super) fn run(tool: Tool, daemon: Source<'_>, votequorum: Votequorum, form: Form) -> Exit {
+pub(super) fn run(tool: Tool, daemon: Source<'_>, votequorum: Votequorum, format: Format) -> Exit {
     let (forecast, names) = match read(daemon, votequorum) {
         Ok(answer) => answer,
         Err(fault) => return tool.failed(&fault),
     };
-    match (form, serde_json::to_string(&forecast)) {
-        (Form::Text | Form::Table, _) => print(&text(&names, &forecast)),
-        (Form::Json, Ok(line)) => print(&(line + "\n")),
-        (Form::Json, Err(_)) => Exit::Internal,
+    match (format, serde_json::to_string(&forecast)) {
+        (Format::Text, _) => print(&text(&names, &forecast)),
+        (Format::Json, Ok(line)) => print(&(line + "\n")),
+        (Format::Json, Err(_)) => Exit::Internal,
     }
 }
 

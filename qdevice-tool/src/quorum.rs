@@ -7,12 +7,12 @@ use libqdevice::report::QuorumView;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
-use tool_common::command_line::Form;
+use tool_common::cli::Format;
 use tool_common::screen::Screen;
 use tool_common::tool::{Exit, Tool, print};
 
 /// Runs `--quorum`.
-pub(super) fn run(tool: Tool, votequorum: Votequorum, form: Form) -> Exit {
+pub(super) fn run(tool: Tool, votequorum: Votequorum, format: Format) -> Exit {
     let view = match votequorum.view() {
         Ok(view) => view,
         Err(why) => {
@@ -20,7 +20,7 @@ pub(super) fn run(tool: Tool, votequorum: Votequorum, form: Form) -> Exit {
             return Exit::Unreachable;
         }
     };
-    if form == Form::Json {
+    if format == Format::Json {
         return match serde_json::to_string(&view) {
             Ok(text) => print(&(text + "\n")),
             Err(_) => Exit::Internal,

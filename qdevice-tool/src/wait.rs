@@ -1,4 +1,4 @@
-//! Implements `--wait`: waits until the quorum device works on every node.
+//! The command `wait`: waits until the quorum device works on every node.
 
 use crate::doctor::{CONF, cmap_of};
 use crate::quorum::Votequorum;
@@ -7,19 +7,49 @@ use libqdevice::client::{ClusterConfig, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::os_error::Plain;
 use libqdevice::io::{clock, corosync_conf};
-use libqdevice::report::QuorumView;
+use libqdevice::report::{Heading, QuorumView};
+use serde::Serialize;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::thread;
 use std::time::Duration;
-use tool_common::tool::{Exit, print};
+use tool_common::cli::Format;
+use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
-/// Runs `--wait`. After `limit` it prints what is missing.
+/// Runs `wait`. After `limit` it prints what is missing.
+pub(super) fn run(votequorum: Votequorum, limit: Duration, format: Format) -> Exit {
+    let missing = wait(votequorum, limit);
+    let printed = match format {
+        Format::Json => print_json(&Report {
+            heading: clock::heading("qdevice-wait"),
+            succeeded: missing.is_empty(),
+            missing: &missing,
+        }),
+        Format::Text if missing.is_empty() => Exit::Done,
+        Format::Text => print(&(missing.join("\n") + "\n")),
+    };
+    if printed == Exit::Done && !missing.is_empty() {
+        Exit::Missing
+    } else {
+        printed
+    }
+}
+
+/// Output of `wait --json`.
+#[derive(Serialize)]
+struct Report<'a> {
+    #[serde(flatten)]
+    heading: Heading,
+    succeeded: bool,
+    missing: &'a [String],
+}
+
+/// Waits until every node has the vote, at most for `limit`. Returns a line for each problem that remains.
 #[expect(
     clippy::disallowed_methods,
     reason = "votequorum does not report changes of the devices of other nodes"
 )]
-pub(super) fn run(votequorum: Votequorum, limit: Duration) -> Exit {
+pub(crate) fn wait(votequorum: Votequorum, limit: Duration) -> Vec<String> {
     let started = clock::now();
     let mut progress = Progress::new();
     loop {
@@ -27,17 +57,7 @@ pub(super) fn run(votequorum: Votequorum, limit: Duration) -> Exit {
         let left = limit.saturating_sub(Duration::from_millis(clock::now().since(started)));
         if missing.is_empty() || left.is_zero() {
             progress.clear();
-        }
-        if missing.is_empty() {
-            return Exit::Done;
-        }
-        if left.is_zero() {
-            let printed = print(&(missing.join("\n") + "\n"));
-            return if printed == Exit::Done {
-                Exit::Missing
-            } else {
-                printed
-            };
+            return missing;
         }
         progress.show(&missing, left);
         thread::sleep(left.min(PAUSE));
@@ -122,7 +142,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 mod tests {
     use super::*;
     use libqdevice::base::NodeName;
-    use libqdevice::report::{Heading, Moment, VoterReport};
+    use libqdevice::report::{Moment, VoterReport};
 
     #[test]
     fn names_what_each_node_lacks() {

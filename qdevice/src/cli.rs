@@ -31,6 +31,8 @@ pub struct Options {
 pub enum Invocation {
     /// `--help`.
     ShowHelp,
+    /// `--version`.
+    ShowVersion,
     /// `-h`.
     ShowUsage,
     Run(Box<Options>),
@@ -54,7 +56,12 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
     let (mut debug, mut place) = (0_u8, Place::Background);
     let (mut settings, mut group) = (QdeviceSettings::default(), None);
     for given in parse(&command(), args) {
-        let Given { letter, value, .. } = given?;
+        let Given {
+            letter,
+            long,
+            value,
+            ..
+        } = given?;
         match letter {
             'd' => debug = debug.saturating_add(1),
             'f' => place = Place::Foreground,
@@ -68,7 +75,7 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
                     }
                 }
             }
-            // The only option without a letter.
+            '-' if long.as_deref() == Some("version") => return Ok(Invocation::ShowVersion),
             '-' => return Ok(Invocation::ShowHelp),
             _ => return Ok(Invocation::ShowUsage),
         }

@@ -9,7 +9,7 @@ use crate::start::{Start, prepare};
 use libqdevice::base::Level;
 use libqdevice::io::detach::{Readiness, is_daemon, start_daemon};
 use libqdevice::io::log::{Log, Place, tell};
-use libqdevice::io::{help_hint, options, show_help, systemd};
+use libqdevice::io::{help_hint, options, show_help, show_version, systemd};
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write as _};
@@ -22,6 +22,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let options = match cli::read(args.clone()) {
         Ok(Invocation::Run(options)) => options,
         Ok(Invocation::ShowHelp) => return show_help(&cli::command()),
+        Ok(Invocation::ShowVersion) => return show_version(&cli::command()),
         Ok(Invocation::ShowUsage) => return usage(),
         Err(refused) => {
             print_error(&refused);

@@ -97,7 +97,7 @@ const OPTIONS: &[(&[&str], Ends)] = &[
         &["-x", "-S", "unknown=1"],
         UsageAfter("invalid option -- 'x'"),
     ),
-    (&["--version"], UsageAfter("invalid option -- '-'")),
+    (&["--unknown"], UsageAfter("invalid option -- '-'")),
     // Other arguments.
     (&["word"], Accepted),
     (&["-"], Accepted),

@@ -1,11 +1,12 @@
-//! The options of the tool and the tasks that they select.
+//! The options of the C tool and of earlier releases. [`cli`](crate::cli) has the commands that they stand for.
 
 use libqdevice::io::options::{Given, flag, program, valued, valued_word, word};
 use libqdevice::ipc::Command;
 use std::ffi::OsString;
 use tool_common::command_line::{
-    self as common, Form, MetricsOutput, UsageError, WATCH, with_common_options,
+    self as common, Form, UsageError, WATCH, metrics_selected_by, with_common_options,
 };
+use tool_common::metrics::MetricsOutput;
 
 pub(crate) type Invocation = common::Invocation<Task>;
 
@@ -25,10 +26,12 @@ pub(crate) enum Task {
     Watch,
     Metrics(MetricsOutput),
     Help,
+    Version,
 }
 
 impl common::Task for Task {
     const HELP: Self = Self::Help;
+    const VERSION: Self = Self::Version;
     const WITH_JSON: &str = "-s, -l, --history, --explain, --what-if and --doctor";
     const WITH_TABLE: &str = "-s, -l and --history";
     // `--what-if 1, 2 / 3`
@@ -47,7 +50,7 @@ impl common::Task for Task {
                 (_, EXPLAIN) => Self::Explain,
                 (_, DOCTOR) => Self::Doctor,
                 (_, WATCH) => Self::Watch,
-                _ => return Ok(MetricsOutput::selected_by(option)?.map(Self::Metrics)),
+                _ => return Ok(metrics_selected_by(option)?.map(Self::Metrics)),
             },
         ))
     }
@@ -73,8 +76,12 @@ impl common::Task for Task {
             Self::Explain | Self::WhatIf(..) | Self::Doctor | Self::Metrics(_) => {
                 form != Form::Table
             }
-            Self::Plain(_) | Self::History | Self::Watch | Self::Help => true,
+            Self::Plain(_) | Self::History | Self::Watch | Self::Help | Self::Version => true,
         }
+    }
+
+    fn stops_daemon(&self) -> bool {
+        *self == Self::Plain(Command::Shutdown)
     }
 }
 

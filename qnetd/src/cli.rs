@@ -56,7 +56,10 @@ pub(crate) enum Invocation {
     Serve(Box<Cli>),
     ShowHelp,
     ShowUsage,
+    /// `-v`: the text and the exit code of the C program.
     ShowVersion,
+    /// `--version`.
+    ShowRelease,
 }
 
 /// Why the command line is rejected. The messages are those of the C program.
@@ -132,9 +135,14 @@ pub(crate) fn read(
 ) -> Result<Invocation, CliError> {
     let mut cli = Cli::default();
     for given in parse(&command(), args) {
-        let Given { letter, value, .. } = given.map_err(CliError::Option)?;
+        let Given {
+            letter,
+            long,
+            value,
+            ..
+        } = given.map_err(CliError::Option)?;
         match letter {
-            // The only option without a letter.
+            '-' if long.as_deref() == Some("version") => return Ok(Invocation::ShowRelease),
             '-' => return Ok(Invocation::ShowHelp),
             'h' => return Ok(Invocation::ShowUsage),
             'v' => return Ok(Invocation::ShowVersion),

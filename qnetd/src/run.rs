@@ -18,7 +18,7 @@ use libqdevice::io::ipc_server::{IpcOptions, IpcSocket};
 use libqdevice::io::lock_file::{LockFile, lock_directory};
 use libqdevice::io::log::{Log, Place, tell};
 use libqdevice::io::os_error::Numbered;
-use libqdevice::io::{options, show_help, systemd};
+use libqdevice::io::{options, show_help, show_version, systemd};
 use libqdevice::notify::Requests;
 use libqdevice::notify::hooks::{self, HookOptions};
 use libqdevice::server::{Server, ServerConfig};
@@ -65,6 +65,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             Err(Failed) => ExitCode::FAILURE,
         },
         Ok(cli::Invocation::ShowHelp) => show_help(&cli::command()),
+        Ok(cli::Invocation::ShowRelease) => show_version(&cli::command()),
         Ok(cli::Invocation::ShowUsage) => print_and_fail(&cli::usage()),
         Ok(cli::Invocation::ShowVersion) => print_and_fail(&cli::version()),
         Err(CliError::Option(error)) => {

@@ -101,7 +101,7 @@ const OPTIONS: &[(&[&str], Ends)] = &[
     (&["-xh"], UsageAfter("invalid option -- 'x'")),
     (&["-x", "-p", "0"], UsageAfter("invalid option -- 'x'")),
     (&["-d-"], UsageAfter("invalid option -- '-'")),
-    (&["--version"], UsageAfter("invalid option -- '-'")),
+    (&["--unknown"], UsageAfter("invalid option -- '-'")),
     (&["---"], UsageAfter("invalid option -- '-'")),
     (&["-p", "0", "-x"], PORT),
     (&["-p0x"], PORT),

@@ -1,8 +1,8 @@
 //! Asks a daemon on its local socket.
 
-use libqdevice::base::shell_word;
+use libqdevice::base::{Verbosity, shell_word};
 use libqdevice::io::ipc_client::{AskError, ask, connect};
-use libqdevice::ipc::{NotSendable, QnetdJson, RequestError, Status};
+use libqdevice::ipc::{Command, NotSendable, QnetdJson, RequestError, Status, command_line};
 use rustix::net::sockopt::socket_peercred;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
@@ -12,6 +12,33 @@ use std::path::Path;
 #[derive(Debug, Clone, Copy)]
 pub struct Source<'a> {
     socket: &'a Path,
+}
+
+/// Request that the daemon answers in text, like those of the C tools.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TextRequest {
+    pub command: Command,
+    pub verbosity: Verbosity,
+    pub cluster: Option<Vec<u8>>,
+}
+
+impl TextRequest {
+    pub const fn brief(command: Command) -> Self {
+        Self {
+            command,
+            verbosity: Verbosity::Brief,
+            cluster: None,
+        }
+    }
+
+    pub(crate) fn line(&self) -> Result<Vec<u8>, NotSendable> {
+        command_line(
+            self.command,
+            self.verbosity,
+            self.cluster.as_deref(),
+            LINE_MAX,
+        )
+    }
 }
 
 /// Reason why a request failed.
@@ -85,6 +112,13 @@ impl<'a> Source<'a> {
             Status::Ok => Ok(()),
             Status::Error => Err(refusal(&refused)),
         }
+    }
+
+    /// Sends a request and returns the text of the reply.
+    pub fn text(self, request: &TextRequest) -> Result<String, Failed> {
+        let mut text = Vec::new();
+        self.pass_on(&request.line().map_err(Failed::NotSendable)?, &mut text)?;
+        Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
     /// Sends a request and parses the reply.

@@ -1,13 +1,14 @@
-//! The options that both tools have, and the rules for all options.
+//! Parser for the options of the C tools and of earlier releases, such as `-s` and `--doctor`.
+//!
+//! These options are frozen. A new operation is a subcommand: see [`cli`](crate::cli).
 
-use crate::answer::Source;
+use crate::metrics::{MetricsOutput, NotLoopback, loopback};
 use libqdevice::base::Verbosity;
 use libqdevice::io::help_options;
 use libqdevice::io::options::{
     BadOption, Given, flag, parse_with_operands, unexpected, valued, valued_word, word,
 };
 use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
@@ -24,9 +25,11 @@ pub struct Invocation<T> {
 }
 
 /// Operation of a tool.
-pub trait Task: Sized {
+pub trait Task: Sized + PartialEq {
     /// The task of `--help`.
     const HELP: Self;
+    /// The task of `--version`.
+    const VERSION: Self;
     /// The options that `--json` supports, for a message.
     const WITH_JSON: &str;
     /// The options that `--table` supports, for a message.
@@ -44,27 +47,21 @@ pub trait Task: Sized {
 
     /// Whether the task accepts this output format.
     fn accepts(&self, form: Form) -> bool;
+
+    /// Whether this is the task of `-H`.
+    fn stops_daemon(&self) -> bool;
 }
 
-/// Where the metrics go.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MetricsOutput {
-    OpenMetrics,
-    /// The text format of Prometheus.
-    Prometheus,
-    Http(SocketAddr),
-}
-
-impl MetricsOutput {
-    /// Returns the output that an option selects, if any.
-    pub fn selected_by(option: &Given) -> Result<Option<Self>, UsageError> {
-        Ok(match option.long.as_deref() {
-            Some(METRICS) => Some(Self::OpenMetrics),
-            Some(PROMETHEUS) => Some(Self::Prometheus),
-            Some(METRICS_LISTEN) => Some(Self::Http(loopback(&option.value.to_string_lossy())?)),
-            _ => None,
-        })
-    }
+/// Returns the output of metrics that an option selects, if any.
+pub fn metrics_selected_by(option: &Given) -> Result<Option<MetricsOutput>, UsageError> {
+    Ok(match option.long.as_deref() {
+        Some(METRICS) => Some(MetricsOutput::OpenMetrics),
+        Some(PROMETHEUS) => Some(MetricsOutput::Prometheus),
+        Some(METRICS_LISTEN) => Some(MetricsOutput::Http(loopback(
+            &option.value.to_string_lossy(),
+        )?)),
+        _ => None,
+    })
 }
 
 /// Output format.
@@ -94,18 +91,10 @@ pub enum UsageError {
     NoCluster,
     #[error("'{0}' is not a number of seconds")]
     NotSeconds(String),
-    #[error(
-        "'{0}' is not a loopback address with a port. Metrics are served unencrypted to everybody. Fix: use \
-         127.0.0.1:9643 or [::1]:9643"
-    )]
-    NotLoopback(String),
-}
-
-impl<T> Invocation<T> {
-    /// Returns the daemon that the command line names.
-    pub fn daemon(&self) -> Source<'_> {
-        Source::at(&self.socket)
-    }
+    #[error(transparent)]
+    NotLoopback(#[from] NotLoopback),
+    #[error("{0} and {1} are two operations. Fix: run one command for each")]
+    TwoOperations(String, String),
 }
 
 impl<T: Task> Invocation<T> {
@@ -116,6 +105,7 @@ impl<T: Task> Invocation<T> {
         args: impl IntoIterator<Item = OsString>,
     ) -> Result<Option<Self>, UsageError> {
         let mut task = None;
+        let mut operations = Vec::new();
         let mut invocation = Self {
             task: T::HELP,
             form: Form::Text,
@@ -135,18 +125,28 @@ impl<T: Task> Invocation<T> {
                 (_, JSON) => invocation.form = Form::Json,
                 (_, TABLE) => invocation.form = Form::Table,
                 (_, HELP) => return Ok(Some(invocation)),
+                (_, VERSION) => {
+                    invocation.task = T::VERSION;
+                    return Ok(Some(invocation));
+                }
                 ('h', _) => return Ok(None),
                 ('v', _) => invocation.verbosity = Verbosity::Verbose,
                 ('c', _) => invocation.cluster = Some(given.value.as_bytes().to_vec()),
                 ('p', _) => invocation.socket = given.value.clone().into(),
                 // The last task wins, as in the C tools.
-                _ => task = T::selected_by(&given)?.or(task),
+                _ => {
+                    if let Some(selected) = T::selected_by(&given)? {
+                        task = Some(selected);
+                        operations.push(given.clone());
+                    }
+                }
             }
             read.push(given);
         }
         let Some(task) = task else {
             return Ok(None);
         };
+        check_one_operation(&operations)?;
         invocation.task = task.completed(&read)?;
         let is_of_c_tools = read.iter().all(|given| given.long.is_none());
         match unexpected(&operands, &read) {
@@ -187,15 +187,27 @@ pub fn with_common_options(program: clap::Command) -> clap::Command {
         .args(help_options())
 }
 
-/// Parses an address and rejects all but loopback addresses.
-fn loopback(text: &str) -> Result<SocketAddr, UsageError> {
-    let address: Option<SocketAddr> = text.trim().parse().ok();
-    let loopback = address.filter(|address| address.ip().is_loopback());
-    loopback.ok_or_else(|| UsageError::NotLoopback(text.to_owned()))
+/// Rejects two different operations, unless both are letters of the C tools.
+fn check_one_operation(operations: &[Given]) -> Result<(), UsageError> {
+    let Some(long) = operations.iter().find(|option| option.long.is_some()) else {
+        return Ok(());
+    };
+    let operation = |option: &Given| match option.long.as_deref() {
+        Some(PROMETHEUS | METRICS_LISTEN) => format!("--{METRICS}"),
+        _ => option.name(),
+    };
+    match operations
+        .iter()
+        .find(|other| operation(other) != operation(long))
+    {
+        Some(other) => Err(UsageError::TwoOperations(long.name(), other.name())),
+        None => Ok(()),
+    }
 }
 
 pub const WATCH: &str = "watch";
 const HELP: &str = "help";
+const VERSION: &str = "version";
 const JSON: &str = "json";
 const TABLE: &str = "table";
 const METRICS: &str = "metrics";

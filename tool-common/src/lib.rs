@@ -1,14 +1,17 @@
-//! Common code of `corosync-qnetd-tool` and `corosync-qdevice-tool`. Each tool has its own tasks, tables,
+//! Common code of `corosync-qnetd-tool` and `corosync-qdevice-tool`. Each tool has its own commands, tables,
 //! metrics and doctor.
 //!
-//! For the options of the C tools, output and exit codes are the same as theirs. All other options
+//! For the options of the C tools, output and exit codes are the same as theirs. Most other commands
 //! need a daemon that supports JSON, which the C daemons do not.
 
 pub mod answer;
+pub mod change;
+pub mod cli;
 pub mod command_line;
 pub mod doctor;
 pub mod metrics;
 pub mod screen;
+pub mod shutdown;
 pub mod table;
 pub mod tool;
 pub mod watch;

@@ -5,6 +5,31 @@ use comfy_table::{ContentArrangement, Table, presets};
 use libqdevice::base::Heuristics;
 use libqdevice::report::Certificate;
 
+/// Layout of a report that is available as sentences and as a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    Sentences,
+    Table,
+}
+
+/// The option `--table`.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct TableOption {
+    /// Print a table instead of sentences
+    #[arg(long)]
+    pub table: bool,
+}
+
+impl TableOption {
+    pub const fn layout(self) -> Layout {
+        if self.table {
+            Layout::Table
+        } else {
+            Layout::Sentences
+        }
+    }
+}
+
 /// Formats columns without borders, like `systemctl`.
 pub fn table(width: u16, header: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();

@@ -1,12 +1,12 @@
 //! Error messages and exit codes of a tool.
 
-use crate::answer::{Failed, LINE_MAX, Source};
-use crate::command_line::{Invocation, UsageError};
+use crate::answer::{Failed, Source, TextRequest};
 use libqdevice::io::help_hint;
 use libqdevice::io::ipc_client::{AskError, ask, connect};
 use libqdevice::io::os_error::Plain;
-use libqdevice::ipc::{Command, Status, command_line};
+use libqdevice::ipc::Status;
 use libqdevice::report::checks;
+use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -34,36 +34,14 @@ pub enum Exit {
     Unreachable,
     Refused,
     Unanswered,
-    /// `--wait` timed out.
+    /// `wait` timed out.
     Missing,
-    /// Highest severity that `--doctor` found.
+    /// Highest severity that `doctor` found.
     Found(checks::Severity),
 }
 
 impl Tool {
-    /// Executes a parsed command line, or shows the usage text.
-    pub fn run<T>(
-        self,
-        parsed: Result<Option<Invocation<T>>, UsageError>,
-        execute: impl FnOnce(Invocation<T>) -> Exit,
-    ) -> ExitCode {
-        let exit = match parsed {
-            Ok(Some(invocation)) => {
-                if let Some(argument) = &invocation.ignored {
-                    self.complain(&format_args!("Warning: {argument}. It is ignored"));
-                }
-                execute(invocation)
-            }
-            Ok(None) => self.show_usage(),
-            Err(error) => {
-                self.complain(&error);
-                self.show_usage()
-            }
-        };
-        self.code(exit)
-    }
-
-    fn code(self, exit: Exit) -> ExitCode {
+    pub(crate) fn code(self, exit: Exit) -> ExitCode {
         ExitCode::from(match exit {
             Exit::Done => 0,
             Exit::Usage | Exit::Missing => 1,
@@ -76,13 +54,12 @@ impl Tool {
     }
 
     /// Prints the text reply of the daemon, like the C tools.
-    pub fn ask_for_text<T>(self, command: Command, invocation: &Invocation<T>) -> Exit {
-        let daemon = match connect(&invocation.socket) {
+    pub fn ask_for_text(self, daemon: Source<'_>, request: &TextRequest) -> Exit {
+        let daemon = match connect(daemon.socket()) {
             Ok(daemon) => daemon,
             Err(error) => return self.cannot_connect(&error),
         };
-        let cluster = invocation.cluster.as_deref();
-        let line = match command_line(command, invocation.verbosity, cluster, LINE_MAX) {
+        let line = match request.line() {
             Ok(line) => line,
             Err(error) => {
                 self.complain(&format_args!("Can't store command: {error}"));
@@ -103,8 +80,8 @@ impl Tool {
     }
 
     /// Prints the JSON reply to a request as it arrives.
-    pub fn print_json(self, daemon: Source<'_>, request: Result<Vec<u8>, Failed>) -> Exit {
-        let printed = request.and_then(|line| daemon.pass_on(&line, &mut io::stdout().lock()));
+    pub fn pass_on(self, daemon: Source<'_>, request: &[u8]) -> Exit {
+        let printed = daemon.pass_on(request, &mut io::stdout().lock());
         printed.map_or_else(|fault| self.failed(&fault), |()| Exit::Done)
     }
 
@@ -116,7 +93,7 @@ impl Tool {
         }
     }
 
-    fn show_usage(self) -> Exit {
+    pub(crate) fn show_usage(self) -> Exit {
         let (name, usage) = (self.name, self.usage);
         print(&format!("usage: {name} {usage}\n{}", help_hint(name)));
         Exit::Usage
@@ -183,6 +160,17 @@ pub fn print(text: &str) -> Exit {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Done,
         Err(error) => {
             let _ = writeln!(io::stderr(), "Cannot write the output: {}", Plain(&error));
+            Exit::Internal
+        }
+    }
+}
+
+/// Writes a report to standard output as one line of JSON.
+pub fn print_json(report: &impl Serialize) -> Exit {
+    match serde_json::to_string(report) {
+        Ok(line) => print(&(line + "\n")),
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "Cannot format the report: {error}");
             Exit::Internal
         }
     }

@@ -6,12 +6,25 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-/// The options `-h` and `--help`.
-pub fn help_options() -> [Arg; 2] {
+/// The options `-h`, `--help` and `--version`.
+pub fn help_options() -> [Arg; 3] {
     [
         flag("h", "Show the short usage text"),
         word("help", "Show this help"),
+        word("version", "Show the version"),
     ]
+}
+
+/// Returns the line that `--version` prints.
+pub fn version(program: &str) -> String {
+    format!("{program} {}\n", env!("CARGO_PKG_VERSION"))
+}
+
+/// Prints the line of `--version`.
+pub fn show_version(program: &Command) -> ExitCode {
+    // A reader like `head` may have closed the pipe.
+    let _ = std::io::stdout().write_all(version(program.get_name()).as_bytes());
+    ExitCode::SUCCESS
 }
 
 /// Prints the text of `--help`.
@@ -81,7 +94,7 @@ mod tests {
             .after_help("# Use port 1\nprog -p 1");
         let expected = "Does things.\n\n\
             Network:\n  -p <port>  TCP port\n\n\
-            Other:\n  -h         Show the short usage text\n  --help     Show this help\n\n\
+            Other:\n  -h         Show the short usage text\n  --help     Show this help\n  --version  Show the version\n\n\
             Examples:\n  # Use port 1\n  prog -p 1\n\n\
             Manual page: prog(8)\n";
         assert_eq!(help(&program), expected);

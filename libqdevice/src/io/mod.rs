@@ -20,6 +20,6 @@ pub mod stored_file;
 pub mod systemd;
 pub mod watched;
 
-pub use help::{help, help_hint, help_options, show_help};
+pub use help::{help, help_hint, help_options, show_help, show_version, version};
 pub use priority::lower_priority;
 pub use sockets::{AcceptBackoff, host_name, socket_group, tune};

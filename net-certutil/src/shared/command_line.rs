@@ -8,8 +8,8 @@ use chrono::{Days, TimeDelta};
 use clap::Command;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{JoinToken, KeyKind};
-use libqdevice::io::help;
 use libqdevice::io::options::{BadOption, Given, parse_with_operands, unexpected};
+use libqdevice::io::{help, version};
 use std::ffi::OsString;
 use std::mem::take;
 use std::path::PathBuf;
@@ -221,6 +221,10 @@ fn read<Operation>(
             Ok(Given { letter: 'h', .. }) => return Ok(Invocation::Show(usage)),
             Ok(option) if option.long.as_deref() == Some("help") => {
                 return Ok(Invocation::Show(help(program).trim_end().to_owned()));
+            }
+            Ok(option) if option.long.as_deref() == Some("version") => {
+                let line = version(program.get_name());
+                return Ok(Invocation::Show(line.trim_end().to_owned()));
             }
             Ok(option) => given.push(option),
             Err(bad) => return Err(Failure::failed(error_text(program, &bad))),

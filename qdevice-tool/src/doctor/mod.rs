@@ -36,7 +36,7 @@ use libqdevice::report::checks::{Finding, Severity, worst};
 use std::fs;
 use std::path::{Path, PathBuf};
 use tool_common::answer::{Failed, Source};
-use tool_common::command_line::Form;
+use tool_common::cli::Format;
 use tool_common::doctor::{self, DaemonOptions, Output};
 use tool_common::tool::Exit;
 
@@ -87,9 +87,9 @@ pub(super) const CONF: &str = "/etc/corosync/corosync.conf";
 const DAEMON: &str = "corosync-qdevice";
 
 /// Runs `--doctor`.
-pub(super) fn run(socket: &Path, form: Form, quorum: &Result<QuorumView, String>) -> Exit {
+pub(super) fn run(socket: &Path, format: Format, quorum: &Result<QuorumView, String>) -> Exit {
     let socket = doctor::socket(socket, DAEMON, |it: QdeviceSettings| it.local_socket_file);
-    let (daemon, mut output) = (Source::at(&socket), Output::new(form));
+    let (daemon, mut output) = (Source::at(&socket), Output::new(format));
     let mut findings = examine(&Places::default(), daemon, quorum, &mut |known| {
         output.begin(known);
     });

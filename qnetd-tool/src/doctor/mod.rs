@@ -26,7 +26,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tool_common::answer::{Failed, Source};
-use tool_common::command_line::Form;
+use tool_common::cli::Format;
 use tool_common::doctor::{self, DaemonOptions, Output};
 use tool_common::tool::Exit;
 
@@ -65,12 +65,12 @@ impl Places {
 const DAEMON: &str = "corosync-qnetd";
 
 /// Runs `--doctor`.
-pub(super) fn run(socket: &Path, form: Form) -> Exit {
+pub(super) fn run(socket: &Path, format: Format) -> Exit {
     let socket = doctor::socket(socket, DAEMON, |it: QnetdSettings| it.local_socket_file);
     let daemon = Source::at(&socket);
     let mut findings = examine(&Places::of(daemon), daemon);
     findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
-    Output::new(form).finish("qnetd-doctor", &findings)
+    Output::new(format).finish("qnetd-doctor", &findings)
 }
 
 /// Runs all checks.

@@ -8,7 +8,7 @@ pub use certificates::check_certificates;
 pub use hooks::check_hooks;
 pub use options::{DaemonOptions, check_option_files, socket};
 
-use crate::command_line::Form;
+use crate::cli::Format;
 use crate::tool::{Exit, print};
 use libqdevice::io::clock;
 use libqdevice::report::Heading;
@@ -18,18 +18,18 @@ use serde::Serialize;
 /// Output of a doctor. As text, the first findings can appear before the slow checks have run.
 #[derive(Debug)]
 pub struct Output {
-    form: Form,
+    format: Format,
     shown: usize,
 }
 
 impl Output {
-    pub const fn new(form: Form) -> Self {
-        Self { form, shown: 0 }
+    pub const fn new(format: Format) -> Self {
+        Self { format, shown: 0 }
     }
 
     /// Prints the first findings.
     pub fn begin(&mut self, findings: &[Finding]) {
-        if self.form != Form::Json {
+        if self.format != Format::Json {
             print(&text(findings, "Fix"));
             self.shown = findings.len();
         }
@@ -37,9 +37,9 @@ impl Output {
 
     /// Prints those of all `findings` that are not printed yet. `report` is the name of the JSON report.
     pub fn finish(self, report: &'static str, findings: &[Finding]) -> Exit {
-        let rest = match self.form {
-            Form::Json => json(findings, clock::heading(report)),
-            Form::Text | Form::Table => text(&findings[self.shown..], "Fix"),
+        let rest = match self.format {
+            Format::Json => json(findings, clock::heading(report)),
+            Format::Text => text(&findings[self.shown..], "Fix"),
         };
         let printed = print(&rest);
         if printed == Exit::Done {

@@ -5,20 +5,73 @@
 
 mod listen;
 mod page;
+mod samples;
 
 pub use page::{Family, Page, Seconds};
 
 use crate::answer::{Failed, Source};
-use crate::command_line::MetricsOutput;
-use crate::tool::{Exit, Tool, print};
+use crate::cli::{Context, Format};
+use crate::tool::{Exit, print, print_json};
+use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
 use std::io;
+use std::net::SocketAddr;
+
+/// Options of the command `metrics`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
+pub struct MetricsOptions {
+    /// Use the format that `node_exporter` and promtool read
+    #[arg(long, help = "Use the format that node_exporter and promtool read", conflicts_with_all = ["listen", "json"])]
+    prometheus: bool,
+    /// Serve the metrics over HTTP on this loopback address
+    #[arg(long, value_name = "ADDRESS", value_parser = loopback, conflicts_with = "json")]
+    listen: Option<SocketAddr>,
+    #[arg(skip)]
+    ignores_json: bool,
+}
+
+/// Where the metrics go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MetricsOutput {
+    OpenMetrics,
+    /// The text format of Prometheus.
+    Prometheus,
+    Http(SocketAddr),
+}
+
+/// The options of earlier releases accept `--json` and ignore it.
+impl From<MetricsOutput> for MetricsOptions {
+    fn from(output: MetricsOutput) -> Self {
+        Self {
+            prometheus: output == MetricsOutput::Prometheus,
+            listen: match output {
+                MetricsOutput::Http(address) => Some(address),
+                MetricsOutput::OpenMetrics | MetricsOutput::Prometheus => None,
+            },
+            ignores_json: true,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "'{0}' is not a loopback address with a port. Metrics are served unencrypted to everybody. Fix: use \
+     127.0.0.1:9643 or [::1]:9643"
+)]
+pub struct NotLoopback(String);
+
+/// Parses an address and rejects all but loopback addresses.
+pub(crate) fn loopback(text: &str) -> Result<SocketAddr, NotLoopback> {
+    match text.trim().parse::<SocketAddr>() {
+        Ok(address) if address.ip().is_loopback() => Ok(address),
+        Ok(_) | Err(_) => Err(NotLoopback(text.to_owned())),
+    }
+}
 
 /// The metrics of a tool.
 #[derive(Debug)]
 pub struct Metrics<'a> {
-    pub tool: Tool,
-    pub daemon: Source<'a>,
+    pub context: &'a Context,
     /// Name of the metric that says whether the daemon responds.
     pub up: &'static str,
     /// Asks the daemon and formats its reports.
@@ -27,25 +80,26 @@ pub struct Metrics<'a> {
 
 impl Metrics<'_> {
     /// Prints or serves the metrics.
-    pub fn run(&self, output: MetricsOutput) -> Exit {
-        match output {
-            MetricsOutput::OpenMetrics => print(&self.page()),
-            MetricsOutput::Prometheus => print(&page::as_prometheus(&self.page())),
-            MetricsOutput::Http(address) => {
-                if let Err(error) = listen::serve(address, &|| self.page(), &mut io::stdout()) {
-                    let error = Plain(&error);
-                    self.tool
-                        .complain(&format_args!("Cannot serve metrics on {address}: {error}"));
-                }
-                Exit::Internal
+    pub fn run(&self, options: MetricsOptions) -> Exit {
+        if let Some(address) = options.listen {
+            if let Err(error) = listen::serve(address, &|| self.page(), &mut io::stdout()) {
+                let text = format!("Cannot serve metrics on {address}: {}", Plain(&error));
+                self.context.tool.complain(&text);
             }
+            Exit::Internal
+        } else if options.prometheus {
+            print(&page::as_prometheus(&self.page()))
+        } else if self.context.format == Format::Json && !options.ignores_json {
+            print_json(&samples::report(&self.page(), clock::heading("metrics")))
+        } else {
+            print(&self.page())
         }
     }
 
     /// Returns metrics even if the daemon is down, so that the textfile collector always has a file.
     fn page(&self) -> String {
-        (self.read)(self.daemon).unwrap_or_else(|fault| {
-            self.tool.failed(&fault);
+        (self.read)(self.context.daemon()).unwrap_or_else(|fault| {
+            self.context.tool.failed(&fault);
             // The daemon responds, but not in a way that this tool understands.
             let responds = matches!(fault, Failed::NoJson | Failed::NotRead(_));
             let mut page = Page::default();

@@ -8,7 +8,7 @@ mod line;
 pub use frame::Frame;
 
 use crate::answer::{Failed, Source};
-use crate::command_line::Form;
+use crate::cli::Format;
 use crate::screen::Screen;
 use crate::tool::{Exit, Tool};
 use line::{Lines, event};
@@ -31,12 +31,12 @@ pub struct Watch<'a> {
 
 impl Watch<'_> {
     /// Runs `--watch` until the user interrupts it or the daemon stops.
-    pub fn run(&self, form: Form) -> Exit {
+    pub fn run(&self, format: Format) -> Exit {
         let screen = Screen::of_stdout();
-        let watched = match form {
-            Form::Text | Form::Table if screen.is_terminal => self.live(screen),
-            Form::Json => self.daemon.pass_on(&self.request, &mut io::stdout()),
-            Form::Text | Form::Table => {
+        let watched = match format {
+            Format::Text if screen.is_terminal => self.live(screen),
+            Format::Json => self.daemon.pass_on(&self.request, &mut io::stdout()),
+            Format::Text => {
                 let mut print = |text: &str| {
                     if let Some(shown) = event(text) {
                         writeln!(io::stdout(), "{shown}")?;

@@ -1,0 +1,99 @@
+//! The commands that ask the daemon for a report and print it.
+
+use crate::quorum::Votequorum;
+use crate::{explain, metrics, table};
+use libqdevice::ipc::{Command, QdeviceJson};
+use libqdevice::report::{DeviceReport, judge};
+use tool_common::answer::{Failed, Source, TextRequest};
+use tool_common::cli::{Context, Format};
+use tool_common::metrics::{Metrics, MetricsOptions};
+use tool_common::screen::Screen;
+use tool_common::table::Layout;
+use tool_common::tool::Exit;
+use tool_common::watch::Watch;
+
+pub(crate) fn device(context: &Context, votequorum: Votequorum) -> Exit {
+    show_status(context, |report, screen| {
+        let node = table::node(report, screen.width);
+        screen.paint(&(node + &votequorum.table(&report.names(), screen.width)))
+    })
+}
+
+pub(crate) fn explain(context: &Context) -> Exit {
+    show_status(context, |report, _| explain::device(report))
+}
+
+pub(crate) fn history(context: &Context, layout: Layout) -> Exit {
+    show_status(context, |report, screen| match layout {
+        Layout::Sentences => explain::history(&report.history),
+        Layout::Table => screen.paint(&table::history(&report.history, screen.width)),
+    })
+}
+
+pub(crate) fn heuristics(context: &Context, layout: Layout) -> Exit {
+    let (tool, daemon) = (context.tool, context.daemon());
+    let request = QdeviceJson::Heuristics.line();
+    match (context.format, layout) {
+        (Format::Json, _) => tool.pass_on(daemon, &request),
+        (Format::Text, Layout::Sentences) => {
+            tool.ask_for_text(daemon, &TextRequest::brief(Command::Heuristics))
+        }
+        (Format::Text, Layout::Table) => {
+            let screen = Screen::of_stdout();
+            let run = daemon.read(&request);
+            tool.show(run.map(|run| screen.paint(&table::heuristics(&run, screen.width))))
+        }
+    }
+}
+
+pub(crate) fn watch(context: &Context) -> Exit {
+    let watch = Watch {
+        tool: context.tool,
+        daemon: context.daemon(),
+        request: QdeviceJson::Events.line(),
+        state: |daemon, width| Ok(table::node(&status(daemon)?, width)),
+    };
+    watch.run(context.format)
+}
+
+pub(crate) fn metrics(context: &Context, options: MetricsOptions) -> Exit {
+    let metrics = Metrics {
+        context,
+        up: "corosync_qdevice_up",
+        read: |daemon| {
+            Ok(metrics::page(&metrics::Reports {
+                status: status(daemon)?,
+                run: daemon.read(&QdeviceJson::Heuristics.line())?,
+            }))
+        },
+    };
+    metrics.run(options)
+}
+
+/// Reads the report of the daemon.
+pub(crate) fn status(daemon: Source<'_>) -> Result<DeviceReport, Failed> {
+    daemon.read(&QdeviceJson::Status.line())
+}
+
+/// Prints the report of the daemon as JSON, or as `text` formats it.
+fn show_status(context: &Context, text: impl FnOnce(&DeviceReport, Screen) -> String) -> Exit {
+    let daemon = context.daemon();
+    context.tool.show(match context.format {
+        Format::Json => status_json(daemon),
+        Format::Text => status(daemon).map(|report| text(&report, Screen::of_stdout())),
+    })
+}
+
+/// Returns the report as the daemon sends it. Adds the health for an older daemon.
+fn status_json(daemon: Source<'_>) -> Result<String, Failed> {
+    let mut reply = Vec::new();
+    daemon.pass_on(&QdeviceJson::Status.line(), &mut reply)?;
+    let text = String::from_utf8_lossy(&reply).into_owned();
+    match serde_json::from_str::<DeviceReport>(&text) {
+        Ok(older) if older.health.is_none() => {
+            let health = serde_json::to_string(&judge(&older, None)).map_err(Failed::NotRead)?;
+            Ok(text.replacen('{', &format!("{{\"health\":{health},"), 1))
+        }
+        Ok(_) | Err(_) => Ok(text),
+    }
+}

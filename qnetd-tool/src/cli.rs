@@ -1,0 +1,168 @@
+//! The commands of the tool. The first paragraph of each doc comment is its line in `--help`.
+
+use crate::command_line::{self, Invocation, Task};
+use clap::{Args, Subcommand};
+use libqdevice::ipc;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use tool_common::answer::TextRequest;
+use tool_common::change::ChangeOptions;
+use tool_common::cli::Commands;
+use tool_common::command_line::{Form, UsageError};
+use tool_common::metrics::MetricsOptions;
+use tool_common::table::TableOption;
+use tool_common::tool::Tool;
+
+/// The cluster that a report is about. `-c` is accepted too, because the options of the C tool have it.
+#[derive(Debug, Args)]
+pub(crate) struct OneCluster {
+    /// The cluster; not needed if only one is connected
+    #[arg(value_name = "CLUSTER")]
+    cluster: Option<OsString>,
+    #[arg(
+        short = 'c',
+        value_name = "CLUSTER",
+        hide = true,
+        conflicts_with = "cluster"
+    )]
+    option: Option<OsString>,
+}
+
+impl OneCluster {
+    const fn named(cluster: Option<OsString>) -> Self {
+        Self {
+            cluster,
+            option: None,
+        }
+    }
+
+    pub(crate) fn name(self) -> Option<OsString> {
+        self.cluster.or(self.option)
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show whether each cluster is quorate and survives a failure
+    Status {
+        /// Show only this cluster
+        #[arg(value_name = "CLUSTER")]
+        cluster: Option<OsString>,
+    },
+    /// Find problems of the server and their fixes
+    Doctor,
+    /// List the connected nodes with their rings and votes
+    Nodes {
+        /// Show only the nodes of this cluster
+        #[arg(value_name = "CLUSTER")]
+        cluster: Option<OsString>,
+    },
+    /// Explain who has the vote and why
+    Explain {
+        #[command(flatten)]
+        cluster: OneCluster,
+    },
+    /// Show the latest decisions
+    History {
+        #[command(flatten)]
+        cluster: OneCluster,
+        #[command(flatten)]
+        table: TableOption,
+    },
+    /// Predict who gets the vote after a split
+    WhatIf {
+        /// The partitions, such as 1,2/db3,db4
+        #[arg(value_name = "PARTITIONS", required = true)]
+        partitions: Vec<OsString>,
+        /// These nodes also lose the server
+        #[arg(long, value_name = "NODES")]
+        without: Option<OsString>,
+        /// The cluster; not needed if only one is connected
+        #[arg(short, long, value_name = "CLUSTER")]
+        cluster: Option<OsString>,
+    },
+    /// Show how many clients use TLS and certificates
+    Security,
+    /// Show events as they happen
+    Watch,
+    /// Print or serve metrics
+    Metrics(MetricsOptions),
+    /// Replace a cluster's earlier server that no longer runs
+    TakeOver {
+        /// The cluster
+        #[arg(value_name = "CLUSTER")]
+        cluster: OsString,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Shut the daemon down
+    Shutdown(ChangeOptions),
+    /// Prints the text with which the daemon replies. Only options such as `-s` select it.
+    #[command(skip)]
+    Text(TextRequest),
+    /// Prints the settings and counters of the daemon: `-s` with `--table` or `--json`.
+    #[command(skip)]
+    Server,
+}
+
+impl Commands for Command {
+    type Task = Task;
+
+    const TOOL: Tool = Tool {
+        name: command_line::NAME,
+        usage: "[-Hhlsv] [-c cluster_name] [-p qnetd_ipc_socket_path]",
+        unreachable: "Can't connect to qnetd socket (is QNetd running?)",
+        unanswered: 2,
+    };
+    const ABOUT: &str = "Shows and manages the arbiter corosync-qnetd on this machine.";
+    const EXAMPLES: &str = "\
+# Is every cluster quorate, and does it survive the next failure?
+corosync-qnetd-tool status
+# What is wrong on the server, and how is it fixed?
+corosync-qnetd-tool doctor
+# Why does this partition have the vote?
+corosync-qnetd-tool explain CLUSTER
+# Who gets the vote if nodes 1 and 2 lose db3 and db4? Ids and names work
+corosync-qnetd-tool what-if 1,2/db3,db4 -c CLUSTER
+# Follow the votes of all clusters
+corosync-qnetd-tool watch";
+
+    fn status() -> Self {
+        Self::Status { cluster: None }
+    }
+
+    fn parse_options(socket: &str, args: Vec<OsString>) -> Result<Option<Invocation>, UsageError> {
+        command_line::parse(socket, args)
+    }
+
+    fn of_options(invocation: Invocation) -> Option<Self> {
+        let cluster = invocation.cluster.clone().map(OsString::from_vec);
+        Some(match (invocation.task, invocation.form) {
+            (Task::Plain(command), Form::Text) => Self::Text(TextRequest {
+                command,
+                verbosity: invocation.verbosity,
+                cluster: invocation.cluster,
+            }),
+            (Task::Plain(ipc::Command::List), _) => Self::Nodes { cluster },
+            (Task::Plain(_), _) => Self::Server,
+            (Task::History, form) => Self::History {
+                cluster: OneCluster::named(cluster),
+                table: TableOption {
+                    table: form == Form::Table,
+                },
+            },
+            (Task::Explain, _) => Self::Explain {
+                cluster: OneCluster::named(cluster),
+            },
+            (Task::WhatIf(partitions, without), _) => Self::WhatIf {
+                partitions: vec![partitions],
+                without: Some(without),
+                cluster,
+            },
+            (Task::Doctor, _) => Self::Doctor,
+            (Task::Watch, _) => Self::Watch,
+            (Task::Metrics(output), _) => Self::Metrics(output.into()),
+            (Task::Help | Task::Version, _) => return None,
+        })
+    }
+}
