@@ -3,15 +3,15 @@
 //! The client decides when to connect and what to send. Queued messages are sent only while the hub
 //! waits for events. A disconnect discards them.
 
-use crate::probe::Probe;
-use crate::resolve::addresses;
+use crate::probe::{Probe, Way};
+use crate::resolve::ServerName;
 use libqdevice::base::{Facts, Level, Millis, Time};
-use libqdevice::client::{AddressFamily, Link as Event, LinkFault};
+use libqdevice::client::{Link as Event, LinkFault};
 use libqdevice::io::clock;
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::log::{tell, tell_of};
 use libqdevice::io::os_error::Numbered;
-use libqdevice::io::tune;
+use libqdevice::io::{Backoff, tune};
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::wire::{Message, SendFault};
 use rustix::io::Errno;
@@ -28,10 +28,7 @@ use tokio::time::timeout;
 /// Address of the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// Name or address.
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) family: AddressFamily,
+    pub(crate) name: ServerName,
     /// Timeout of one attempt, for all addresses together.
     pub(crate) timeout: Millis,
 }
@@ -59,7 +56,13 @@ pub(crate) struct Link {
     lookup: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
     /// Address to try first in the next attempt. Only once, because that server may refuse this node.
     preferred: Option<SocketAddr>,
-    probe: Probe,
+    /// `None` without a connection.
+    probe: Option<Probe>,
+    /// Whether the last event has reported another way to the server.
+    has_other_way: bool,
+    /// Connection that the node has left for another way. It stays open until the server has replaced it, because the server
+    /// takes a node that closes its connection for dead, and may give its vote to others.
+    abandoned: Option<Framed<Transport>>,
     /// Identity from the TLS handshake, until it is reported.
     certified: Option<u64>,
     state: State,
@@ -69,7 +72,7 @@ enum State {
     Idle,
     /// Resolving the host name. The attempt to connect times out at this time.
     Resolving(Time),
-    Connecting(Attempt, Vec<SocketAddr>),
+    Connecting(Attempt),
     Up {
         framed: Framed<Transport>,
         limits: Limits,
@@ -81,7 +84,7 @@ enum State {
     },
 }
 
-type Attempt = Pin<Box<dyn Future<Output = Result<(TcpStream, SocketAddr), String>>>>;
+type Attempt = Pin<Box<dyn Future<Output = io::Result<(TcpStream, SocketAddr)>>>>;
 type Handshake = Pin<Box<dyn Future<Output = Result<(Transport, Option<Misdated>), TlsFault>>>>;
 
 impl Link {
@@ -93,7 +96,9 @@ impl Link {
             connector,
             lookup: None,
             preferred: None,
-            probe: Probe::default(),
+            probe: None,
+            has_other_way: false,
+            abandoned: None,
             certified: None,
             state: State::Idle,
         }
@@ -101,21 +106,17 @@ impl Link {
 
     /// Creates a link to another server, without a connection.
     pub(crate) fn to_other(&self, host: &str) -> Self {
-        let target = Target {
-            host: host.to_owned(),
-            ..self.target.clone()
-        };
+        let mut target = self.target.clone();
+        host.clone_into(&mut target.name.host);
         Self::new(target, self.initial, self.connector.clone())
     }
 
     /// Starts a new attempt. Drops the old connection.
     pub(crate) fn connect(&mut self) {
         self.disconnect();
-        let Target { host, port, .. } = self.target.clone();
-        let family = self.target.family;
-        self.lookup.get_or_insert_with(|| {
-            tokio::spawn(async move { addresses(&host, port, family).await })
-        });
+        let name = self.target.name.clone();
+        self.lookup
+            .get_or_insert_with(|| tokio::spawn(async move { name.addresses().await }));
         self.state = State::Resolving(clock::now().after(self.target.timeout));
     }
 
@@ -144,9 +145,16 @@ impl Link {
     /// Closes the connection or stops the attempt to connect. The link reports no events until
     /// the next [`connect`](Self::connect).
     pub(crate) fn disconnect(&mut self) {
-        self.probe = Probe::default();
+        self.probe = None;
         self.certified = None;
-        self.state = State::Idle;
+        match std::mem::replace(&mut self.state, State::Idle) {
+            State::Up { framed, .. } if self.has_other_way => self.abandoned = Some(framed),
+            State::Up { .. }
+            | State::Idle
+            | State::Resolving(_)
+            | State::Connecting(_)
+            | State::Encrypting { .. } => {}
+        }
     }
 
     /// Sends the queued messages, then `message`. Does not wait if the connection is blocked.
@@ -178,9 +186,12 @@ impl Link {
         if framed.queued() >= limits.queue {
             return Err(SendFault::QueueFull);
         }
-        let bytes = message.encode(limits.send);
-        let bytes = bytes.map_err(|_| SendFault::TooLong)?;
-        self.probe.on_sent(message, &bytes);
+        let bytes = message
+            .encode(limits.send)
+            .map_err(|_| SendFault::TooLong)?;
+        if let Some(probe) = &mut self.probe {
+            probe.on_sent(message, &bytes);
+        }
         framed.queue(bytes);
         Ok(())
     }
@@ -188,6 +199,7 @@ impl Link {
     /// Returns the next event. Waits for ever if there is neither a connection nor an attempt.
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Event {
+        self.has_other_way = false;
         if let Some(identity) = self.certified.take() {
             return Event::Certified(identity);
         }
@@ -196,39 +208,29 @@ impl Link {
                 Ok(mut resolved) => {
                     let preferred = self.preferred.take();
                     resolved.sort_by_key(|address| Some(*address) != preferred);
-                    let all = resolved.clone();
                     let attempt = async move { try_in_order(&resolved, end).await };
-                    self.state = State::Connecting(Box::pin(attempt), all);
+                    self.state = State::Connecting(Box::pin(attempt));
                 }
-                Err(reason) => return self.fail(LinkFault::ConnectFailed(reason)),
+                Err(error) => {
+                    let reason = format!("{}: {error}", self.target.name.host);
+                    return self.fail(LinkFault::ConnectFailed(reason));
+                }
             }
         }
         match &mut self.state {
             State::Idle | State::Resolving(_) => std::future::pending().await,
-            State::Connecting(attempt, addresses) => match attempt.await {
-                Ok((stream, address)) => {
-                    addresses.retain(|other| *other != address);
-                    self.probe = Probe::new(std::mem::take(addresses), self.target.timeout);
-                    let framed = Framed::new(Transport::Plain(stream), self.initial.receive);
-                    self.state = State::Up {
-                        framed,
-                        limits: self.initial,
-                    };
-                    Event::Up
-                }
-                Err(reason) => self.fail(LinkFault::ConnectFailed(reason)),
+            State::Connecting(attempt) => match attempt.await {
+                Ok((stream, address)) => self.on_connected(stream, address),
+                Err(error) => self.fail(LinkFault::ConnectFailed(Numbered(&error).to_string())),
             },
             State::Up { framed, .. } => tokio::select! {
                 // After a stall of the server or of all networks, both may be ready.
                 biased;
                 received = framed.next(Reading::FailFast) => match received {
-                    Ok(message) => Event::Received(message.inspect(|one| self.probe.on_received(one))),
+                    Ok(message) => Event::Received(message.inspect(|one| self.on_received(one))),
                     Err(error) => self.fail(fault_of(&error)),
                 },
-                address = self.probe.found() => {
-                    self.preferred = Some(address);
-                    Event::OtherAddress(address.ip().to_string())
-                }
+                way = other_way(self.probe.as_mut()) => self.on_other_way(way),
             },
             State::Encrypting {
                 handshake,
@@ -251,19 +253,59 @@ impl Link {
     }
 
     /// Waits for the name lookup.
-    async fn resolved(&mut self) -> Result<Vec<SocketAddr>, String> {
+    async fn resolved(&mut self) -> io::Result<Vec<SocketAddr>> {
         let Some(lookup) = &mut self.lookup else {
             return std::future::pending().await;
         };
         let resolved = lookup.await;
         self.lookup = None;
-        let resolved = resolved.unwrap_or_else(|error| Err(io::Error::other(error)));
-        resolved.map_err(|error| format!("{}: {error}", self.target.host))
+        resolved?
+    }
+
+    fn on_connected(&mut self, stream: TcpStream, address: SocketAddr) -> Event {
+        let backoff = tune(&stream).unwrap_or_else(|error| {
+            let text = format!("Can't set TCP options for {address}: {error}");
+            tell_debug(&address, &text);
+            Backoff::Exponential
+        });
+        let Target { name, timeout } = self.target.clone();
+        self.probe = Some(Probe::new(name, address, backoff, timeout));
+        self.state = State::Up {
+            framed: Framed::new(Transport::Plain(stream), self.initial.receive),
+            limits: self.initial,
+        };
+        Event::Up
+    }
+
+    fn on_received(&mut self, message: &Message) {
+        if let Some(probe) = &mut self.probe {
+            probe.on_received(message);
+        }
+        if matches!(message, Message::InitReply(_)) {
+            self.abandoned = None;
+        }
+    }
+
+    fn on_other_way(&mut self, way: Way) -> Event {
+        let (address, event) = match way {
+            Way::SameAddress(address) => (address, Event::Stalled),
+            Way::OtherAddress(address) => (address, Event::OtherAddress(address.ip().to_string())),
+        };
+        self.preferred = Some(address);
+        self.has_other_way = true;
+        event
     }
 
     fn fail(&mut self, fault: LinkFault) -> Event {
         self.disconnect();
         Event::Down(fault)
+    }
+}
+
+async fn other_way(probe: Option<&mut Probe>) -> Way {
+    match probe {
+        Some(probe) => probe.found().await,
+        None => std::future::pending().await,
     }
 }
 
@@ -289,13 +331,10 @@ async fn encrypt(
 ///
 /// The remaining time is divided among the addresses, so that a silent address does not use all of
 /// it.
-async fn try_in_order(
-    addresses: &[SocketAddr],
-    end: Time,
-) -> Result<(TcpStream, SocketAddr), String> {
-    let mut reason = String::new();
+async fn try_in_order(addresses: &[SocketAddr], end: Time) -> io::Result<(TcpStream, SocketAddr)> {
+    let mut last_error = Errno::ADDRNOTAVAIL.into();
     for (tried, address) in addresses.iter().enumerate() {
-        let attempt = connect_to(*address);
+        let attempt = TcpStream::connect(*address);
         let result = match addresses.len() - tried {
             1 => attempt.await,
             left => timeout(time_share(end, left), attempt)
@@ -304,29 +343,18 @@ async fn try_in_order(
         };
         match result {
             Ok(stream) => return Ok((stream, *address)),
-            Err(error) => reason = Numbered(&error).to_string(),
+            Err(error) => last_error = error,
         }
-        tell_debug(
-            address,
-            &format_args!("Can't connect to {address}. {reason}"),
-        );
+        let text = format!("Can't connect to {address}. {}", Numbered(&last_error));
+        tell_debug(address, &text);
     }
-    Err(reason)
+    Err(last_error)
 }
 
 /// Returns the timeout for the next address if `left` addresses have not been tried.
 fn time_share(end: Time, left: usize) -> Duration {
     let left = u64::try_from(left).unwrap_or(u64::MAX);
     Duration::from_millis(end.since(clock::now()) / left)
-}
-
-async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(address).await?;
-    if let Err(error) = tune(&stream) {
-        let text = format!("Can't set TCP options for {address}: {error}");
-        tell_debug(&address, &text);
-    }
-    Ok(stream)
 }
 
 /// Logs a debug line about one address of the server.
@@ -347,8 +375,9 @@ fn to_usize(bytes: u32) -> usize {
 mod tests {
     use super::*;
     use libqdevice::certs::{Authority, Credential, DenyList, KeyKind, SERVER_NAME, generate_key};
+    use libqdevice::client::AddressFamily;
     use libqdevice::tls::{Acceptor, ClientCertificate};
-    use libqdevice::wire::{Echo, Malformed, PreInit, PreInitReply};
+    use libqdevice::wire::{Echo, InitReply, Malformed, PreInit, PreInitReply};
     use test_support::refusing::RefusingPort;
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
@@ -360,17 +389,13 @@ mod tests {
     };
 
     fn link(port: u16) -> Link {
-        let family = AddressFamily::Any;
-        Link::new(
-            Target {
-                host: "127.0.0.1".into(),
-                port,
-                family,
-                timeout: Millis(10_000),
-            },
-            LIMITS,
-            None,
-        )
+        let name = ServerName {
+            host: "127.0.0.1".into(),
+            port,
+            family: AddressFamily::Any,
+        };
+        let timeout = Millis(10_000);
+        Link::new(Target { name, timeout }, LIMITS, None)
     }
 
     async fn server() -> (TcpListener, u16) {
@@ -402,7 +427,7 @@ mod tests {
         let mut link = link(port);
         let (answer, answered) = tokio::sync::oneshot::channel();
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        link.target.host = "unknown.invalid".into();
+        link.target.name.host = "unknown.invalid".into();
         link.lookup = Some(tokio::spawn(async move {
             answered.await.unwrap();
             Ok(vec![address])
@@ -434,7 +459,7 @@ mod tests {
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let silent = socket.local_addr().unwrap();
         let _silent = socket.listen(0).unwrap();
-        let _filling = connect_to(silent).await.unwrap();
+        let _filling = TcpStream::connect(silent).await.unwrap();
         let (_listener, port) = server().await;
         let answering = SocketAddr::from(([127, 0, 0, 1], port));
 
@@ -449,27 +474,36 @@ mod tests {
         );
     }
 
-    /// Connects a link to the first of two addresses, and sends PREINIT and an echo request. Returns the server's side.
-    async fn late_echo(addresses: [&TcpListener; 2]) -> (Link, Framed<TcpStream>) {
-        let mut link = link(0);
+    /// Returns listeners on one port of two addresses.
+    async fn two_addresses() -> [TcpListener; 2] {
+        let (first, port) = server().await;
+        [first, TcpListener::bind(("127.0.0.2", port)).await.unwrap()]
+    }
+
+    fn set_addresses(link: &Link, listeners: &[TcpListener]) {
+        let address = |listener: &TcpListener| listener.local_addr().unwrap();
+        let addresses: Vec<_> = listeners.iter().map(address).collect();
+        link.target.name.pin(&addresses);
+    }
+
+    /// Connects a link to the first address, and sends PREINIT and an echo request. Returns the server's side.
+    async fn late_echo(listeners: &[TcpListener]) -> (Link, Framed<TcpStream>) {
+        let port = listeners[0].local_addr().unwrap().port();
+        let mut link = link(port);
+        link.target.name.host = format!("server{port}.invalid");
         link.target.timeout = Millis(400);
-        let peer = reconnect(&mut link, addresses, 0).await;
+        set_addresses(&link, listeners);
+        let peer = reconnect(&mut link, &listeners[0]).await;
         let preinit = Message::PreInit(PreInit::new(1, "alpha"));
         assert_eq!(link.send(&preinit), Ok(()));
         assert_eq!(link.send(&echo(1)), Ok(()));
         (link, peer)
     }
 
-    async fn reconnect(
-        link: &mut Link,
-        listeners: [&TcpListener; 2],
-        expected: usize,
-    ) -> Framed<TcpStream> {
-        let addresses = listeners.map(|listener| listener.local_addr().unwrap());
-        link.lookup = Some(tokio::spawn(async move { Ok(addresses.to_vec()) }));
+    async fn reconnect(link: &mut Link, expected: &TcpListener) -> Framed<TcpStream> {
         link.connect();
         assert_eq!(link.next().await, Event::Up);
-        let accepted = timeout(Duration::from_secs(10), listeners[expected].accept()).await;
+        let accepted = timeout(Duration::from_secs(10), expected.accept()).await;
         Framed::new(accepted.unwrap().unwrap().0, 100)
     }
 
@@ -491,21 +525,74 @@ mod tests {
         client_cert_required: None,
     });
 
+    /// Lets the server accept the node. Only our server has a `run`.
+    async fn accept(link: &mut Link, peer: &mut Framed<TcpStream>, run: Option<u64>) {
+        let message = Message::InitReply(InitReply {
+            seq: Some(2),
+            error: Some(0),
+            run,
+            ..InitReply::default()
+        });
+        reply(peer, &message).await;
+        assert_eq!(link.next().await, Event::Received(Ok(message)));
+    }
+
+    /// Whether the node has closed the connection. Discards its messages.
+    async fn is_closed(peer: &mut Framed<TcpStream>) -> bool {
+        let end = async { while peer.next(Reading::On).await.is_ok() {} };
+        timeout(Duration::from_millis(300), end).await.is_ok()
+    }
+
     #[tokio::test]
     async fn prefers_replying_address_once() {
-        let ((first, _), (second, _)) = (server().await, server().await);
-        let (mut link, _silent) = late_echo([&first, &second]).await;
-        reply(&mut receive_preinit(&second).await, &PREINIT_REPLY).await;
-        assert_eq!(link.next().await, Event::OtherAddress("127.0.0.1".into()));
-        reconnect(&mut link, [&first, &second], 1).await;
-        reconnect(&mut link, [&first, &second], 0).await;
+        let listeners = two_addresses().await;
+        let (mut link, _silent) = late_echo(&listeners).await;
+        reply(&mut receive_preinit(&listeners[1]).await, &PREINIT_REPLY).await;
+        assert_eq!(link.next().await, Event::OtherAddress("127.0.0.2".into()));
+        reconnect(&mut link, &listeners[1]).await;
+        reconnect(&mut link, &listeners[0]).await;
+    }
+
+    #[tokio::test]
+    async fn finds_address_added_after_connecting() {
+        let listeners = two_addresses().await;
+        let (mut link, _silent) = late_echo(&listeners[..1]).await;
+        set_addresses(&link, &listeners);
+        reply(&mut receive_preinit(&listeners[1]).await, &PREINIT_REPLY).await;
+        assert_eq!(link.next().await, Event::OtherAddress("127.0.0.2".into()));
+    }
+
+    #[tokio::test]
+    async fn stalled_connection_stays_open_until_replaced() {
+        let listeners = [server().await.0];
+        let (mut link, mut old) = late_echo(&listeners).await;
+        accept(&mut link, &mut old, Some(1)).await;
+        // The search has started before the server accepted the node.
+        link.on_received(&Message::EchoReply(Echo::new(1)));
+        assert_eq!(link.send(&echo(2)), Ok(()));
+        reply(&mut receive_preinit(&listeners[0]).await, &PREINIT_REPLY).await;
+        assert_eq!(link.next().await, Event::Stalled);
+        let mut new = reconnect(&mut link, &listeners[0]).await;
+        assert!(!is_closed(&mut old).await);
+        accept(&mut link, &mut new, Some(1)).await;
+        assert!(is_closed(&mut old).await);
+    }
+
+    #[tokio::test]
+    async fn c_server_is_not_dialled_again() {
+        let listeners = [server().await.0];
+        let (mut link, mut peer) = late_echo(&listeners).await;
+        accept(&mut link, &mut peer, None).await;
+        assert_eq!(link.send(&echo(2)), Ok(()));
+        let second = timeout(Duration::from_millis(700), listeners[0].accept());
+        assert!(second.await.is_err());
     }
 
     #[tokio::test]
     async fn stalled_server_keeps_connection() {
-        let ((first, _), (second, _)) = (server().await, server().await);
-        let (mut link, mut peer) = late_echo([&first, &second]).await;
-        let mut probe = receive_preinit(&second).await;
+        let listeners = two_addresses().await;
+        let (mut link, mut peer) = late_echo(&listeners).await;
+        let mut probe = receive_preinit(&listeners[1]).await;
         let short = Duration::from_millis(100);
         assert!(timeout(short, link.next()).await.is_err());
         let answer = Message::EchoReply(Echo::new(1));

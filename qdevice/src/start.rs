@@ -15,7 +15,7 @@ use crate::last_vote::LastVote;
 use crate::left_vote;
 use crate::link::{Limits, Link, Target};
 use crate::links::Links;
-use crate::resolve::resolve_nodes;
+use crate::resolve::{ServerName, resolve_nodes};
 use crate::service_manager::report_ready;
 use crate::signals::Signals;
 use libqdevice::base::{Level, NodeName};
@@ -352,9 +352,11 @@ fn link(config: &ClientConfig, settings: &QdeviceSettings, connector: Option<Con
     let to_usize = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
     Link::new(
         Target {
-            host: config.host.clone(),
-            port: config.port,
-            family: config.addresses,
+            name: ServerName {
+                host: config.host.clone(),
+                port: config.port,
+                family: config.addresses,
+            },
             timeout: config.connect_timeout,
         },
         Limits {

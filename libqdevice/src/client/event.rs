@@ -51,6 +51,11 @@ pub enum Link {
     SendFailed(SendFault),
     /// An echo reply is late, but a server replies at this other address of the name. The next [`Action::Connect`] tries it first.
     OtherAddress(String),
+    /// An echo reply is late, but the server replies on a new connection to the same address.
+    ///
+    /// If the node disconnects after this event or [`OtherAddress`](Self::OtherAddress), keep the old connection open until the
+    /// server has answered the next INIT. The server would take a node that closes its connection for dead.
+    Stalled,
     /// The attempt to connect failed, or the connection was lost.
     Down(LinkFault),
 }

@@ -90,6 +90,8 @@ pub enum Reason {
         "Server didn't reply on this connection, but replies at {0}. Connecting to that address"
     )]
     OtherAddress(String),
+    #[error("Server didn't reply on this connection, but replies on a new one. Connecting again")]
+    Stalled,
     #[error(
         "Another server replies at the other address, or it is less protected. Disconnecting from server. \
          Fix: let all addresses of the name lead to one server"
@@ -169,7 +171,9 @@ impl Reason {
             Self::EchoTimeout | Self::OtherServerAtAddress => {
                 (Next::Retry, Level::Error, ServerLoss::Silent)
             }
-            Self::OtherAddress(_) => (Next::Retry, Level::Warning, ServerLoss::Silent),
+            Self::OtherAddress(_) | Self::Stalled => {
+                (Next::Retry, Level::Warning, ServerLoss::Silent)
+            }
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),
             Self::Malformed(_) | Self::UnexpectedEcho => {
@@ -213,7 +217,9 @@ impl Reason {
             (Next::Exit { ok: true }, _) => Some(VoteReason::Shutdown),
             (Next::Exit { ok: false }, _) => Some(VoteReason::Failure),
             _ if !was_running => None,
-            (_, Self::EchoTimeout | Self::OtherAddress(_)) => Some(VoteReason::ServerSilent),
+            (_, Self::EchoTimeout | Self::OtherAddress(_) | Self::Stalled) => {
+                Some(VoteReason::ServerSilent)
+            }
             (_, Self::Overslept(_)) => Some(VoteReason::Overslept),
             (_, Self::TooFewServers) => Some(VoteReason::TooFewServers),
             _ => Some(VoteReason::ServerLost),

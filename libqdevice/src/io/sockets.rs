@@ -4,10 +4,12 @@ use super::log::tell_of;
 use super::os_error::Numbered;
 use crate::base::{Facts, Level, Repeats};
 use crate::settings::{Group, SettingsError};
+use nix::errno::Errno;
+use nix::sys::socket::setsockopt;
 use rustix::net::sockopt;
 use std::os::fd::AsFd;
 use std::time::Duration;
-use std::{fs, io};
+use std::{env, fs, io};
 use tokio::time::{Instant, sleep_until};
 
 /// Delay after a failed `accept`, for example because no file descriptor is free.
@@ -41,6 +43,20 @@ impl AcceptBackoff {
     }
 }
 
+/// Time between the retransmissions of a TCP socket during a long network failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backoff {
+    /// At most [`Backoff::CAP`].
+    Capped,
+    /// The time doubles after the sixth retransmission, because the kernel is older than 6.15.
+    Exponential,
+}
+
+impl Backoff {
+    /// The shortest limit that Linux accepts.
+    pub const CAP: Duration = Duration::from_secs(1);
+}
+
 /// Configures a TCP socket to send small messages without delay and to retransmit lost ones
 /// quickly.
 ///
@@ -52,15 +68,44 @@ impl AcceptBackoff {
 /// # Errors
 ///
 /// The kernel rejects an option. The connection still works.
-pub fn tune(socket: &impl AsFd) -> io::Result<()> {
+pub fn tune(socket: &impl AsFd) -> io::Result<Backoff> {
     sockopt::set_tcp_nodelay(socket, true)?;
     // The first six retransmissions then have the same interval.
     sockopt::set_tcp_thin_linear_timeouts(socket, true)?;
     // Linear timeouts do not work with BBR. Reno does, and every kernel has it.
     sockopt::set_tcp_congestion(socket, "reno")?;
-    // `TCP_USER_TIMEOUT` is not set, because both sides detect a dead peer themselves.
-    Ok(())
+    if env::var_os(OLD_KERNEL).is_some() {
+        return Ok(Backoff::Exponential);
+    }
+    cap_backoff(socket)
 }
+
+/// Limits the time between retransmissions, if the kernel can.
+fn cap_backoff(socket: &impl AsFd) -> io::Result<Backoff> {
+    // The kernel gives up after 15 retransmissions. With the cap, that would take only 14 s, less than a long lease.
+    sockopt::set_tcp_user_timeout(socket, GIVE_UP_MILLIS)?;
+    let cap = usize::try_from(Backoff::CAP.as_millis()).unwrap_or(usize::MAX);
+    match setsockopt(socket, option::TcpRtoMaxMs, &cap) {
+        Ok(()) => Ok(Backoff::Capped),
+        Err(Errno::ENOPROTOOPT) => Ok(Backoff::Exponential),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `TCP_RTO_MAX_MS`, declared in the way that `nix` offers for options that it does not know.
+mod option {
+    use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
+
+    const TCP_RTO_MAX_MS: libc::c_int = 44;
+
+    sockopt_impl!(TcpRtoMaxMs, Both, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, usize);
+}
+
+/// Environment variable for tests. If it is set, sockets behave as on a kernel that cannot limit the backoff.
+const OLD_KERNEL: &str = "QDEVICE_TEST_OLD_KERNEL";
+
+/// Time after which TCP gives up unacknowledged data. Both sides detect a dead peer earlier, even with the longest heartbeat.
+const GIVE_UP_MILLIS: u32 = 300_000;
 
 /// Returns the group id for the setting `local_socket_gid`. `None` keeps the default group.
 ///
@@ -116,6 +161,21 @@ mod tests {
         assert!(stream.nodelay().unwrap());
         assert!(sockopt::tcp_thin_linear_timeouts(&stream).unwrap());
         assert_eq!(sockopt::tcp_congestion(&stream).unwrap(), "reno");
+    }
+
+    #[tokio::test]
+    async fn accepted_socket_inherits_capped_backoff() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let backoff = tune(&listener).unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let (accepted, _) = listener.accept().await.unwrap();
+        let expected = match backoff {
+            Backoff::Capped => Ok(1_000),
+            Backoff::Exponential => Err(Errno::ENOPROTOOPT),
+        };
+        let cap = nix::sys::socket::getsockopt(&accepted, option::TcpRtoMaxMs);
+        assert_eq!(cap, expected);
+        assert_eq!(sockopt::tcp_user_timeout(&accepted), Ok(GIVE_UP_MILLIS));
     }
 
     #[test]

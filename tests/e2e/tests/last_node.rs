@@ -10,6 +10,7 @@ use std::fs;
 use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 use test_support::namespaces::{IsolatedTest, empty};
 
 #[test]
@@ -45,6 +46,38 @@ fn dead_name_server_leaves_last_address() {
     testbed.update_arbiter(arbiter("")).unwrap();
     expect_new_vote(&mut testbed, 16);
 }
+
+#[test]
+fn forced_ip_version_asks_for_one_family() {
+    if !is_inside("forced_ip_version_asks_for_one_family") {
+        return;
+    }
+    let name_server = UdpSocket::bind("127.0.0.1:53").unwrap();
+    fs::write(
+        "/run/resolv.conf",
+        "nameserver 127.0.0.1\noptions timeout:1\n",
+    )
+    .unwrap();
+    run("mount --bind /run/resolv.conf /etc/resolv.conf");
+    let mut testbed = testbed(arbiter(""));
+    let keys = [
+        ["--set", "quorum.device.net.host=arbiter.test"],
+        ["--set", "quorum.device.net.force_ip_version=4"],
+    ];
+    testbed.start_node(1, &[1, 2], &keys.concat()).unwrap();
+    testbed.send_event(1, "ring 1/4 sees 1 2").unwrap();
+    let limit = Some(Duration::from_secs(30));
+    name_server.set_read_timeout(limit).unwrap();
+    // A resolver that asks for both families sends both questions before it repeats one.
+    for _ in 0..2 {
+        let mut question = [0; 512];
+        let length = name_server.recv(&mut question).unwrap();
+        assert!(question[..length].ends_with(&TYPE_A_CLASS_IN));
+    }
+}
+
+/// End of a DNS question for an IPv4 address.
+const TYPE_A_CLASS_IN: [u8; 4] = [0, 1, 0, 1];
 
 #[test]
 fn nodes_follow_new_authority_of_running_server() {

@@ -25,7 +25,10 @@ const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/b
 const NAMESPACES: [&str; 4] = ["--mount", "--net", "--uts", "--"];
 
 /// Environment variables that programs in a host inherit.
-const INHERITED: [&str; 3] = ["TZ", "RUST_BACKTRACE", "LD_LIBRARY_PATH"];
+const INHERITED: [&str; 4] = ["TZ", "RUST_BACKTRACE", "LD_LIBRARY_PATH", OLD_KERNEL];
+
+/// Environment variable that keeps our programs from limiting the backoff of TCP, as on Linux before 6.15.
+pub const OLD_KERNEL: &str = "QDEVICE_TEST_OLD_KERNEL";
 
 /// A host and its private directories. Dropping it kills all its processes.
 #[derive(Debug)]

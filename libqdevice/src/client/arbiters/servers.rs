@@ -6,7 +6,6 @@
 use super::quorum::Quorum;
 use crate::base::{Millis, Time, Vote, VoteReason};
 use crate::client::link::{ServerLink, Session};
-use crate::client::reason::Next;
 use crate::client::turn::Turn;
 use crate::wire::{Agreement, Arbiter};
 use std::collections::{BTreeMap, BTreeSet};
@@ -193,11 +192,7 @@ impl Servers {
                 && link.end().is_none()
                 && agreement.hosts().all(|host| host != link.host())
             {
-                link.leave(
-                    Next::Exit { ok: true },
-                    Some(VoteReason::Shutdown),
-                    &mut turn.of(server),
-                );
+                link.leave(&mut turn.of(server));
             }
         }
     }

@@ -116,7 +116,7 @@ pub struct ClusterConfig {
 }
 
 /// Address family used to connect: `quorum.device.net.force_ip_version`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum AddressFamily {
     /// IPv4 and IPv6.
     #[default]

@@ -41,6 +41,17 @@ enum Phase {
     },
 }
 
+/// How soon the node connects again after the end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// No vote waits for this server.
+    Low,
+    /// The cluster may lose its quorum unless the link connects soon.
+    High,
+    /// The server has just replied on another connection.
+    Immediate,
+}
+
 impl Connection {
     /// Creates a connection that waits for the first membership. `seed` determines its random delays.
     pub(super) fn new(host: &str, seed: u64) -> Self {
@@ -163,6 +174,12 @@ impl Connection {
                 self.moved_from = Some((session.server(), session.lease().end()));
                 return Err(Reason::OtherAddress(address));
             }
+            // Only a server with the relay lets the new connection replace the old one.
+            (Phase::Accepted(session), Link::Stalled)
+                if session.server().lease && session.server().relay =>
+            {
+                return Err(Reason::Stalled);
+            }
             (_, Link::Received(Err(malformed))) if is_open => {
                 return Err(Reason::Malformed(malformed));
             }
@@ -200,8 +217,8 @@ impl Connection {
         turn.act(Action::Connect);
     }
 
-    /// Closes the connection or cancels the attempt, then takes the `next` step. See [`back_off`](Self::back_off) for `is_urgent`.
-    pub(super) fn close(&mut self, next: Next, is_urgent: bool, turn: &mut Turn<'_>) {
+    /// Closes the connection or cancels the attempt, then takes the `next` step.
+    pub(super) fn close(&mut self, next: Next, urgency: Urgency, turn: &mut Turn<'_>) {
         let was_connecting = matches!(self.phase, Phase::Connecting { .. });
         if was_connecting || self.is_open() {
             turn.act(Action::Disconnect);
@@ -213,15 +230,15 @@ impl Connection {
         match next {
             // Needs no delay: the failed attempt has already taken the connect timeout.
             Next::Retry if was_connecting => self.connect(turn),
-            Next::Retry | Next::GiveUp => self.back_off(is_urgent, turn),
+            Next::Retry | Next::GiveUp => self.back_off(urgency, turn),
             Next::Exit { ok } => self.phase = Phase::Ended { ok },
         }
     }
 
-    /// Handles a failed attempt. Unless it `is_urgent` or the node has no quorum, the next one waits for the connect timeout.
-    pub(super) fn retry(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
-        if is_urgent {
-            self.back_off(true, turn);
+    /// Handles a failed attempt. Unless the next one is urgent or the node has no quorum, it waits for the connect timeout.
+    pub(super) fn retry(&mut self, urgency: Urgency, turn: &mut Turn<'_>) {
+        if urgency != Urgency::Low {
+            self.back_off(urgency, turn);
         } else if turn.local.membership.quorate == Quorate::No {
             self.retry_without_quorum(turn.now);
         }
@@ -233,13 +250,13 @@ impl Connection {
 
     /// Schedules the next attempt to connect, after a random delay.
     ///
-    /// The delay keeps many nodes from reconnecting at the same moment. It is short if the attempt `is_urgent`.
-    fn back_off(&mut self, is_urgent: bool, turn: &mut Turn<'_>) {
+    /// The delay keeps many nodes from reconnecting at the same moment.
+    fn back_off(&mut self, urgency: Urgency, turn: &mut Turn<'_>) {
         let interval = turn.local.config.cast_interval.0;
-        let delay = Millis(if is_urgent {
-            MIN_RECONNECT_DELAY + self.rng.below(MIN_RECONNECT_DELAY)
-        } else {
-            self.rng.below(interval - interval.div_ceil(10))
+        let delay = Millis(match urgency {
+            Urgency::Low => self.rng.below(interval - interval.div_ceil(10)),
+            Urgency::High => MIN_RECONNECT_DELAY + self.rng.below(MIN_RECONNECT_DELAY),
+            Urgency::Immediate => return self.connect(turn),
         });
         turn.tell(Notice::Sleeping(delay));
         self.connect_at(turn.now.after(delay));

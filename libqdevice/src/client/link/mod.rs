@@ -21,7 +21,7 @@ use crate::base::{Diagnostic, Time, Vote, VoteReason};
 use crate::report::HeuristicsMode;
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
-use connection::{Connection, SOON};
+use connection::{Connection, SOON, Urgency};
 use grant::Grant;
 use log::LinkLog;
 use std::ops::{Deref, DerefMut};
@@ -93,6 +93,14 @@ impl ServerLink {
         self.grant.deadline().is_some()
     }
 
+    fn urgency(&self) -> Urgency {
+        if self.needs_server() {
+            Urgency::High
+        } else {
+            Urgency::Low
+        }
+    }
+
     pub(super) fn log(&self) -> &LinkLog {
         &self.log
     }
@@ -155,7 +163,7 @@ impl ServerLink {
         match &news {
             News::ConnectFailed(fault) => {
                 self.log.on_connect_failed(fault.clone(), turn);
-                self.connection.retry(self.needs_server(), turn);
+                self.connection.retry(self.urgency(), turn);
             }
             // This server may give the vote to others without waiting for the end of the lease.
             News::Accepted
@@ -341,19 +349,31 @@ impl ServerLink {
             next @ (Next::Retry | Next::GiveUp | Next::Exit { .. }) => next,
         };
         let why = reason.vote_reason(next, self.is_running());
+        let has_other_way = matches!(reason, Reason::OtherAddress(_) | Reason::Stalled);
         self.log.on_end(reason, next, self.connection.state(), turn);
-        self.leave(next, why, turn);
+        self.end_session(next, why, turn);
+        let urgency = if has_other_way {
+            Urgency::Immediate
+        } else {
+            self.urgency()
+        };
+        self.close(next, urgency, turn);
     }
 
-    /// Ends the connection without a log line. `why` is the reason to log if the vote changes.
-    pub(super) fn leave(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
-        self.grant
-            .on_disconnect(next, self.honoured_lease(), why, turn);
-        let (is_against, is_urgent) = (self.vote() == Vote::Nack, self.needs_server());
-        if let Some(session) = self.session_mut().filter(|_| is_against) {
+    /// Ends the link without a log line, because the node no longer needs this server.
+    pub(super) fn leave(&mut self, turn: &mut Turn<'_>) {
+        let next = Next::Exit { ok: true };
+        self.end_session(next, Some(VoteReason::Shutdown), turn);
+        self.close(next, Urgency::Low, turn);
+    }
+
+    /// Decides what remains of the vote, and says goodbye if nothing does. `why` is the reason to log if the vote changes.
+    fn end_session(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
+        let lease = self.honoured_lease();
+        self.grant.on_disconnect(next, lease, why, turn);
+        if let (Vote::Nack, Some(session)) = (self.grant.vote(), self.connection.session_mut()) {
             session.send_goodbye(turn);
         }
-        self.close(next, is_urgent, turn);
     }
 
     /// Gives up the vote of this server. If it is connected, tells it, and connects again at `retry_at`.

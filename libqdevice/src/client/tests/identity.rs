@@ -99,3 +99,18 @@ fn other_address_must_lead_to_same_process() {
         assert!(casts(&node), "the lease of the first server runs");
     }
 }
+
+/// The machine of the server may have rebooted, so the process need not be the same.
+#[test]
+fn stalled_connection_is_replaced_at_once() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    node.link(0, Link::Stalled);
+    let state = node.servers.view().servers[0].state();
+    assert_eq!(state, crate::report::ConnectionState::Connecting);
+    node.server_run = 10;
+    node.connect(0, 5);
+    assert!(node.servers.view().reaches_majority());
+    assert!(casts(&node));
+}

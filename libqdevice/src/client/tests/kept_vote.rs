@@ -92,6 +92,7 @@ fn keeps_address_of_server_without_leases() {
     let mut bench = Bench::voting();
     bench.wait(3_000);
     bench.link(Link::OtherAddress("192.0.2.7".into()));
+    bench.link(Link::Stalled);
     assert!(!bench.actions().contains(&Action::Disconnect));
     assert_eq!(bench.server().vote(), Vote::Ack);
 }

@@ -63,6 +63,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Link::SendFailed(SendFault::QueueFull)),
         1 => Just(Link::Down(LinkFault::Closed)),
         1 => Just(Link::OtherAddress("192.0.2.7".into())),
+        1 => Just(Link::Stalled),
     ];
     let corosync = prop_oneof![
         8 => ring()

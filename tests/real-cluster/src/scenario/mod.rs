@@ -5,6 +5,7 @@ mod administrator;
 mod advice;
 mod advised_votes;
 mod back_to_c;
+mod bad_links;
 mod changed_arbiters;
 mod claims;
 mod device_section;
@@ -118,6 +119,7 @@ pub fn all() -> Vec<Scenario> {
         expected_votes::scenarios(),
         back_to_c::scenarios(),
         lease::scenarios(),
+        bad_links::scenarios(),
         two_networks::scenarios(),
         one_fault::scenarios(),
         frozen::scenarios(),

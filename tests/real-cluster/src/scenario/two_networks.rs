@@ -36,8 +36,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 fn failures(stage: &Stage<'_>, device: Device) -> Result<Outcome> {
     let timeout = device.timeout;
     stage.with_cluster(with_host(NAME, device), |cluster, outcome| {
-        add_second_network(cluster)?;
+        // The name gets its second address while the nodes are connected.
+        for node in [1, 2] {
+            let first_only = format!("{}.100 {NAME}\n", NETWORKS[0]);
+            cluster.node(node)?.host().set_names(&first_only)?;
+        }
         cluster.boot()?;
+        add_second_network(cluster)?;
         cluster.stop_node(2)?;
         wait_until_quorate_alone(cluster)?;
 
@@ -115,7 +120,7 @@ fn filter(cluster: &Cluster, rule: &str, network: &str) -> Result<()> {
     Ok(())
 }
 
-fn wait_until_quorate_alone(cluster: &Cluster) -> Result<Moment> {
+pub(super) fn wait_until_quorate_alone(cluster: &Cluster) -> Result<Moment> {
     let alone = |now: &Present| now.node(1).in_service() && now.node(1).members.len() == 1;
     let goal = "node 1 is quorate alone";
     cluster.votes().settle(goal, EVENT_TIMEOUT, alone)

@@ -1,0 +1,92 @@
+//! The last node of two on a bad way to its arbiter.
+
+use super::lease::time_without_quorum;
+use super::two_networks::wait_until_quorate_alone;
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::clock::Moment;
+use crate::cluster::{Cluster, Place};
+use crate::conf::{Conf, Device};
+use crate::daemon::Daemon;
+use crate::host::OLD_KERNEL;
+use crate::interrupt;
+use crate::program::{Program, Side};
+use anyhow::{Result, anyhow, ensure};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![Scenario::new(
+        "long-stall",
+        "the last node keeps the vote in a stall of 9.5 s, also on a kernel that cannot limit the backoff of TCP",
+        only_ours(long_stalls),
+    )]
+}
+
+fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = Conf::of_nodes(2, Device::with_default_times());
+    stage.with_cluster(conf, |cluster, outcome| {
+        cluster.boot()?;
+        cluster.stop_node(2)?;
+        wait_until_quorate_alone(cluster)?;
+        outcome.add("without quorum", long_stall(cluster)?);
+
+        restart_as_on_old_kernel(cluster)?;
+        outcome.add("on an old kernel", long_stall(cluster)?);
+        let log = fs::read_to_string(cluster.node(1)?.qdevice()?.output())?;
+        ensure!(
+            log.contains("replies on a new one"),
+            "the node has not dialled again"
+        );
+        Ok(())
+    })
+}
+
+/// Cuts node 1 off until TCP's own retransmissions would come too late for the lease. Fails if that costs the quorum.
+fn long_stall(cluster: &Cluster) -> Result<Duration> {
+    let path = (&[Place::Qnetd], &[Place::Node(1)]);
+    wait_for_echo(cluster)?;
+    let began = cluster.cut(path.0, path.1)?;
+    interrupt::pause((began + Duration::from_millis(9_500)).left())?;
+    cluster.join(path.0, path.1)?;
+    interrupt::pause(Duration::from_secs(3))?;
+    let lost = time_without_quorum(cluster, 1, began);
+    ensure!(lost.is_zero(), "no quorum for {lost:?}");
+    Ok(lost)
+}
+
+/// Waits until the arbiter has just answered node 1, so that the whole lease is left.
+fn wait_for_echo(cluster: &Cluster) -> Result<()> {
+    let received = || {
+        let host = cluster.node(1)?.host();
+        let sockets = host.succeed("ss", &["-Htni", "dport", "5403"])?;
+        let mut words = sockets.split_whitespace();
+        let count = words.find(|word| word.starts_with("bytes_received:"));
+        anyhow::Ok(count.map(str::to_owned))
+    };
+    let (before, began) = (received()?, Moment::now());
+    while received()? == before {
+        let waited = Moment::now().since(began);
+        ensure!(waited < Duration::from_secs(10), "no echo reply");
+        interrupt::pause(Duration::from_millis(20))?;
+    }
+    Ok(())
+}
+
+fn restart_as_on_old_kernel(cluster: &mut Cluster) -> Result<()> {
+    let program = cluster.programs().path(Side::Ours, Program::Qdevice);
+    let program = program.map_err(|why| anyhow!(why))?;
+    let node = cluster.node_mut(1)?;
+    let old = node.take_qdevice()?;
+    old.end_for_restart()?;
+    old.wait(Duration::from_secs(10))?;
+    let command = [
+        &format!("{OLD_KERNEL}=1"),
+        &*program.to_string_lossy(),
+        "-f",
+    ];
+    node.put_qdevice(Daemon::start(node.host(), Path::new("env"), &command)?);
+    interrupt::pause(Duration::from_secs(2))?;
+    wait_until_quorate_alone(cluster)?;
+    Ok(())
+}
