@@ -93,7 +93,10 @@ impl KeySource {
     /// The server does not report this: it only closes the connection.
     fn check_cluster(&self, own: &Credential) {
         let names = certified_names(&own.certificate);
-        if names.iter().all(|name| name != self.cluster.as_bytes()) {
+        if !names
+            .iter()
+            .any(|name| self.cluster.matches_certified(name))
+        {
             let names = names.into_iter().map(ClusterName::new);
             let names: Vec<String> = names.map(|name| format!("\"{name}\"")).collect();
             let fix = enrol_command(&self.cluster.to_string(), "SERVER");

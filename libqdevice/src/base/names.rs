@@ -20,6 +20,11 @@ impl ClusterName {
         &self.0
     }
 
+    /// Whether a name in a certificate is this name. As in NSS, the case of ASCII letters does not matter.
+    pub fn matches_certified(&self, certified: &[u8]) -> bool {
+        !certified.is_empty() && self.0.eq_ignore_ascii_case(certified)
+    }
+
     /// Returns the name as text and, if it is not UTF-8, in hexadecimal.
     pub fn to_text(&self) -> (String, Option<String>) {
         let text = String::from_utf8_lossy(&self.0).into_owned();

@@ -881,6 +881,22 @@ mod tests {
     }
 
     #[test]
+    fn other_case_is_accepted_unless_that_cluster_is_connected() {
+        let mut bench = with_tls(TlsSupport::Required);
+        let mut join = |peer, cluster, node| {
+            bench.connect_named(peer, cluster);
+            bench.send(peer, start_tls(2));
+            bench.handle(tls_up(peer, Some("homelab")));
+            bench.send(peer, Message::Init(init(node)))
+        };
+        assert_eq!(error_of(&join(1, "HomeLab", 1)), Some(0));
+        assert_eq!(error_of(&join(2, "homelab", 1)), Some(0));
+        assert_eq!(join(3, "HomeLab", 2), [Action::Close { peer: PeerId(3) }]);
+        let answer = bench.send(1, Message::EchoRequest(Echo::new(9)));
+        assert!(matches!(answer[..], [Action::Send { .. }]), "{answer:?}");
+    }
+
+    #[test]
     fn cannot_change_cluster_after_tls_handshake() {
         let mut bench = with_tls(TlsSupport::Required);
         bench.connect_named(1, "Other");

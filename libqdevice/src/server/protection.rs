@@ -1,5 +1,6 @@
 //! TLS and certificates of clients.
 
+use super::clusters::Clusters;
 use super::peer::Tls;
 use super::{Cause, Fault, Refusal, ServerConfig};
 use crate::base::{ClusterName, TlsSupport};
@@ -7,7 +8,7 @@ use crate::report::Protection;
 
 /// Checks TLS and certificate of a client. Almost every message needs this check first.
 ///
-/// If a certificate is required, one of its names must be the client's cluster name.
+/// If a certificate is required, one of its names must be the client's cluster name, in upper or lower case.
 ///
 /// [C: qnetd-client-msg-received.c, `..._check_tls`]
 ///
@@ -24,15 +25,42 @@ pub(super) fn check_tls(
         (TlsSupport::Unsupported | TlsSupport::Supported, Tls::Plain | Tls::Starting) => Ok(()),
         (_, Tls::Up(_)) if !config.client_cert_required => Ok(()),
         (_, Tls::Up(None)) => Err(Cause::NoCertificate.into()),
-        (_, Tls::Up(Some(identity))) => match name.map(ClusterName::as_bytes) {
-            Some(name)
-                if !name.is_empty() && identity.names.iter().any(|certified| certified == name) =>
-            {
+        (_, Tls::Up(Some(identity))) => {
+            let mut certified = identity.names.iter();
+            if name.is_some_and(|name| certified.any(|own| name.matches_certified(own))) {
                 Ok(())
+            } else {
+                Err(Cause::WrongCertificate.into())
             }
-            Some(_) | None => Err(Cause::WrongCertificate.into()),
-        },
+        }
     }
+}
+
+/// Checks that a client does not use the certificate of a connected cluster whose name differs only in case.
+///
+/// Only clients that are not admitted yet need this check. A new cluster must not disconnect one that works.
+///
+/// # Errors
+///
+/// The certificate has the exact name of another connected cluster, and not that of the client's cluster.
+pub(super) fn check_spelling(
+    config: &ServerConfig,
+    tls: &Tls,
+    name: &ClusterName,
+    clusters: &Clusters,
+) -> Result<(), Fault> {
+    let Tls::Up(Some(identity)) = tls else {
+        return Ok(());
+    };
+    let is_exact = identity.names.iter().any(|own| own == name.as_bytes());
+    if is_exact || !config.client_cert_required {
+        return Ok(());
+    }
+    let is_connected = |own: &Vec<u8>| clusters.named(&ClusterName::new(own.clone())).is_some();
+    if identity.names.iter().any(is_connected) {
+        return Err(Cause::WrongCertificate.into());
+    }
+    Ok(())
 }
 
 /// Returns the protection of a connection that has passed [`check_tls`].
@@ -78,14 +106,15 @@ mod tests {
     }
 
     #[test]
-    fn compares_certificate_name_byte_for_byte() {
+    fn certificate_name_may_differ_only_in_case() {
         let config = config(TlsSupport::Required, true);
         let check = |name: &[u8], identity: &[u8]| {
             check_tls(&config, &up(identity), Some(&ClusterName::new(name)))
         };
         assert_eq!(check(b"K", b"K"), Ok(()));
+        assert_eq!(check(b"HomeLab", b"homelab"), Ok(()));
         for (name, identity) in [
-            (&b"k"[..], &b"K"[..]),
+            ("Ä".as_bytes(), "ä".as_bytes()),
             (b"a.b.c", b"*.b.c"),
             (b"K\0evil", b"K"),
             (b"", b""),

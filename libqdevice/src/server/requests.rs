@@ -2,7 +2,7 @@
 
 use super::clusters::{ClusterId, MAX_NODES};
 use super::peer::Stage;
-use super::protection::check_tls;
+use super::protection::{check_spelling, check_tls};
 use super::{Action, Fault, Notice, PeerId, Refusal, Server};
 use crate::base::{Change, Heuristics, NodeId, RingId, Time, Trigger, Vote};
 use crate::vote::{Member, View};
@@ -360,7 +360,11 @@ impl Server {
                 .get(session.cluster)
                 .map(|cluster| &cluster.name),
         };
-        check_tls(&self.config, &peer.tls, name)
+        check_tls(&self.config, &peer.tls, name)?;
+        if let Stage::Named(name) = &peer.stage {
+            check_spelling(&self.config, &peer.tls, name, &self.clusters)?;
+        }
+        Ok(())
     }
 
     fn member(&self, (cluster, node): (ClusterId, NodeId)) -> Option<&Member> {

@@ -99,7 +99,7 @@ impl Connector {
         let certificate = stream.ssl().peer_certificate();
         let names = certificate.map_or_else(Vec::new, |leaf| certified_names(&leaf));
         let wanted = self.server_name.as_bytes();
-        if names.iter().any(|name| name == wanted) {
+        if names.iter().any(|name| name.eq_ignore_ascii_case(wanted)) {
             Ok(())
         } else {
             Err(TlsFault::wrong_name(&names, &self.server_name))

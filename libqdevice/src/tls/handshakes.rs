@@ -220,6 +220,18 @@ async fn accepts_only_wrong_dates_of_server_certificate() {
     }
 }
 
+#[tokio::test]
+async fn name_of_server_may_differ_in_case() {
+    let ours = authority();
+    let anchors = anchors(&ours);
+    let own = cluster(&ours, "demo", PRESENT);
+    let node = Connector::new(Some(&own), &anchors, "qnetd server").unwrap();
+    let ask = ClientCertificate::Required;
+    let server = Acceptor::new(&server(&ours, PRESENT), &anchors, DenyList::default(), ask);
+    let (_, connected) = handshake(&server.unwrap(), &node).await;
+    assert!(connected.is_ok());
+}
+
 /// The clock of the node is behind, so that the certificates of server and CA are not valid
 /// yet.
 #[tokio::test]

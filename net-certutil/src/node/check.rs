@@ -92,6 +92,15 @@ fn check_own(
         findings.ok(format!(
             "The certificate is for cluster \"{shown}\", as in corosync.conf"
         ));
+    } else if certified
+        .iter()
+        .any(|name| name.eq_ignore_ascii_case(cluster))
+    {
+        findings.ok(format!(
+            "The certificate is for cluster \"{}\", which differs from \"{shown}\" only in case. The server \
+             accepts it unless another cluster has that name",
+            names(&own.certificate).join("\", \"")
+        ));
     } else {
         findings.error(
             format!(

@@ -157,7 +157,7 @@ fn accepted_cluster(env: &Env<'_>, token: &JoinToken, configured: Option<&str>) 
     let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
     let name = certified_names(&own.certificate).into_iter().next()?;
     let name = String::from_utf8(name).ok()?;
-    if configured.is_some_and(|configured| configured != name) {
+    if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(&name)) {
         return None;
     }
     let connector =

@@ -39,6 +39,7 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     let now = Utc::now();
     let locked = lock(&dir)?;
     let entries = inventory::certificates(&dir, Side::Server, now)?;
+    warn_of_other_spellings(env, &call.name.to_string_lossy(), &entries);
     let selected = selected(call, &dir, &entries, now)?;
     let mut list = read_deny_list(&dir)?;
     let mut lines = Vec::new();
@@ -195,6 +196,25 @@ fn selected(
         )));
     }
     Ok(selected)
+}
+
+/// Warns of certificates that admit to `cluster` although they have its name in another case.
+///
+/// They are not revoked with it, because they may belong to another cluster.
+fn warn_of_other_spellings(env: &mut Env<'_>, cluster: &str, entries: &[Entry]) {
+    let spellings: BTreeSet<&String> = entries
+        .iter()
+        .filter(|entry| entry.role == Role::Cluster && entry.status != Status::Revoked)
+        .flat_map(|entry| &entry.clusters)
+        .filter(|name| *name != cluster && name.eq_ignore_ascii_case(cluster))
+        .collect();
+    for name in spellings {
+        env.print_error(format_args!(
+            "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid. \
+             Fix: corosync-qnetd-certutil --revoke -n {} (unless another cluster has that name)",
+            shell_word(name)
+        ));
+    }
 }
 
 /// Returns the error for a node that has no certificate of its own.

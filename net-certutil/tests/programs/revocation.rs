@@ -135,3 +135,19 @@ fn revoking_one_certificate_ends_tokens_of_its_cluster() {
     let again = server.run_ok(OURS.server, &["--revoke", "-n", name]);
     assert!(again.contains("Already revoked: "), "{again}");
 }
+
+#[test]
+fn names_certificates_in_another_case() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    for name in ["homelab", "HomeLab"] {
+        host.run_ok(OURS.server, &["--bundle", "-n", name]);
+    }
+    let revoke = || host.run(OURS.server, &["--revoke", "-n", "HomeLab"]).err;
+    let warning = revoke();
+    assert!(warning.contains("--revoke -n homelab"), "{warning}");
+    crate::remedies::follow(&host, &warning);
+    assert_eq!(revoke(), "");
+}
