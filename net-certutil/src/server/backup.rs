@@ -5,6 +5,7 @@
 
 use crate::server::archive::{self, Files};
 use crate::server::ca::AUTHORITY_FILE;
+use crate::server::database_dir::{self, FILES, beside, is_ours};
 use crate::server::joined::{JoinedDir, make_for};
 use crate::server::revocation::warn_of_invalid_list;
 use crate::shared::command_line::ServerCall;
@@ -14,8 +15,8 @@ use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use chrono::Utc;
 use libqdevice::certs::{
-    CertError, Database, DenyList, FileOwner, Identity, LockedDir, SERVER_NICKNAME, Side,
-    certificate_der, random,
+    CertError, Database, FileOwner, Identity, LockedDir, SERVER_NICKNAME, Side, certificate_der,
+    random,
 };
 use libqdevice::io::ipc_client;
 use libqdevice::io::lock_file::{LockFile, lock_directory};
@@ -25,6 +26,7 @@ use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::net::UnixStream;
 use std::path::{Component, Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -47,26 +49,20 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     let dir = env.database(Side::Server);
     let files = archive::read(&call.file, &read(&call.file)?)?;
     let stopped = Stopped::check(&env.server_dir())?;
-    let locked = Database::files(&dir)
-        .is_some()
-        .then(|| lock(&dir))
-        .transpose()?;
-    let parent = env.server_dir();
-    let new = beside(&dir, "new");
+    let locked = if dir.exists() {
+        Some(lock(&dir)?)
+    } else {
+        None
+    };
+    let new = database_dir::spare(&dir, "new");
     remove(&new)?;
-    let owner = Owner::of(&parent);
-    let unpacked = unpack(&files, &new, &dir, owner).and_then(|()| {
-        let is_restored = locked.is_some() && same_authority(&new, &dir);
-        if locked.is_some() && !is_restored {
-            must_be_unused(&dir)?;
-        }
-        Ok(is_restored)
-    });
-    if !matches!(unpacked, Ok(false)) {
+    let owner = Owner::of(&env.server_dir());
+    let identity = unpack(&files, &new, &dir, owner).and_then(|()| compare_identity(&new, &dir));
+    if !matches!(identity, Ok(Present::Replaceable)) {
         remove(&new)?;
     }
     let failed = |error: io::Error| CertError::file(&dir, error);
-    if unpacked? {
+    if identity? == Present::Same {
         // Another machine may have given votes under this identity. The server ignores state that is older than its database.
         let touched = File::open(&dir).and_then(|dir| dir.set_modified(Utc::now().into()));
         touched.map_err(failed)?;
@@ -76,15 +72,16 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
         );
         return Ok(());
     }
-    if dir.exists() {
-        let old = beside(&dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")));
-        fs::rename(&dir, &old).map_err(failed)?;
+    if database_dir::has_files(&dir).map_err(failed)? {
+        let suffix = format!("old-{}", Utc::now().format("%Y%m%d%H%M%S"));
+        let old = database_dir::spare(&dir, &suffix);
+        database_dir::take_out(&dir, &old).map_err(failed)?;
         env.print(format_args!(
             "The unused database that was here is now in {}",
             old.display()
         ));
     }
-    fs::rename(&new, &dir).map_err(failed)?;
+    database_dir::put_in(&new, &dir).map_err(failed)?;
     drop((locked, stopped));
     warn_of_invalid_list(env, &dir);
     env.print(
@@ -96,52 +93,100 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     Ok(())
 }
 
+/// The identity that a server has before `--restore`.
+#[derive(Debug, PartialEq, Eq)]
+enum Present {
+    /// The server has the identity of the backup.
+    Same,
+    /// The server has no identity, or one that no cluster uses.
+    Replaceable,
+}
+
+/// Compares the unpacked backup in `new` with the database in `dir`. Fails if clusters use another identity there.
+fn compare_identity(new: &Path, dir: &Path) -> Result<Present, Failure> {
+    let Some([certificates, _]) = Database::files(dir) else {
+        return Ok(Present::Replaceable);
+    };
+    if same_authority(new, dir) {
+        return Ok(Present::Same);
+    }
+    must_be_unused(dir, certificates)?;
+    Ok(Present::Replaceable)
+}
+
 /// Stops the server permanently and writes its identity to a file.
 ///
 /// Disables the database before it writes the file. So there are never two servers that can start,
-/// even if this program is killed.
+/// even if this program is killed. Stops the server as late as possible, so that a failure leaves it running.
 pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
-    let disabled = beside(&dir, "moved");
+    let disabled = database_dir::spare(&dir, "moved");
+    let failed = |error: io::Error| CertError::file(&dir, error);
     check_target(&call.file)?;
-    let is_running = Database::files(&dir).is_some();
-    if is_running {
-        if disabled.exists() {
+    let is_resumed = match (Database::files(&dir), Database::files(&disabled)) {
+        (Some(_), None) => false,
+        (None, Some(_)) => true,
+        (None, None) => return Err(CertError::NoDatabase { dir }.into()),
+        (Some(_), Some(_)) => {
             return Err(Failure::failed(format!(
                 "{0} is the database of an earlier move. If the new server works, delete it: rm -r {0}",
                 disabled.display()
             )));
         }
-        // With a damaged database, the server would not start again, neither here nor there.
-        pack(&lock(&dir)?)?;
-        stop_server(&env.server_dir())?;
-        let _stopped = Stopped::check(&env.server_dir())?;
+    };
+    let server = find_server()?;
+    let was_running = server.is_some();
+    if is_resumed {
+        // The earlier run may have been killed between two files.
+        database_dir::take_out(&dir, &disabled).map_err(failed)?;
+        stop_server(server, &env.server_dir())?;
+        write_new(env, &call.file, &pack(&lock(&disabled)?)?)?;
+    } else {
         let locked = lock(&dir)?;
-        locked.roll_back()?;
-        fs::rename(&dir, &disabled).map_err(|error| CertError::file(&dir, error))?;
-    } else if Database::files(&disabled).is_none() {
-        return Err(CertError::NoDatabase { dir }.into());
-    }
-    // A killed run continues here.
-    let written = lock(&disabled).map_err(Failure::from);
-    let written = written.and_then(|locked| pack(&locked));
-    if let Err(failure) = written.and_then(|archive| write_new(env, &call.file, &archive)) {
-        // The file does not exist. Another program may have read a complete output.
-        if is_running && call.file != Path::new("-") {
-            fs::rename(&disabled, &dir).map_err(|error| CertError::file(&dir, error))?;
-            env.print_error(
-                "The server was not moved. Start it again: systemctl start corosync-qnetd",
-            );
+        // With a damaged database, the server would not start again, neither here nor there.
+        let archive = pack(&locked)?;
+        check_space(&call.file, archive.len())?;
+        if !was_running {
+            // A server that this program cannot reach may run nevertheless.
+            Stopped::check(&env.server_dir())?;
         }
-        return Err(failure);
+        let stopped = database_dir::take_out(&dir, &disabled)
+            .map_err(|error| failed(error).into())
+            .and_then(|()| stop_server(server, &env.server_dir()));
+        if stopped.is_err() {
+            database_dir::put_in(&disabled, &dir).map_err(failed)?;
+        }
+        let _stopped = stopped?;
+        if let Err(failure) = write_new(env, &call.file, &archive) {
+            if call.file == Path::new("-") {
+                // Another program may have read a complete output, so the database stays disabled.
+                env.print_error(
+                    "The server is stopped and can no longer start. Run this command again.",
+                );
+            } else {
+                database_dir::put_in(&disabled, &dir).map_err(failed)?;
+                env.print_error(
+                    "The server was not moved. Start it again: systemctl start corosync-qnetd",
+                );
+            }
+            return Err(failure);
+        }
     }
-    let (file, disabled) = (shown(&call.file), disabled.display());
+    let file = shown(&call.file);
+    let undo = if dir.exists() { "/*" } else { "" };
     env.print_error(format_args!(
         "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
-         corosync-qnetd-certutil --restore {file}\nWhen all nodes are connected there, delete {file} and {disabled}.\n\
-         To stay here instead, stop the new server for good and run: mv {disabled} {}, then systemctl start corosync-qnetd",
+         corosync-qnetd-certutil --restore {file}\nWhen all nodes are connected there, delete {file} and {0}.\n\
+         To stay here instead, stop the new server for good and run: mv {0}{undo} {1}, then systemctl start corosync-qnetd",
+        disabled.display(),
         dir.display()
     ));
+    if !was_running && database_dir::is_mount_point(&dir) {
+        env.print_error(format_args!(
+            "This program cannot see other containers that mount {}. If corosync-qnetd runs in one, stop it now.",
+            dir.display()
+        ));
+    }
     Ok(())
 }
 
@@ -206,14 +251,8 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-fn is_ours(name: &str, prefix: &str) -> bool {
-    let name = name.rsplit('/').next().unwrap_or(name);
-    let is_certificate = name.strip_suffix(".crt").is_some() && !name.starts_with('.');
-    name.starts_with(prefix) && (is_certificate || FILES.contains(&name))
-}
-
 /// Unpacks the archive into the new directory `new`, and checks that a server can use it. The
-/// caller renames it to `dir`.
+/// caller moves it to `dir`.
 fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Failure> {
     let failed = |error: io::Error| CertError::file(new, error);
     fs::create_dir_all(new).map_err(failed)?;
@@ -252,14 +291,15 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
 
 /// Writes a new file. Fails if the path exists, because the user of the daemon could have created a
 /// link there.
-fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn create(path: &Path, bytes: &[u8]) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let mut file = options
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path)?;
-    file.write_all(bytes)
+    file.write_all(bytes)?;
+    Ok(file)
 }
 
 fn give(path: &Path, file_owner: FileOwner) -> io::Result<()> {
@@ -274,8 +314,8 @@ fn same_authority(one: &Path, other: &Path) -> bool {
     matches!((der(one), der(other)), (Ok(one), Ok(other)) if one == other)
 }
 
-/// Fails if the server has already signed certificates.
-fn must_be_unused(dir: &Path) -> Result<(), Failure> {
+/// Fails if the server has already signed certificates. `certificates` names the file without which `dir` is not a database.
+fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
     let signed = from_files(dir, Utc::now())?;
     let mut clusters: Vec<String> = signed
         .into_iter()
@@ -286,11 +326,16 @@ fn must_be_unused(dir: &Path) -> Result<(), Failure> {
     if clusters.is_empty() {
         return Ok(());
     }
+    let obstacle = if database_dir::is_mount_point(dir) {
+        dir.join(certificates)
+    } else {
+        dir.to_owned()
+    };
     Err(Failure::failed(format!(
         "This server has signed certificates for {}. They would stop working. To replace its database anyway, run \
          this first: mv {1} {1}.old",
         clusters.join(", "),
-        dir.display()
+        obstacle.display()
     )))
 }
 
@@ -325,24 +370,30 @@ impl Stopped {
     }
 }
 
-/// Asks a running server to stop and waits until it has stopped.
-fn stop_server(dir: &Path) -> Result<(), Failure> {
-    let socket = PathBuf::from(QnetdSettings::default().local_socket_file);
-    // If this fails, it does not run, or this user may not stop it. The caller checks that.
-    let Ok(server) = ipc_client::connect(&socket) else {
-        return Ok(());
+/// Connects to the running server. Returns `None` if it does not run, or if this user may not stop it.
+fn find_server() -> Result<Option<UnixStream>, Failure> {
+    let settings = QnetdSettings::default();
+    let Ok(server) = ipc_client::connect(Path::new(&settings.local_socket_file)) else {
+        return Ok(None);
     };
-    let process = fs::read_to_string(QnetdSettings::default().lock_file).unwrap_or_default();
-    if process.trim() == "1" {
+    if fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1") {
         return Err(Failure::failed(
             "corosync-qnetd is the main process of this container, and stopping it would end this command too. Stop \
              the container, then run this command in a new container with the same volume",
         ));
     }
+    Ok(Some(server))
+}
+
+/// Asks a running server to stop and waits until it has stopped.
+fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failure> {
+    let Some(server) = server else {
+        return Stopped::check(dir);
+    };
     let _ = ipc_client::ask(server, b"shutdown\n", &mut io::sink(), &mut io::sink());
     for _ in 0..100 {
-        if Stopped::check(dir).is_ok() {
-            return Ok(());
+        if let Ok(stopped) = Stopped::check(dir) {
+            return Ok(stopped);
         }
         let (_sender, never) = mpsc::channel::<()>();
         let _ = never.recv_timeout(Duration::from_millis(100));
@@ -360,28 +411,36 @@ fn write_new(env: &mut Env<'_>, file: &Path, bytes: &[u8]) -> Result<(), Failure
         return Ok(written.map_err(failed)?);
     }
     check_target(file)?;
-    let number = u32::from_ne_bytes(random()?);
-    let temporary = beside(file, &format!("{number:08x}"));
-    let write = || {
-        let mut options = OpenOptions::new();
-        let mut new = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temporary)?;
-        new.write_all(bytes)?;
-        new.sync_all()?;
-        match renameat_with(CWD, &temporary, CWD, file, RenameFlags::NOREPLACE) {
-            // The file system has no such operation.
-            Err(Errno::INVAL) if !file.exists() => fs::rename(&temporary, file),
-            renamed => Ok(renamed?),
-        }
+    let temporary = write_temporary(file, bytes)?;
+    let renamed = match renameat_with(CWD, &temporary, CWD, file, RenameFlags::NOREPLACE) {
+        // The file system has no such operation.
+        Err(Errno::INVAL) if !file.exists() => fs::rename(&temporary, file),
+        renamed => renamed.map_err(io::Error::from),
     };
-    let written: io::Result<()> = write();
-    if written.is_err() {
+    if renamed.is_err() {
         let _ = fs::remove_file(&temporary);
     }
-    Ok(written.map_err(failed)?)
+    Ok(renamed.map_err(failed)?)
+}
+
+/// Checks that this user can write a file of this size at the place of `file`.
+fn check_space(file: &Path, size: usize) -> Result<(), Failure> {
+    if file != Path::new("-") {
+        let trial = write_temporary(file, &vec![0; size])?;
+        fs::remove_file(&trial).map_err(|error| CertError::file(trial, error))?;
+    }
+    Ok(())
+}
+
+/// Writes a file with a random name beside `file`, and returns its path.
+fn write_temporary(file: &Path, bytes: &[u8]) -> Result<PathBuf, Failure> {
+    let number = u32::from_ne_bytes(random()?);
+    let temporary = beside(file, &format!("{number:08x}"));
+    if let Err(error) = create(&temporary, bytes).and_then(|new| new.sync_all()) {
+        let _ = fs::remove_file(&temporary);
+        return Err(CertError::file(file, error).into());
+    }
+    Ok(temporary)
 }
 
 /// Checks that a new file can have this path.
@@ -430,24 +489,6 @@ fn shown(file: &Path) -> String {
         _ => file.display().to_string(),
     }
 }
-
-fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{suffix}"));
-    path.with_file_name(name)
-}
-
-/// Files to back up, in addition to the certificate files.
-const FILES: [&str; 8] = [
-    "cert9.db",
-    "key4.db",
-    "cert8.db",
-    "key3.db",
-    "secmod.db",
-    "pwdfile.txt",
-    "serial.txt",
-    DenyList::FILE,
-];
 
 /// Maximum size of a backup. Thousands of clusters need a few megabytes.
 const MAX_SIZE: u64 = 1 << 30;

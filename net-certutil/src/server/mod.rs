@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod bundle;
 pub(crate) mod ca;
 pub(crate) mod check;
+mod database_dir;
 mod joined;
 pub(crate) mod renewal;
 pub(crate) mod revocation;

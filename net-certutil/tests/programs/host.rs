@@ -102,6 +102,15 @@ impl Host {
         Self(scratch)
     }
 
+    /// Like [`Host::new`], but the directory `volume` is mounted on the server's database, as in some containers.
+    pub(crate) fn with_volume() -> Option<Self> {
+        let host = Self::new()?;
+        for dir in ["volume", "qnetd/nssdb"] {
+            fs::create_dir(host.path(dir)).unwrap();
+        }
+        Some(host)
+    }
+
     /// Returns the directory that this host sees as `/etc/corosync`.
     pub(crate) fn etc(&self) -> &Path {
         &self.0
@@ -321,7 +330,8 @@ pub(crate) fn create_dirs(root: &Path) {
 
 /// Shell script that mounts the host's directories and then executes the program.
 pub(crate) const INSIDE: &str = "mount --bind \"$0\" /etc/corosync && mount --bind \"$0/lib\" /var/lib && \
-mount --bind \"$0/run\" /run && exec \"$@\"; exit 9";
+mount --bind \"$0/run\" /run && \
+{ [ ! -d /etc/corosync/volume ] || mount --bind /etc/corosync/volume /etc/corosync/qnetd/nssdb; } && exec \"$@\"; exit 9";
 
 /// CA certificate of the server.
 pub(crate) const AUTHORITY: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";

@@ -140,11 +140,91 @@ fn move_stops_the_old_server() {
     assert_restores(file, &node);
 }
 
+/// Runs the command that stands between two texts of a message.
+fn run_proposed(host: &Host, message: &str, before: &str, after: &str) {
+    let (_, rest) = message.split_once(before).unwrap();
+    let (command, _) = rest.split_once(after).unwrap();
+    host.run_ok("sh", &["-c", command]);
+}
+
 #[test]
-fn killed_move_never_leaves_two_servers() {
+fn moves_server_whose_database_is_a_volume() {
+    let Some(host) = Host::with_volume() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let mut server = Arbiter::run_on(host);
+    let node = Host::new().unwrap();
+    assert_eq!(join(&node, &server.token(&[])).exit, Some(0));
+    let host = &server.host;
+    let moved = host.run(OURS.server, &["--move", FILE]);
+    assert_eq!(moved.exit, Some(0), "{moved:?}");
+    assert!(server.daemon.child.wait().unwrap().success());
+    assert!(!host.path("volume/cert9.db").exists());
+    assert_restores(fs::read(host.path("arbiter.tar")).unwrap(), &node);
+
+    run_proposed(host, &moved.err, "for good and run: ", ", then");
+    let again = host.run(OURS.server, &["--move", "/etc/corosync/again.tar"]);
+    assert_eq!(again.exit, Some(0), "{again:?}");
+    assert!(again.err.contains("other containers"), "{again:?}");
+}
+
+#[test]
+fn restores_into_volume() {
+    let Some((server, node)) = enrolled() else {
+        return;
+    };
+    server.host.run_ok(OURS.server, &["--backup", FILE]);
+    fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();
+    for content in ["nothing", "unused", "used"] {
+        let host = Host::with_volume().unwrap();
+        fs::create_dir(host.path("volume/lost+found")).unwrap();
+        fs::copy(server.host.path("arbiter.tar"), host.path("arbiter.tar")).unwrap();
+        if content != "nothing" {
+            host.run_ok(OURS.server, &["-i"]);
+        }
+        if content == "used" {
+            host.run_ok(OURS.server, &["--bundle", "-n", "d"]);
+            let refused = host.run(OURS.server, &["--restore", FILE]);
+            run_proposed(&host, &refused.err, "this first: ", "\n");
+        }
+        host.run_ok(OURS.server, &["--restore", FILE]);
+        assert!(host.path("volume/lost+found").exists(), "{content}");
+        assert!(!host.path("volume/cluster-d.crt").exists(), "{content}");
+        let restored = Arbiter::run_on(host);
+        node.run_ok(OURS.node, &["--configure", &restored.address.to_string()]);
+    }
+}
+
+/// An overlay file system cannot rename a directory that the image has brought.
+#[test]
+fn moves_and_restores_database_of_an_image() {
     let Some(host) = Host::new() else {
         return;
     };
+    host.run_ok(OURS.server, &["-i"]);
+    let script = format!(
+        "cd /etc/corosync; mkdir top; mount -t tmpfs tmpfs top; mkdir top/upper top/work; \
+         mount -t overlay -o lowerdir=qnetd,upperdir=top/upper,workdir=top/work,redirect_dir=off overlay qnetd; \
+         {0} --move {FILE}; test ! -e qnetd/nssdb/cert9.db; {0} --restore {FILE}; {0} --list",
+        OURS.server
+    );
+    host.run_ok("sh", &["-ec", &script]);
+}
+
+#[test]
+fn killed_move_never_leaves_two_servers() {
+    for (host, dir) in [
+        (Host::new(), "qnetd/nssdb"),
+        (Host::with_volume(), "volume"),
+    ] {
+        if let Some(host) = host {
+            kill_moves(&host, dir);
+        }
+    }
+}
+
+fn kill_moves(host: &Host, dir: &str) {
     host.run_ok(OURS.server, &["-i"]);
     for _ in 0..10 {
         let host = host.clone_host();
@@ -154,7 +234,7 @@ fn killed_move_never_leaves_two_servers() {
         crate::arbiter::pause_for(Duration::from_micros(400 * u64::from(part)));
         run.kill().unwrap();
         run.wait().unwrap();
-        let (database, file) = (host.path("qnetd/nssdb/cert9.db"), host.path("arbiter.tar"));
+        let (database, file) = (host.path(dir).join("cert9.db"), host.path("arbiter.tar"));
         assert!(!(database.exists() && file.exists()));
         if !file.exists() {
             host.run_ok(OURS.server, &["--move", FILE]);

@@ -1,5 +1,6 @@
 //! Tests that nothing is issued if its text cannot be written, for example on a full disk.
 
+use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -78,9 +79,10 @@ fn unwritten_report_is_an_error() {
 
 #[test]
 fn failed_move_keeps_the_server() {
-    let Some(server) = server() else {
+    let Some(arbiter) = Arbiter::start() else {
         return;
     };
+    let server = &arbiter.host;
     let database = server.path("qnetd/nssdb/cert9.db");
     for file in ["", "/no/such/directory/file"] {
         let result = server.run(OURS.server, &["--move", file]);
@@ -95,9 +97,8 @@ fn failed_move_keeps_the_server() {
     let result = server.run("sh", &["-c", &line]);
     assert_eq!(result.exit, Some(1), "{result:?}");
     assert!(result.err.contains("No space left on device"), "{result:?}");
-    assert!(
-        result.err.contains("systemctl start corosync-qnetd"),
-        "{result:?}"
-    );
     assert!(database.exists());
+    // The token needs an answer of the same server, which therefore has not been stopped.
+    let node = Host::new().unwrap();
+    assert_eq!(join(&node, &arbiter.token(&[])).exit, Some(0));
 }
