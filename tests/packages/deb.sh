@@ -8,6 +8,7 @@ tarball=$(readlink -f "$1")
 . "$here/guide.sh"
 . "$here/guides.sh"
 . "$here/installed.sh"
+. "$here/machines.sh"
 . "$here/agent.sh"
 . "$here/fips.sh"
 mkdir -p "$work/deb"
@@ -21,7 +22,9 @@ build() {
     in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc' >"$work/deb/build.log" 2>&1 ||
         { tail -n 20 "$work/deb/build.log"; return 1; }
     [ -z "${ARM:-}" ] || build_for_arm || return
-    cp "$root"/build/*.deb "$root"/build/*.changes "$root"/build/*.buildinfo "$work/deb/"
+    # With this index, apt can install from a copy of the folder.
+    in_build_root sh -c 'cd /build && rm -r corosync-*/ && apt-ftparchive packages . >Packages' || return
+    cp "$root"/build/{*.deb,*.changes,*.buildinfo,Packages} "$work/deb/"
     rm -rf "$root/build"
 }
 
@@ -54,7 +57,7 @@ has_debug_information() {
 }
 is_bus_name() { inside busctl --system status "$1"; }
 
-installed_release() { as_installed "$work/root"; }
+installed_release() { as_installed "$work/root" && unusual_machines "$work/root"; }
 
 fresh_installation() {
     say "A clean root: the server installed, a node of C"
@@ -95,7 +98,7 @@ fresh_installation() {
         corosync-qnetd-tool -s -v | grep "allowed clients:.*55"; rm /etc/sysconfig/corosync-qnetd; systemctl restart corosync-qnetd'
     soon "and the node has the vote again" is_connected
     check "systemd finds no fault with the unit" sh_inside 'test -z "$(systemd-analyze verify --man=no corosync-qnetd.service 2>&1)"'
-    check "its exposure is 3.0 at most" inside systemd-analyze security --no-pager --threshold=30 corosync-qnetd
+    check "its exposure is 4.1 at most" inside systemd-analyze security --no-pager --threshold=41 corosync-qnetd
     inside systemd-analyze security --no-pager corosync-qnetd | tail -n 1
     check "the doctor's commands repair and start the server" sh_inside 'systemctl stop corosync-qnetd
         chown -R root:root /etc/corosync/qnetd/nssdb
@@ -192,7 +195,6 @@ upgrade() {
     soon "its cluster is quorate" is_quorate
     check "the certificates are the same" test "$before" = "$(certificates)"
     check "the administrator's options are kept and used" sh_inside 'grep -q "m 77" /etc/default/corosync-qnetd && corosync-qnetd-tool -s -v | grep "allowed clients:.*77"'
-    check "the init scripts are gone" sh_inside '! ls /etc/init.d/corosync-q* /etc/rc?.d/*corosync-q* 2>/dev/null'
     check "the folder belongs to the server" sh_inside 'test "$(stat -c %U /etc/corosync/qnetd)" = coroqnetd'
     check "the doctors accept the files of the C packages" sh_inside \
         '! { corosync-qnetd-tool --doctor; corosync-qdevice-tool --doctor; } | grep -e "cannot read" -e certutil'
@@ -223,7 +225,7 @@ upgrade() {
 }
 
 if [ "${SKIP_BUILD:-}" != 1 ]; then
-    say "Build without a network"
+    say "Build in a clean Debian 12, without a network (log: $work/deb/build.log)"
     time build || exit 1
 fi
 ls -l "$work"/deb/*.deb

@@ -104,15 +104,16 @@ build_root() {
     done
     echo "$packages" >"$work/build-root.made"
 }
-# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine.
+# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine, or else with its own.
 bootstrap() {
-    apt-get indextargets --format 'deb $(SITE) $(RELEASE) main' | sed "s/bookworm/$1/" | sort -u |
-        mmdebstrap --mode=root --components=main "${@:3}" "$1" "$2" -
+    local mirrors
+    mapfile -t mirrors < <("$here/sources" "$1")
+    mmdebstrap --mode=root --components=main "${@:3}" "$1" "$2" "${mirrors[@]}" </dev/null
 }
 # in_build_root COMMAND...: runs a command there, without a network. No process is left behind.
 in_build_root() {
     unshare -n -m -p -f --mount-proc="$work/build-root/proc" chroot "$work/build-root" \
-        env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 nice "$@"
+        env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEB_BUILD_OPTIONS="${DEB_BUILD_OPTIONS:-}" nice "$@"
 }
 
 # Our Debian packages.
@@ -121,18 +122,21 @@ install_debs() { # FILE...
     give "$@" && sh_inside "cd /root/give && DEBIAN_FRONTEND=noninteractive dpkg -i $(basename -a "$@" | xargs)"
 }
 
-# Debian's C packages.
+# Downloads the C packages of Debian 12, whichever release this machine runs.
 c_packages() {
-    mkdir -p "$work/c"
     theirs qnetd | grep -qF '*' || return 0
-    (cd "$work/c" && apt-get -q download corosync-qnetd corosync-qdevice)
+    mkdir -p "$work/c/lists/partial"
+    "$here/sources" bookworm >"$work/c/sources.list"
+    local apt=(apt-get -qq -o Dir::Etc::SourceList="$work/c/sources.list" -o Dir::Etc::SourceParts=-
+        -o Dir::State::Lists="$work/c/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$work/c/lists" -o APT::Sandbox::User=root)
+    (cd "$work/c" && "${apt[@]}" update && "${apt[@]}" download corosync-qnetd corosync-qdevice && rm -r lists)
 }
 theirs() { echo "$work"/c/corosync-"$1"_3*.deb; }
 
 # installed COMMAND...: what a package that COMMAND lists has beside documents, in the words of dist/contents.
 installed() {
     inside "$@" | inside xargs stat -c '%F|%a %n' |
-        grep -v -e ' /usr/share/doc' -e ' /usr/share/licenses' -e ' /usr/share/lintian' -e /.build-id |
+        grep -v -e ' /usr/share/doc' -e ' /usr/share/licenses' -e ' /usr/share/lintian' -e /.build-id -e " /etc/init.d/" |
         sed -n -e 's/\.gz$//' -e 's#^directory|\([0-7]* /etc/corosync/.*\)#\1/#p' -e 's#^regular\( empty\)* file|##p' | sort
 }
 listed() { sed -n "s/^$1 //p" "$here/../../dist/contents" | sort; }

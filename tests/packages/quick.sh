@@ -6,6 +6,7 @@ set -u
 programs=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/installed.sh"
+. "$here/machines.sh"
 packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
@@ -46,8 +47,11 @@ check "the packages are built" pack
 check "a machine is installed" quick_root
 [ "$failed" = 0 ] || { summary; exit 1; }
 # An interrupted run may have left its machine.
-machine=installed
-down
+for machine in installed unusual; do
+    down
+done
 trap down EXIT
-as_installed "$work/quick-root" || check "the machine boots" false
+for trial in ${TRIALS:-as_installed unusual_machines}; do
+    "$trial" "$work/quick-root" || check "the machine of $trial boots" false
+done
 summary

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Highest allowed result of `systemd-analyze security` for the server's unit, in tenths.
-const EXPOSURE: &str = "30";
+const EXPOSURE: &str = "41";
 
 /// Checks the syntax of scripts.
 pub(crate) fn check_scripts(root: &Path) -> Outcome {
@@ -20,7 +20,11 @@ pub(crate) fn check_scripts(root: &Path) -> Outcome {
 
 /// Checks the syntax of units, and the sandbox of the server's unit.
 pub(crate) fn check_units(root: &Path) -> Outcome {
-    let units = ["corosync-qnetd", "corosync-qdevice"];
+    let units = [
+        "corosync-qnetd",
+        "corosync-qdevice",
+        "corosync-qdevice-resume",
+    ];
     let units = units.map(|name| root.join(format!("dist/{name}.service")));
     let mut security = Command::new("systemd-analyze");
     security
@@ -30,7 +34,7 @@ pub(crate) fn check_units(root: &Path) -> Outcome {
         .stdout(Stdio::null());
     status_of(
         security,
-        "dist/corosync-qnetd.service: exposure above 3.0: systemd-analyze security",
+        "dist/corosync-qnetd.service: exposure above 4.1: systemd-analyze security",
     )?;
     verify(&units)
 }

@@ -50,7 +50,11 @@ fn documented_tests_exist() {
         let (file, test) = cells[3].split_once("`: ").expect("`file`: test");
         let path = root().join(file.trim_start_matches('`'));
         let source = fs::read_to_string(&path).unwrap_or_default();
-        let marks = [format!("fn {test}("), format!("case {test}")];
+        let marks = [
+            format!("fn {test}("),
+            format!("case {test}"),
+            format!("\n{test}() {{"),
+        ];
         assert!(
             marks.iter().any(|mark| source.contains(mark)),
             "{}: test '{test}' is missing in {}",
