@@ -47,6 +47,22 @@ echo "== apt"
 echo "== container"
 umask 022
 time=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
+name=$(basename files/*.tar.xz .tar.xz)
+name=corosync-qnetd-${name#corosync-qdevice-}
+tag=org.opencontainers.image.ref.name
+archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -C "$1" -c .; }
+# Docker's classic image store reads only manifest.json, which cannot offer a choice of processors under one name.
+docker_archive() { # PROCESSOR
+    manifest=$(jq -r --arg tag $tag --arg name "$1" '.manifests[] | select(.annotations[$tag] == $name).digest[7:]' oci/index.json)
+    rm -rf docker
+    mkdir docker
+    cp "oci/blobs/sha256/$(jq -r '.config.digest[7:]' "oci/blobs/sha256/$manifest")" docker/config.json
+    cp layer.tar docker/
+    jq -c -n '[{Config: "config.json", Layers: ["layer.tar"],
+        RepoTags: ["localhost/corosync-qnetd:latest", "corosync-qnetd:latest"]}]' >docker/manifest.json
+    same_times docker
+    archive docker
+}
 umoci init --layout oci
 for package in files/apt/corosync-qnetd_*.deb; do
     debian=$(dpkg-deb -f "$package" Architecture)
@@ -59,14 +75,17 @@ for package in files/apt/corosync-qnetd_*.deb; do
     processor=${debian%hf}
     image=oci:$processor
     umoci new --image "$image"
-    umoci insert --image "$image" --history.created "$time" image /
+    # The archive that "umoci insert" writes lacks its end.
+    archive image >layer.tar
+    umoci raw add-layer --image "$image" --history.created "$time" layer.tar
     umoci config --image "$image" --no-history --created "$time" --architecture "$processor" \
         --config.user 5403:5403 --config.env PATH=/usr/bin --config.exposedports 5403/tcp --config.volume /data \
         --config.entrypoint /usr/bin/start --config.cmd=-s --config.cmd=req --config.stopsignal SIGTERM
+    docker_archive "$processor" >"files/$name.docker-$processor.tar"
 done
 umoci gc --layout oci
 # One name for all images: an index with their platforms, which umoci cannot write.
-type=application/vnd.oci.image.index.v1+json tag=org.opencontainers.image.ref.name
+type=application/vnd.oci.image.index.v1+json
 jq -c --arg type $type --arg tag $tag '{schemaVersion, mediaType: $type, manifests: [.manifests[] | {mediaType, digest, size,
     platform: {os: "linux", architecture: .annotations[$tag]}} | select(.platform.architecture == "arm").platform.variant = "v7"]}' \
     oci/index.json >platforms
@@ -76,8 +95,7 @@ jq -c -n --arg type $type --arg tag $tag --arg digest "sha256:$digest" --argjson
     annotations: {($tag): $name, "io.containerd.image.name": $name}}]}' >oci/index.json
 mv platforms "oci/blobs/sha256/$digest"
 same_times oci
-name=$(basename files/*.tar.xz .tar.xz)
-tar --sort=name --owner=0 --group=0 --numeric-owner -C oci -cf "files/corosync-qnetd-${name#corosync-qdevice-}.oci.tar" .
+archive oci >"files/$name.oci.tar"
 
 cd files
 find . -type f ! -name SHA256SUMS -printf '%P\n' | sort | xargs sha256sum >SHA256SUMS

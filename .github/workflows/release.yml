@@ -19,7 +19,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: apt-get update
       - run: cargo install --locked cargo-deny
       - run: cargo xtask release --build-only
       - uses: actions/upload-artifact@v4

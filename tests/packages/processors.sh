@@ -103,8 +103,11 @@ for arm in $arms; do
     done
 done
 
-say "An archive for Docker"
-check "skopeo converts the image as the guide says" sh_inside "cd /root/give && mv $archive corosync-qnetd-VERSION.oci.tar &&
-    $(grep '^ *skopeo' "$here/../../dist/container/README.md") && podman load -i docker.tar &&
-    podman image inspect -f '{{.Architecture}}' localhost/corosync-qnetd | grep -x arm"
+say "Archives for Docker"
+give "$files"/*.docker-*.tar
+for processor in arm arm64 amd64; do
+    check "podman loads the one for $processor" sh_inside "podman rmi -a -f && podman load -i /root/give/*.docker-$processor.tar &&
+        podman image inspect -f '{{.Architecture}}' localhost/corosync-qnetd | grep -x $processor"
+done
+check "and runs the last one" inside podman run --rm --pull never --network host --entrypoint corosync-qnetd corosync-qnetd -v
 summary

@@ -29,6 +29,10 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     remove(&tree)?;
     fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
 
+    let changes = ["status", "--porcelain", "--untracked-files=no"];
+    if !output(root, "git", &changes)?.is_empty() {
+        println!("Note: this builds the last commit, without your uncommitted changes.");
+    }
     let at = output(root, "git", &["log", "-1", "--format=%ct"])?;
     let date = output(root, "git", &["log", "-1", "--format=%cD"])?;
     shell(

@@ -248,10 +248,11 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
         [kind, option] if option == "--build-only" => (kind, "1"),
         _ => return Err("packages: name one of deb, rpm or container".into()),
     };
-    let needs: &[setup::Need] = match kind.as_str() {
-        "deb" => setup::DEB,
-        "rpm" => setup::RPM,
-        "container" => &[],
+    let needs: &[&[setup::Need]] = match kind.as_str() {
+        "deb" if only == "1" => &[setup::DEB],
+        "deb" => &[setup::DEB, setup::DEB_TRIALS],
+        "rpm" => &[setup::BUILD, setup::RUNNING, setup::RPM],
+        "container" => &[setup::BUILD, setup::RUNNING],
         _ => {
             return Err(format!(
                 "packages: unknown kind {kind}; use deb, rpm or container"
@@ -264,7 +265,7 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
                 .into(),
         );
     }
-    setup::install_or_name(&[needs])?;
+    setup::install_or_name(needs)?;
     let subject = if kind == "container" {
         let mut build = vec!["build", "--release"];
         build.extend(["-p", "corosync-qnetd", "-p", "corosync-qnetd-tool"]);
@@ -287,6 +288,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
                 .into(),
         );
     }
+    setup::install_or_name(&[setup::BUILD, setup::RUNNING])?;
     add_names(root)?;
     if words.iter().any(|word| word == "--names-only") {
         return Ok(());
@@ -298,9 +300,10 @@ fn release(root: &Path, words: &[String]) -> Outcome {
         let text = "commit the public names of this release, then run this again";
         return Err(format!("release: {text}:\n{changed}"));
     }
-    dependencies::check_rules(root)?;
-    setup::install_or_name(&[setup::RELEASE])?;
+    setup::install_or_name(&[setup::DEB])?;
     let tarball = dist::make(root)?;
+    // This check is offline, so it needs the crates that the tarball has downloaded.
+    dependencies::check_rules(root)?;
     let bill = sbom::make(&tarball)?;
     let mut build = package_script(root, "deb")?;
     build.arg(&tarball.path);
@@ -313,6 +316,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
     if words.iter().any(|word| word == "--build-only") {
         return Ok(());
     }
+    setup::install_or_name(&[setup::RELEASE_TRIALS])?;
     let mut trial = package_script(root, "repository")?;
     trial.arg(files);
     run::status_of(trial, "repository")

@@ -95,12 +95,18 @@ pub(crate) const ALL: [&[Need]; 3] = [BUILD, CLUSTER, NEEDS];
 /// Packages that only `cargo xtask callers` needs.
 pub(crate) const CALLERS: &[Need] = &[program("pcs", "pcs")];
 
-/// Packages needed to build and test the Debian packages.
+/// Packages needed to build the Debian packages.
 pub(crate) const DEB: &[Need] = &[
+    program("git", "git"),
     program("mmdebstrap", "mmdebstrap"),
-    program("lintian", "lintian"),
-    program("dpkg-deb", "dpkg"),
     program("xz", "xz-utils"),
+];
+
+/// Further packages needed to test the Debian packages.
+pub(crate) const DEB_TRIALS: &[Need] = &[
+    program("lintian", "lintian"),
+    program("ip", "iproute2"),
+    program("readelf", "binutils"),
 ];
 
 /// Packages needed to build and test the rpm packages.
@@ -111,12 +117,20 @@ pub(crate) const RPM: &[Need] = &[
     program("xz", "xz-utils"),
 ];
 
-/// Packages needed to build a release and to install from it.
-pub(crate) const RELEASE: &[Need] = &[
-    program("mmdebstrap", "mmdebstrap"),
+/// Packages needed to run our programs in a network of their own, with certificates and D-Bus.
+pub(crate) const RUNNING: &[Need] = &[
+    library("libsoftokn3.so", "libnss3"),
+    program("dbus-daemon", "dbus-daemon"),
+    program("busctl", "systemd"),
+    program("ip", "iproute2"),
+];
+
+/// Further packages needed to install from a release.
+pub(crate) const RELEASE_TRIALS: &[Need] = &[
     program("gpg", "gnupg"),
     program("python3", "python3"),
-    program("xz", "xz-utils"),
+    program("readelf", "binutils"),
+    program("qemu-aarch64-static", "qemu-user-static"),
 ];
 
 /// Installs missing packages, or lists them if it cannot install them.

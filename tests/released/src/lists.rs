@@ -53,7 +53,8 @@ pub fn add(folder: &Path, version: &str, today: &Names) -> Result<()> {
         let is_there = today.iter().any(|name| self::kind(name) == kind);
         ensure!(
             is_there,
-            "names of kind {kind} are missing; run this as root"
+            "names of kind {kind} are missing. They need permission to create namespaces, and the programs \
+             dbus-daemon, busctl and ip. Fix: run as root: cargo xtask release --names-only"
         );
     }
     let file = folder.join(format!("{version}.txt"));
