@@ -13,6 +13,7 @@ unusual_machines() { # ROOT
         without_systemd
         [ $maker = theirs ] || without_procps
         without_new_proc
+        name_in_other_case
         down
     done
 }
@@ -144,4 +145,12 @@ LIBRARY
     soon "and the node has the vote" is_quorate
     [ $maker = theirs ] || check "their units mount nothing at all" sh_inside 'for name in corosync-qnetd corosync-qdevice; do
         test "$(readlink /proc/$(systemctl show -P MainPID $name)/ns/mnt)" = "$(readlink /proc/1/ns/mnt)" || exit 1; done'
+}
+
+# The certificate is for "trial".
+name_in_other_case() {
+    sh_inside 'systemctl stop corosync; sed -i "s/cluster_name: trial/cluster_name: Trial/" /etc/corosync/corosync.conf
+        systemctl start corosync-qdevice'
+    soon "a certificate admits to the cluster with its name in another case" sh_inside 'corosync-qnetd-tool -l -v -c Trial | grep "Vote:.*(ACK)"'
+    [ $maker = theirs ] || check "and the node finds no fault with it" inside corosync-qdevice-net-certutil --check
 }
