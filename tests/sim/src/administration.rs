@@ -4,11 +4,11 @@
 //! quorate without any vote of the device, because no device can prevent that.
 
 use crate::extra::Extra;
-use crate::file::Key;
+use crate::file::{Key, OldQuorum};
 use crate::invariants::may_keep;
-use crate::plan::{Fault, FaultKind, Plan};
+use crate::plan::{Fault, FaultKind, Plan, SecondAddress};
 use crate::rng::Rng;
-use libqdevice::base::{Algorithm, TieBreaker};
+use libqdevice::base::{Algorithm, TieBreaker, TlsSupport};
 use votequorum::Conf;
 
 const FOR_GOOD: u64 = u64::MAX;
@@ -16,7 +16,7 @@ const FOR_GOOD: u64 = u64::MAX;
 const FIRST_AGREEMENT: u64 = 10_000;
 
 impl Plan {
-    /// Returns the plan of a seed with random votes and `wait_for_all`, nodes that boot while they are cut off, and
+    /// Returns the plan of a seed with random settings, programs and faults, nodes that boot while they are cut off, and
     /// changes by administrators.
     #[must_use]
     pub fn with_administration(seed: u64) -> Self {
@@ -26,15 +26,18 @@ impl Plan {
             5 => Algorithm::TwoNodeLms,
             _ => Algorithm::FfSplit,
         };
-        let mut plan = Self::of(seed, algorithm);
-        plan.c_nodes = 0;
+        let mut plan = match rng.below(10) {
+            0 => Self::of(seed, algorithm).with_more_servers(2),
+            1 | 2 => Self::of(seed, algorithm).with_more_servers(3),
+            _ => Self::of(seed, algorithm),
+        };
         plan.wait_for_all = rng.chance(40);
-        // These faults change cmap on single nodes, and so would apply half of a procedure.
-        let reloads =
-            |kind: &FaultKind| matches!(kind, FaultKind::AddNode(_) | FaultKind::Timeout(_));
-        plan.faults.retain(|fault| !reloads(&fault.kind));
+        plan = plan.with_some_of(&[Extra::Flaps, Extra::Ragged, Extra::Rings]);
         if rng.chance(30) {
             plan = plan.with(&[Extra::Burst]);
+        }
+        if rng.chance(20) {
+            plan = plan.with(&[Extra::CServers]);
         }
         let mut script = Script { plan, rng, at: 0 };
         script.draw_votes();
@@ -46,7 +49,13 @@ impl Plan {
             script.add_isolation(begin, end);
         }
         script.spare_new_arbiter();
-        let mut plan = script.plan;
+        let Script {
+            mut plan, mut rng, ..
+        } = script;
+        plan.draw_settings(&mut rng);
+        if rng.chance(30) {
+            plan.let_faults_last(&mut rng);
+        }
         plan.faults.sort_by_key(|fault| fault.at);
         plan
     }
@@ -94,13 +103,22 @@ impl Script {
 
     fn add_procedure(&mut self) {
         let may_resize = self.plan.algorithm != Algorithm::TwoNodeLms;
-        match self.rng.below(10) {
+        let has_one_server = self.plan.servers == 1;
+        match self.rng.below(16) {
             0..3 => self.change_key(),
             3 | 4 if may_resize => self.add_node(),
             5 if may_resize && self.plan.nodes > 2 => self.remove_node(),
-            6 | 7 => self.take_over(),
+            6 | 7 if has_one_server => self.take_over(),
+            8 => self.add_device(),
+            9 => self.remove_device(),
+            10 | 11 => self.move_server(),
+            12 if has_one_server => self.add_second_address(),
             _ => return,
         }
+        // These faults change cmap on single nodes, and so would apply half of a procedure.
+        let reloads =
+            |kind: &FaultKind| matches!(kind, FaultKind::AddNode(_) | FaultKind::Timeout(_));
+        self.plan.faults.retain(|fault| !reloads(&fault.kind));
         self.plan.faults_end = self.plan.faults_end.max(self.at + 20_000);
     }
 
@@ -119,6 +137,11 @@ impl Script {
             }
         };
         self.step(FOR_GOOD, FaultKind::Edit(key));
+        self.apply_file();
+    }
+
+    /// Reloads the file and restarts some programs, or forgets that.
+    fn apply_file(&mut self) {
         if self.rng.chance(80) {
             self.reload();
         }
@@ -196,9 +219,62 @@ impl Script {
         self.reload();
     }
 
+    /// Adds the device to a cluster that has decided in another way.
+    fn add_device(&mut self) {
+        let file = self.plan.file();
+        let key = Key::AddDevice(file.device.and_then(|it| it.votes), file.expected_votes);
+        self.plan.old_quorum = Some(self.draw_old_quorum());
+        self.step(FOR_GOOD, FaultKind::Edit(key));
+        self.apply_file();
+    }
+
+    fn remove_device(&mut self) {
+        let old = self.draw_old_quorum();
+        self.step(FOR_GOOD, FaultKind::Edit(Key::RemoveDevice(old)));
+        self.apply_file();
+    }
+
+    fn draw_old_quorum(&mut self) -> OldQuorum {
+        match self.rng.below(4) {
+            0 | 1 if self.plan.nodes == 2 => OldQuorum::TwoNode,
+            0 => OldQuorum::AutoTieBreaker(votequorum::TieBreaker::Highest),
+            2 => OldQuorum::AutoTieBreaker(votequorum::TieBreaker::Lowest),
+            _ => OldQuorum::Majority,
+        }
+    }
+
+    /// Moves an arbiter to another machine, or restores it there from a backup.
+    fn move_server(&mut self) {
+        let kind = if self.rng.chance(50) {
+            FaultKind::MoveServer
+        } else {
+            FaultKind::RestoreServer
+        };
+        let server = self.rng.index(self.plan.servers);
+        let longest = if self.rng.chance(60) { 3_000 } else { 60_000 };
+        let duration = self.rng.between(200, longest);
+        self.step(duration, FaultKind::Only(vec![server], Box::new(kind)));
+    }
+
+    /// Gives the name of the arbiter a second address, and lets the first one fail for some nodes.
+    fn add_second_address(&mut self) {
+        self.plan.second_address = Some(match self.rng.below(4) {
+            0 => SecondAddress::OtherServer(TlsSupport::Unsupported),
+            1 => SecondAddress::OtherServer(TlsSupport::Supported),
+            _ => SecondAddress::SameServer,
+        });
+        self.at = self.at.max(FIRST_AGREEMENT);
+        for _ in 0..=self.rng.below(3) {
+            let node = self.rng.index(self.plan.nodes);
+            let duration = self.rng.between(1_000, 60_000);
+            self.step(duration, FaultKind::CutFirstAddress(node));
+        }
+    }
+
     /// Replaces the arbiter. The old one is switched off before one node takes over, as the guide demands.
     fn take_over(&mut self) {
-        self.plan.spare_servers = 1;
+        // A C qdevice does not notice that it has another server.
+        (self.plan.spare_servers, self.plan.c_nodes) = (1, 0);
         let first = self.rng.index(self.plan.nodes);
         let list = |node| FaultKind::List {
             node,
@@ -219,11 +295,12 @@ impl Script {
         }
     }
 
-    /// Limits most faults of the servers to the old arbiter, if there is a new one.
+    /// Limits most faults of the servers to the old arbiter, if there is another one.
     ///
     /// The nodes must also have agreed on the old one. `docs/timing.md` states the limit for nodes that have never met.
     fn spare_new_arbiter(&mut self) {
-        if self.plan.spare_servers == 0 {
+        let has_other = self.plan.all_servers() > self.plan.servers;
+        if !has_other {
             return;
         }
         self.plan.faults_end += FIRST_AGREEMENT;

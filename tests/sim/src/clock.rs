@@ -7,18 +7,29 @@ pub(crate) struct Clock {
     start: u64,
     /// Milliseconds that the clock advances in 10,000 milliseconds of simulated time.
     rate: u64,
+    /// Simulated time for which the clock has stood still, in milliseconds.
+    paused: u64,
 }
 
 const TRUE: u64 = 10_000;
 
 impl Clock {
     pub(crate) const fn new(start: u64, rate: u64) -> Self {
-        Self { start, rate }
+        Self {
+            start,
+            rate,
+            paused: 0,
+        }
+    }
+
+    /// Notes that the clock has just stood still for some milliseconds.
+    pub(crate) const fn stand_still(&mut self, millis: u64) {
+        self.paused += millis;
     }
 
     /// Returns the time that the clock shows at a moment of simulated time.
     pub(crate) const fn time_at(self, moment: u64) -> Time {
-        Time::from_millis(self.start + moment * self.rate / TRUE)
+        Time::from_millis(self.start + (moment - self.paused) * self.rate / TRUE)
     }
 
     /// Returns the first moment of simulated time at which the clock shows `time` or more.
@@ -26,7 +37,7 @@ impl Clock {
         let Some(elapsed) = time.as_millis().checked_sub(self.start) else {
             return 0;
         };
-        elapsed.saturating_mul(TRUE).div_ceil(self.rate)
+        elapsed.saturating_mul(TRUE).div_ceil(self.rate) + self.paused
     }
 
     /// Converts `millis` of this clock to milliseconds of simulated time.

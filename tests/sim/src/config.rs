@@ -3,9 +3,8 @@
 use crate::file::id_of;
 use crate::plan::{Plan, RENAMED};
 use libqdevice::base::TieBreaker;
-use libqdevice::client::{
-    ClientConfig, CmapSnapshot, CmapValue, HeuristicsMode, HeuristicsPlan, QdeviceSettings,
-};
+use libqdevice::client::{ClientConfig, CmapSnapshot, CmapValue, MasterWins, QdeviceSettings};
+use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings as _;
 use votequorum::Conf;
 
@@ -20,29 +19,62 @@ pub fn client_config(plan: &Plan, node: usize) -> ClientConfig {
 }
 
 pub(crate) fn config_from(plan: &Plan, cmap: &CmapSnapshot) -> ClientConfig {
-    let config = ClientConfig::from_cmap(cmap, &settings(plan));
-    let mut config = config.expect("the configuration is complete");
-    set_heuristics(plan, &mut config.heuristics);
-    config
+    ClientConfig::from_cmap(cmap, &settings(plan)).expect("the configuration is complete")
 }
 
-/// Returns the advanced settings of a plan.
-pub(crate) fn settings(plan: &Plan) -> QdeviceSettings {
+/// Returns the advanced settings of the nodes.
+///
+/// # Panics
+///
+/// The plan has an invalid setting.
+#[must_use]
+pub fn settings(plan: &Plan) -> QdeviceSettings {
     let mut settings = QdeviceSettings {
         net_test_algorithm_enabled: true,
         ..QdeviceSettings::default()
     };
+    if plan.master_wins {
+        settings.master_wins = MasterWins::On;
+    }
     for setting in plan.settings.split_whitespace() {
         settings.apply(setting).expect("a valid setting");
     }
     settings
 }
 
-pub(crate) fn set_heuristics(plan: &Plan, heuristics: &mut HeuristicsPlan) {
-    if plan.heuristics {
-        heuristics.mode = HeuristicsMode::On;
-        let commands = &mut heuristics.commands;
-        commands.insert("ping".into(), b"/bin/ping".to_vec());
+/// Returns the advanced settings of the servers.
+///
+/// # Panics
+///
+/// The plan has an invalid setting.
+#[must_use]
+pub fn server_settings(plan: &Plan) -> QnetdSettings {
+    let mut settings = QnetdSettings::default();
+    for setting in plan.server_settings.split_whitespace() {
+        settings.apply(setting).expect("a valid setting");
+    }
+    settings
+}
+
+/// Returns the cmap keys of the first node at the beginning.
+#[must_use]
+pub fn first_cmap(plan: &Plan) -> CmapSnapshot {
+    let mut cmap = cmap_of(plan, &plan.file(), 0);
+    set_hosts(&mut cmap, plan, &Vec::from_iter(0..plan.servers));
+    cmap
+}
+
+/// Names the servers in `host`, or all but the first one in `more_hosts`.
+pub(crate) fn set_hosts(cmap: &mut CmapSnapshot, plan: &Plan, list: &[usize]) {
+    let hosts: Vec<String> = list.iter().map(|&name| host(name)).collect();
+    let mut set = |key, value: &str| cmap.set(format!("quorum.device.net.{key}"), value.into());
+    match &hosts[..] {
+        [first, more @ ..] if !more.is_empty() && plan.seed % 2 == 1 => {
+            set("host", first);
+            set("more_hosts", &more.join(","));
+            set("force_ip_version", "any");
+        }
+        all => set("host", &all.join(",")),
     }
 }
 
@@ -56,8 +88,7 @@ pub(crate) fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
     };
     let switch = |on: bool| if on { "on" } else { "off" };
     let mut cmap = CmapSnapshot::from_iter([
-        ("quorum.device.model", CmapValue::from("net")),
-        ("quorum.device.net.host", "192.0.2.100".into()),
+        ("quorum.device.net.host", CmapValue::from("192.0.2.100")),
         ("quorum.device.net.tls", "off".into()),
         ("quorum.device.net.algorithm", plan.algorithm.word().into()),
         ("quorum.device.net.tie_breaker", tie_breaker.as_str().into()),
@@ -73,8 +104,38 @@ pub(crate) fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
         ("totem.cluster_name", "sim".into()),
         ("totem.config_version", CmapValue::U64(1)),
     ]);
-    if let Some(votes) = file.device.and_then(|device| device.votes) {
-        cmap.set("quorum.device.votes", CmapValue::U32(votes));
+    let millis = |time: u64| CmapValue::U32(u32::try_from(time).expect("a short time"));
+    // By default, `consensus` is 1.2 times `token`. A new ring needs both.
+    cmap.set("runtime.config.totem.token", millis(plan.token * 10 / 22));
+    cmap.set(
+        "runtime.config.totem.consensus",
+        millis(plan.token * 12 / 22),
+    );
+    if let Some(device) = file.device {
+        cmap.set("quorum.device.model", "net".into());
+        cmap.set("quorum.device.timeout", millis(device.timeout));
+        cmap.set("quorum.device.sync_timeout", millis(device.sync_timeout));
+        if let Some(votes) = device.votes {
+            cmap.set("quorum.device.votes", CmapValue::U32(votes));
+        }
+    }
+    if plan.heuristics {
+        cmap.set("quorum.device.heuristics.mode", "on".into());
+        cmap.set("quorum.device.heuristics.exec_ping", "/bin/ping".into());
+    }
+    for (key, value) in &plan.keys {
+        cmap.set(format!("quorum.device.{key}"), value.as_str().into());
+    }
+    if file.two_node {
+        cmap.set("quorum.two_node", CmapValue::U8(1));
+    }
+    if let Some(node) = file.auto_tie_breaker {
+        let word = match node {
+            votequorum::TieBreaker::Lowest => "lowest",
+            votequorum::TieBreaker::Highest => "highest",
+        };
+        cmap.set("quorum.auto_tie_breaker", CmapValue::U8(1));
+        cmap.set("quorum.auto_tie_breaker_node", word.into());
     }
     if let Some(votes) = file.expected_votes {
         cmap.set("quorum.expected_votes", CmapValue::U32(votes));

@@ -1,10 +1,12 @@
 //! Start and configuration of a node's `corosync-qdevice`.
 
-use crate::c_programs::set_c_timing;
-use crate::config::{cmap_of, config_from, host, name_of, set_heuristics, settings};
+use crate::c_model::CDevice;
+use crate::config::{cmap_of, config_from, name_of, set_hosts, settings};
 use crate::driver::{events, start_facts, vote_facts};
 use crate::file::Key;
+use crate::link::Address;
 use crate::node::Connection;
+use crate::program::DeviceProgram;
 use crate::world::{Event, World};
 use libqdevice::client::{ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node, StartFacts};
 use votequorum::{Conf, Refusal};
@@ -16,6 +18,7 @@ impl World {
         if !node_state.powered
             || node_state.device.kept_down > 0
             || node_state.device.client.is_some()
+            || node_state.votequorum.conf().device.is_none()
         {
             return;
         }
@@ -23,34 +26,19 @@ impl World {
             return self.schedule_in(1_000, Event::StartDevice(node));
         }
         if !self.register(node) {
-            return self.schedule_in(200, Event::StartDevice(node));
+            let is_refused = self.has_token(node) && self.nodes[node].has_old_quorum();
+            return self.schedule_in(
+                if is_refused { 2_000 } else { 200 },
+                Event::StartDevice(node),
+            );
         }
         self.log(|| format!("node {}: qdevice starts", node + 1));
         self.set_up_connections(node);
-        let cmap = self.cmap(node);
-        let mut config = config_from(&self.plan, &cmap);
-        (self.nodes[node].device.last_servers).bind(&cmap, config.node);
-        if node < self.plan.c_nodes {
-            set_c_timing(&mut config);
-        }
-        let facts = start_facts(&self.nodes[node].votequorum);
-        let seed = self.rng.below(u64::from(u32::MAX));
-        let device = &self.nodes[node].device;
-        let start = StartFacts {
-            left_vote: device.left_vote.clone(),
-            ..facts
-        };
-        let client = Node::new(config, start, |host| device.last_servers.id(host), seed);
-        let Ok(mut client) = client else {
+        let Some(program) = self.new_program(node) else {
             // ffsplit does not start while votequorum has other votes than 1.
             return self.exited(node, false);
         };
-        if node >= self.plan.c_nodes {
-            let agreement = device.last_servers.agreement.clone();
-            client = client.agreeing(agreement.unwrap_or_default(), self.now);
-        }
-        let node_state = &mut self.nodes[node];
-        node_state.device.client = Some(client);
+        self.nodes[node].device.client = Some(program);
         self.add_connections(node);
         let node_state = &mut self.nodes[node];
         node_state.restart_correction(self.now);
@@ -68,7 +56,28 @@ impl World {
         }
         self.request_token(node);
         self.update_group(node);
-        self.schedule_c_poll(node);
+    }
+
+    /// Returns `None` if the program refuses the configuration.
+    fn new_program(&mut self, node: usize) -> Option<DeviceProgram> {
+        let cmap = self.cmap(node);
+        let config = config_from(&self.plan, &cmap);
+        if self.is_c_node(node) {
+            let device = CDevice::new(config, &settings(&self.plan))?;
+            return Some(DeviceProgram::C(Box::new(device)));
+        }
+        let seed = self.rng.below(u64::from(u32::MAX));
+        let node_state = &mut self.nodes[node];
+        let device = &mut node_state.device;
+        device.last_servers.bind(&cmap, config.node);
+        let start = StartFacts {
+            left_vote: device.left_vote.clone(),
+            ..start_facts(&node_state.votequorum)
+        };
+        let client = Node::new(config, start, |host| device.last_servers.id(host), seed).ok()?;
+        let agreement = device.last_servers.agreement.clone().unwrap_or_default();
+        let client = client.agreeing(agreement, self.now);
+        Some(DeviceProgram::Ours(Box::new(client)))
     }
 
     /// Registers the device of a node. Returns false if votequorum refuses, or cannot reply for lack of the token.
@@ -105,6 +114,7 @@ impl World {
             Connection {
                 name,
                 arbiter,
+                address: Address::First,
                 ..known.unwrap_or_default()
             }
         });
@@ -116,7 +126,7 @@ impl World {
     /// Adds a connection for each server on which the nodes have agreed, if corosync.conf does not contain it.
     pub(crate) fn add_connections(&mut self, node: usize) {
         let node_state = &mut self.nodes[node];
-        let hosts = node_state.device.client.iter().flat_map(Node::hosts);
+        let hosts = node_state.device.ours().into_iter().flat_map(Node::hosts);
         let names = hosts.skip(node_state.device.connections.len()).map(name_of);
         let connections = names.map(|name| Connection {
             name,
@@ -130,14 +140,10 @@ impl World {
     /// Returns the cmap keys of a node, including the changes made by active faults.
     fn cmap(&self, node: usize) -> CmapSnapshot {
         let mut cmap = cmap_of(&self.plan, self.nodes[node].votequorum.conf(), node);
-        let timeout = u32::try_from(self.timeout_of(node)).expect("a short timeout");
-        let hosts: Vec<String> = self.nodes[node]
-            .list
-            .iter()
-            .map(|&name| host(name))
-            .collect();
-        cmap.set("quorum.device.net.host", hosts.join(",").as_str().into());
-        cmap.set("quorum.device.timeout", CmapValue::U32(timeout));
+        let list = &self.nodes[node].list;
+        // The C program has one server.
+        let count = if self.is_c_node(node) { 1 } else { list.len() };
+        set_hosts(&mut cmap, &self.plan, &list[..count]);
         let (id, network) = (self.nodes[node].id, self.nodes[node].network);
         let address = format!("r(0) ip(10.0.{network}.{id}) ");
         cmap.set(format!("runtime.members.{id}.ip"), address.as_str().into());
@@ -150,7 +156,9 @@ impl World {
     /// Returns corosync.conf of a node, including the changes made by active faults.
     pub(crate) fn file_of(&self, node: usize) -> Conf {
         let mut file = self.nodes[node].file.clone();
-        file.device.get_or_insert_default().timeout = self.timeout_of(node);
+        if let Some(device) = &mut file.device {
+            (device.timeout, device.sync_timeout) = (self.timeout_of(node), self.plan.sync_timeout);
+        }
         if self.nodes[node].added_nodes > 0 {
             Key::AddNode(self.plan.nodes).apply(&mut file);
         }
@@ -182,17 +190,14 @@ impl World {
     /// Reloads corosync.conf on a node.
     pub(crate) fn reload(&mut self, node: usize) {
         let file = self.file_of(node);
+        if self.nodes[node].votequorum.conf().device.is_none() {
+            // The administrator starts the service.
+            let delay = self.rng.between(100, 10_000);
+            self.schedule_in(delay, Event::StartDevice(node));
+        }
         self.nodes[node].votequorum.reload(&file);
         self.request_token(node);
-        let settings = settings(&self.plan);
-        let mut config = ClusterConfig::from_cmap(&self.cmap(node), &settings);
-        if let Ok(ClusterConfig {
-            heuristics: Ok(heuristics),
-            ..
-        }) = &mut config
-        {
-            set_heuristics(&self.plan, heuristics);
-        }
+        let config = ClusterConfig::from_cmap(&self.cmap(node), &settings(&self.plan));
         let facts = vote_facts(&self.nodes[node].votequorum);
         self.notify(node, Corosync::Reloaded { config, facts });
     }

@@ -72,23 +72,8 @@ impl Plan {
             let mut rng = self.rng_for(extra);
             self.add(extra, &mut rng);
         }
-        self.leave_out_stated_limit();
         self.faults.sort_by_key(|fault| fault.at);
         self
-    }
-
-    /// A server takes the qdevice of a C node for killed if only the server sees the end of the connection, and then the node
-    /// hears nothing from it. `docs/timing.md` states this limit.
-    fn leave_out_stated_limit(&mut self) {
-        let hears_all = |node: usize| {
-            let mut kinds = self.faults.iter().map(|fault| fault.kind.of_one());
-            !kinds.any(|kind| matches!(kind, FaultKind::Cut { node: cut, .. } if *cut == node))
-        };
-        let hears_all: Vec<bool> = (0..self.c_nodes).map(hears_all).collect();
-        self.faults.retain(|fault| match fault.kind {
-            FaultKind::ResetForServer(node) => hears_all.get(node).is_none_or(|hears| *hears),
-            _ => true,
-        });
     }
 
     /// Adds faults of some of these kinds.
@@ -137,7 +122,8 @@ impl Plan {
             Extra::CNodes if self.servers == 1 && self.spare_servers == 0 => {
                 self.c_nodes = self.c_nodes.max(1 + rng.index(self.nodes));
                 // With a longer timeout, a C qdevice needs a restart.
-                (self.faults).retain(|fault| fault.kind != FaultKind::Timeout(12_000));
+                self.faults
+                    .retain(|fault| fault.kind != FaultKind::Timeout(12_000));
             }
             Extra::CNodes => {}
             Extra::CServers => {
@@ -155,7 +141,7 @@ impl Plan {
                 let parts = (0..self.nodes).map(|_| u8::from(rng.chance(50)));
                 let kind = FaultKind::Partition(parts.collect());
                 let duration = u64::MAX;
-                (self.faults).push(Fault {
+                self.faults.push(Fault {
                     at: split,
                     duration,
                     kind,

@@ -2,7 +2,7 @@
 
 use crate::plan::Plan;
 use libqdevice::base::Algorithm;
-use votequorum::{Conf, Device};
+use votequorum::{Conf, Device, TieBreaker};
 
 /// Votes in corosync.conf.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,6 +13,28 @@ pub struct Votes {
     pub device: Option<u32>,
     /// `quorum.expected_votes`.
     pub expected: Option<u32>,
+}
+
+/// How a cluster without a device decides between two halves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OldQuorum {
+    /// Neither half is quorate.
+    Majority,
+    /// `quorum.two_node`: both are.
+    TwoNode,
+    /// `quorum.auto_tie_breaker`.
+    AutoTieBreaker(TieBreaker),
+}
+
+impl OldQuorum {
+    fn apply(self, file: &mut Conf) {
+        (file.device, file.expected_votes) = (None, None);
+        match self {
+            Self::Majority => {}
+            Self::TwoNode => file.two_node = true,
+            Self::AutoTieBreaker(node) => file.auto_tie_breaker = Some(node),
+        }
+    }
 }
 
 /// A change of corosync.conf. Nodes are numbered from 0.
@@ -30,6 +52,10 @@ pub enum Key {
     AddNode(usize),
     /// The node list loses a node. `expected_votes` falls with it.
     RemoveNode(usize),
+    /// The file gets a device with these `votes` and `expected_votes`, and loses the keys that contradict it.
+    AddDevice(Option<u32>, Option<u32>),
+    /// The file loses its device.
+    RemoveDevice(OldQuorum),
 }
 
 impl Key {
@@ -43,6 +69,12 @@ impl Key {
                 file.nodes.insert(id_of(node), 1);
                 file.expected_votes = file.expected_votes.map(|votes| votes + 1);
             }
+            Self::AddDevice(votes, expected) => {
+                file.device.get_or_insert_default().votes = votes;
+                (file.two_node, file.auto_tie_breaker) = (false, None);
+                file.expected_votes = expected;
+            }
+            Self::RemoveDevice(old) => old.apply(file),
             Self::RemoveNode(node) => {
                 let removed = file.nodes.remove(&id_of(node)).unwrap_or(0);
                 file.expected_votes = file.expected_votes.map(|votes| votes - removed);
@@ -65,16 +97,21 @@ impl Plan {
     #[must_use]
     pub fn file(&self) -> Conf {
         let votes = self.votes.clone().unwrap_or_else(|| self.usual_votes());
-        Conf {
+        let mut file = Conf {
             nodes: (1..).zip(votes.nodes).collect(),
             device: Some(Device {
                 votes: votes.device,
-                ..Device::default()
+                timeout: self.timeout,
+                sync_timeout: self.sync_timeout,
             }),
             expected_votes: votes.expected,
             wait_for_all: Some(self.wait_for_all),
             ..Conf::default()
+        };
+        if let Some(old) = self.old_quorum {
+            old.apply(&mut file);
         }
+        file
     }
 }
 

@@ -45,7 +45,7 @@ impl World {
     }
 
     fn is_in_group(&self, node: usize) -> bool {
-        node >= self.plan.c_nodes && self.nodes[node].device.client.is_some()
+        self.nodes[node].device.ours().is_some()
     }
 
     fn can_send(&self, node: usize) -> bool {

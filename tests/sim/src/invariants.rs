@@ -16,7 +16,7 @@ use std::fmt;
 pub enum Rule {
     /// At any time, at most one partition of a cluster is quorate and can provide service.
     OnePartition,
-    /// A running qdevice has withdrawn its vote before another partition serves with the vote, also while its ring forms.
+    /// No node claims quorum in a forming ring while another partition serves. Where a limit allows it, the claim has a bound.
     FormingClaim,
     /// The server sends ACK only after all NACKs of the round are confirmed.
     LosersFirst,
@@ -34,6 +34,8 @@ pub enum Rule {
     StoredState,
     /// A single short fault does not cost the quorum.
     Availability,
+    /// Where the C programs end with one partition that serves, ours do too, unless a listed difference explains it.
+    BesideC,
     /// A peer can occupy only a limited amount of the server's memory.
     Memory,
     /// After a timeout was handled, the next deadline is in the future.

@@ -13,10 +13,29 @@ pub(crate) enum Direction {
     Down,
 }
 
+/// One of the addresses of a server's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Address {
+    #[default]
+    First,
+    Second,
+}
+
+impl Address {
+    pub(crate) const fn other(self) -> Self {
+        match self {
+            Self::First => Self::Second,
+            Self::Second => Self::First,
+        }
+    }
+}
+
 /// A message in transit, or the end of the connection.
 #[derive(Debug, Clone)]
 pub(crate) enum Item {
     Message(Message),
+    /// The sender has completed its part of the TLS handshake.
+    Tls,
     /// The sender closed the connection, or its kernel sent a reset.
     End,
 }
@@ -41,6 +60,7 @@ pub(crate) struct Link {
     pub(crate) slot: usize,
     /// Number of the server.
     pub(crate) server: usize,
+    pub(crate) address: Address,
     pub(crate) peer: PeerId,
     pub(crate) up: Pipe,
     pub(crate) down: Pipe,
@@ -85,11 +105,18 @@ impl Pipe {
 }
 
 impl Link {
-    pub(crate) fn new(node: usize, slot: usize, server: usize, peer: PeerId) -> Self {
+    pub(crate) fn new(
+        node: usize,
+        slot: usize,
+        server: usize,
+        address: Address,
+        peer: PeerId,
+    ) -> Self {
         Self {
             node,
             slot,
             server,
+            address,
             peer,
             up: Pipe::default(),
             down: Pipe::default(),
@@ -104,6 +131,11 @@ impl Link {
             Direction::Up => &mut self.up,
             Direction::Down => &mut self.down,
         }
+    }
+
+    /// Returns whether the node gets no replies.
+    pub(crate) const fn is_silent(&self) -> bool {
+        self.vanished || self.up.stalled.is_some() || self.down.stalled.is_some()
     }
 
     /// Returns whether both ends are closed and nothing is in transit.

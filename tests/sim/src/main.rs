@@ -1,31 +1,32 @@
 //! Runs many simulations with `cargo run --release -p sim -- --worlds 100000`. `-- --seed 17` shows one.
 
-use sim::{Extra, Flaw, Plan, World, scenarios, shrink, simulate_all};
+use sim::{Extra, Flaw, Limit, Plan, World, judge, scenarios, simulate_all};
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [--servers COUNT] [--replace]
-           [--with KINDS] [--short-fault] [--stored] [--admin]
-       sim --seed SEED [--whole] [--servers COUNT] [--replace] [--with KINDS]
+usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [KIND]
+       sim --seed SEED [--whole] [--c] [KIND]
+       sim --limit NAME
        sim --scenario NAME|all [--log]
 
     --worlds   number of simulations (default 2000), starting with seed --from (default 0)
     --threads  number of threads (default 2)
-    --servers  number of servers of each cluster (default 1)
+    --seed     shows the events of one simulation; one that fails or ends worse than with the C programs
+               is first reduced to few faults, unless --whole is given. --c shows it with the C programs
+    --limit    shows the events of the world in which a limit of docs/timing.md occurs
+    --scenario plays a named plan with our programs and with C programs, and shows how long two
+               partitions serve, or none; --log also shows all events
+
+By default, settings, programs, faults and the steps of administrators are all random. These kinds have default settings:
+
+    --servers  number of servers of each cluster
     --replace  other servers replace some or all of them
     --short-fault  some nodes are lost for good, and one short fault must not cost the quorum
     --stored   administrators set up again, clone, roll back, fill disks and swap in C servers
-    --admin    votes, expected_votes and wait_for_all are random; nodes boot while cut off; administrators
-               change keys, add and remove nodes, and take over, with faults between their steps
     --with     adds faults of these kinds, separated by commas:
                lists, steps, take-overs, timeouts, flaps, ragged, rings, c-nodes, c-servers,
-               wait-for-all, burst (default: some of flaps, ragged, rings, c-nodes, wait-for-all
-               in each simulation). With c-servers two partitions may serve, as they do with
-               real ones
-    --seed     shows the events of one simulation; a failing one is first reduced to
-               few faults, unless --whole is given
-    --scenario plays a named plan with our programs and with C programs, and shows how long two
-               partitions serve, or none; --log also shows all events
+               wait-for-all, burst
 ";
 
 fn main() -> ExitCode {
@@ -42,6 +43,9 @@ fn main() -> ExitCode {
         let name = words.get(at + 1).map_or("all", String::as_str);
         return show_scenarios(name, words.iter().any(|word| word == "--log"));
     }
+    if let Some(at) = words.iter().position(|word| word == "--limit") {
+        return show_limit(words.get(at + 1).map_or("", String::as_str));
+    }
     let servers = usize::try_from(number("--servers").unwrap_or(1)).unwrap_or(1);
     let replace = words.iter().any(|word| word == "--replace");
     let kinds = words.iter().position(|word| word == "--with");
@@ -55,11 +59,7 @@ fn main() -> ExitCode {
     };
     let has_short_fault = words.iter().any(|word| word == "--short-fault");
     let changes_stored = words.iter().any(|word| word == "--stored");
-    let has_administration = words.iter().any(|word| word == "--admin");
     let plan = |seed| {
-        if has_administration {
-            return Plan::with_administration(seed);
-        }
         if changes_stored {
             return Plan::with_stored_state(seed);
         }
@@ -67,6 +67,7 @@ fn main() -> ExitCode {
             return Plan::with_short_fault(seed);
         }
         let plan = match servers {
+            1 if !replace && extras.is_empty() => return Plan::with_administration(seed),
             _ if replace => Plan::with_new_servers(seed, servers),
             1 => Plan::of_seed(seed),
             _ => Plan::with_servers(seed, servers),
@@ -78,7 +79,14 @@ fn main() -> ExitCode {
         }
     };
     if let Some(seed) = number("--seed") {
-        return show(plan(seed), words.iter().any(|word| word == "--whole"));
+        let mut plan = plan(seed);
+        if !words.iter().any(|word| word == "--whole") {
+            plan = plan.shrunk();
+        }
+        if words.iter().any(|word| word == "--c") {
+            plan = plan.with_c_programs();
+        }
+        return show(&plan);
     }
     let from = number("--from").unwrap_or(0);
     let count = number("--worlds").unwrap_or(2_000);
@@ -133,6 +141,16 @@ fn campaign(
         findings.steps,
         findings.failures.len()
     );
+    for (limit, seeds) in &findings.limits {
+        println!("Limit {}: {}", limit.name(), count_of(seeds));
+    }
+    for (difference, seeds) in &findings.differences {
+        println!(
+            "Only C serves, by difference {}: {}",
+            difference.number(),
+            count_of(seeds)
+        );
+    }
     let (claim, seed) = findings.longest_claim;
     println!(
         "A forming node claimed quorum beside a serving partition for up to {claim} ms (seed {seed})"
@@ -144,16 +162,36 @@ fn campaign(
     }
 }
 
-fn show(mut plan: Plan, whole: bool) -> ExitCode {
-    let found = sim::simulate(&plan, Flaw::None).violation;
-    if let (Some((_, violation)), false) = (&found, whole) {
-        plan = shrink(&plan, Flaw::None, violation.rule);
+fn count_of(seeds: &BTreeSet<u64>) -> String {
+    let first: Vec<String> = seeds.iter().take(3).map(u64::to_string).collect();
+    format!("{} worlds, such as {}", seeds.len(), first.join(", "))
+}
+
+fn show_limit(name: &str) -> ExitCode {
+    let Some(limit) = Limit::named(name) else {
+        let names = Limit::ALL.map(Limit::name).join(", ");
+        eprintln!("There is no limit '{name}'. Fix: name one of {names}.");
+        return ExitCode::FAILURE;
+    };
+    let plan = limit.world();
+    let outcome = judge(&plan, Flaw::None);
+    let shown = show(&plan);
+    if outcome.limits.contains(&limit) {
+        return shown;
     }
+    eprintln!(
+        "The limit {name} does not occur in its world. Fix: correct the world, or remove the limit."
+    );
+    ExitCode::FAILURE
+}
+
+fn show(plan: &Plan) -> ExitCode {
     print!("{plan}");
-    let outcome = World::new(&plan, Flaw::None).traced().run();
-    for line in &outcome.trace {
+    for line in World::new(plan, Flaw::None).traced().run().trace {
         println!("{line}");
     }
+    let outcome = judge(plan, Flaw::None);
+    println!("Limits: {:?}\n{:?}", outcome.limits, outcome.end);
     match outcome.violation {
         Some((at, violation)) => {
             println!("{at:>7}  VIOLATION {violation}");

@@ -86,7 +86,11 @@ impl Plan {
     /// server faults concern only some of the servers.
     #[must_use]
     pub fn with_servers(seed: u64, servers: usize) -> Self {
-        let mut plan = Self::of_seed(seed);
+        Self::of_seed(seed).with_more_servers(servers)
+    }
+
+    pub(crate) fn with_more_servers(self, servers: usize) -> Self {
+        let (seed, mut plan) = (self.seed, self);
         let mut rng = Rng::new(seed.wrapping_mul(0x2545_f491_4f6c_dd1d) ^ 0x7777);
         plan.servers = servers;
         // A C qdevice can use only one server.

@@ -150,7 +150,7 @@ impl World {
             return Ok(());
         }
         let counts_list = |node: &&Node| {
-            let client = node.device.client.as_ref();
+            let client = node.device.ours();
             let is_listed = |server: usize| server < node.list.len();
             client.is_some_and(|client| client.view().suffice(is_listed))
         };

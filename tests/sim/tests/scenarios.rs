@@ -12,8 +12,8 @@ fn longest_outage(scenario: &str) -> u64 {
         "arbiter-returns" => 23_000,
         // The other half waits for the lease of a node with a timeout of 30 s.
         "timeouts-differ" => 34_000,
-        // The server waits 26.4 s for a silent C node. Its vote ends 17 to 22 s after the cut, depending on its last poll.
-        "c-node-cut-off-and-killed" => 9_500,
+        // The server waits 26.4 s for a silent C node. That node withdraws its vote 16 s after its last answered echo.
+        "c-node-cut-off-and-killed" => 10_500,
         _ => 5_000,
     }
 }

@@ -63,12 +63,9 @@ fn node_that_reaches_two_servers_gets_vote() {
                 }
                 plan.faults.sort_by_key(|fault| fault.at);
                 let is_served = (0..2).any(|node| (0..3).filter(|&s| reaches(node, s)).count() > 1);
-                let violation = World::new(&plan, Flaw::None).run().violation;
-                let expected = match &violation {
-                    None => is_served,
-                    Some((_, violation)) => !is_served && violation.how.starts_with("no partition"),
-                };
-                if !expected {
+                let outcome = World::new(&plan, Flaw::None).run();
+                let violation = outcome.violation;
+                if violation.is_some() || outcome.end.is_served != is_served {
                     wrong.push((
                         algorithm,
                         split_at,

@@ -3,7 +3,7 @@
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use libqdevice::base::{NodeId, TieBreaker};
 use sim::FaultKind::{self, AddNode, EndDevice, KillDevice, KillServer, Partition};
-use sim::{Fault, Flaw, Plan, World};
+use sim::{Fault, Flaw, Plan, SecondAddress, World};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,13 +105,20 @@ fn idle_nodes_keep_their_connections() {
 
 #[test]
 fn other_address_saves_the_vote() {
-    let keeps_vote = |node| {
-        let log = log(1, FfSplit, 2, &[(10, 0, FaultKind::Vanish(node))]);
+    let keeps_vote = |second_address| {
+        let mut plan = Plan::quiet(1, FfSplit, 2);
+        (plan.second_address, plan.faults_end) = (second_address, 60_000);
+        plan.faults = vec![Fault {
+            at: 10_000,
+            duration: 40_000,
+            kind: FaultKind::CutFirstAddress(0),
+        }];
+        let log = run(&plan);
         let mut times = (10_000..40_000).step_by(100);
         times.all(|at| voters_at(&log, at).len() == 2)
     };
-    // One of the two connections has an odd number, and so another address.
-    assert_ne!(keeps_vote(0), keeps_vote(1));
+    assert!(keeps_vote(Some(SecondAddress::SameServer)));
+    assert!(!keeps_vote(None));
 }
 
 #[test]

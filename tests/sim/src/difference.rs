@@ -1,0 +1,143 @@
+//! Rows of `tests/differences.md` by which only the C programs may serve in a settled cluster.
+
+use crate::link::{Address, Link};
+use crate::node::Node;
+use crate::world::World;
+use libqdevice::base::Algorithm;
+
+/// A listed difference that can cost the quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Difference {
+    /// The absent nodes could be quorate without the vote.
+    AbsentQuorate,
+    /// `lms` keeps no vote without the proof that all nodes wait for all.
+    NoProof,
+    /// `2nodelms` keeps no vote without a server.
+    TwoNodesWithoutServer,
+    /// The vote needs a majority of several servers.
+    Majority,
+    /// A new server counts only when all nodes have agreed on it.
+    NewServer,
+    /// Other nodes may be quorate by another list.
+    OtherList,
+    /// A vote, or the wait for one in a new ring, has ended with its lease. `wait_for_all` makes that last.
+    LeaseEnded,
+    /// A C node with `2nodelms` may still have the vote.
+    CNodeKeepsVote,
+}
+
+impl Difference {
+    /// All differences.
+    pub const ALL: [Self; 8] = [
+        Self::AbsentQuorate,
+        Self::NoProof,
+        Self::TwoNodesWithoutServer,
+        Self::Majority,
+        Self::NewServer,
+        Self::OtherList,
+        Self::LeaseEnded,
+        Self::CNodeKeepsVote,
+    ];
+
+    /// Returns the number of the row.
+    #[must_use]
+    pub const fn number(self) -> &'static str {
+        match self {
+            Self::AbsentQuorate => "V1",
+            Self::NoProof => "V2",
+            Self::TwoNodesWithoutServer => "D29",
+            Self::Majority => "V7",
+            Self::NewServer => "L12",
+            Self::OtherList => "V4",
+            Self::LeaseEnded => "V8",
+            Self::CNodeKeepsVote => "Q30",
+        }
+    }
+}
+
+impl World {
+    /// Returns the difference that explains why no partition serves.
+    pub(crate) fn difference(&self) -> Option<Difference> {
+        let of_partition = |members: &Vec<usize>| {
+            if self.could_serve(members) {
+                return members.iter().find_map(|&node| self.cause_of_loss(node));
+            }
+            let waiting = members.iter().map(|&node| &self.nodes[node]);
+            let mut waiting = waiting.filter(|node| node.votequorum.waits_for_all());
+            waiting.find_map(|node| node.lost_quorum_by)
+        };
+        self.partitions.iter().find_map(of_partition)
+    }
+
+    /// Returns the difference that keeps the vote from a node at present.
+    pub(crate) fn cause_of_loss(&self, index: usize) -> Option<Difference> {
+        let node = &self.nodes[index];
+        let algorithm = self.plan.algorithm;
+        let is_apart = |other: &usize| !node.votequorum.members().contains(&self.nodes[*other].id);
+        let has_c_rival = (0..self.plan.c_nodes).any(|other| is_apart(&other));
+        let heard = self.heard_servers(node);
+        if !self.is_c_node(index) && self.must_withhold(&[index]) {
+            Some(Difference::AbsentQuorate)
+        } else if self.counts_other_servers() {
+            Some(Difference::NewServer)
+        } else if self.have_read_different_lists() || self.has_unreported_list() {
+            Some(Difference::OtherList)
+        } else if algorithm == Algorithm::TwoNodeLms && has_c_rival {
+            Some(Difference::CNodeKeepsVote)
+        } else if heard * 2 > node.list.len() {
+            None
+        } else if node.list.len() > 1
+            && self.reaches(index, 0, Address::First)
+            && self.arbiters[0].runs()
+        {
+            Some(Difference::Majority)
+        } else if algorithm == Algorithm::TwoNodeLms {
+            Some(Difference::TwoNodesWithoutServer)
+        } else if node.votequorum.waits_for_all() && node.lost_quorum_at == self.now {
+            Some(Difference::LeaseEnded)
+        } else if self.keeps_like_c(index) {
+            Some(Difference::NoProof)
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether the node list has changed, and a node cannot tell that to its servers.
+    fn has_unreported_list(&self) -> bool {
+        let first = self.plan.file().nodes;
+        let has_changed = |node: &Node| !node.votequorum.conf().nodes.keys().eq(first.keys());
+        let is_unheard = |node: &Node| self.heard_servers(node) * 2 <= node.list.len();
+        self.nodes.iter().any(has_changed) && self.nodes.iter().any(is_unheard)
+    }
+
+    /// Returns the number of servers that have admitted a node and answer it.
+    pub(crate) fn heard_servers(&self, node: &Node) -> usize {
+        let answers = |link: &&Link| {
+            link.server_open && !link.is_silent() && self.arbiters[link.server].runs()
+        };
+        let connections = node.device.connections.iter();
+        let links = connections.filter_map(|connection| self.links.get(&connection.link?));
+        if node.device.is_connected() || node.list.len() > 1 {
+            links.filter(answers).count()
+        } else {
+            0
+        }
+    }
+
+    /// Returns whether the nodes name different servers, or have not agreed on those that they name.
+    fn counts_other_servers(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let is_listed = |slot: usize| slot < node.list.len();
+            let is_at_other_server = |slot: usize| {
+                let connection = &node.device.connections[slot];
+                connection.arbiter != node.arbiter(connection.name)
+            };
+            let counts_other = node.device.ours().is_some_and(|device| {
+                !device
+                    .view()
+                    .suffice(|slot| is_listed(slot) && !is_at_other_server(slot))
+            });
+            node.list != self.nodes[0].list || counts_other
+        })
+    }
+}

@@ -1,0 +1,323 @@
+//! Finds nodes that claim quorum beside another partition, and the limits that allow it.
+
+use crate::config::server_settings;
+use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
+use crate::limit::Limit;
+use crate::node::{Claim, Node};
+use crate::stored::SETTLING_TIME;
+use crate::world::World;
+use libqdevice::base::{Algorithm, Handover};
+
+/// Time that a notification of a new ring and the following poll may take, in milliseconds.
+const NOTIFICATION_TIME: u64 = 100;
+/// Time within which a message of a server arrives on a slow connection, in milliseconds.
+const LONGEST_DELAY: u64 = 5_000;
+/// Highest `quorum.device.timeout` that the longest heartbeat covers, in milliseconds.
+const LONGEST_TIMEOUT: u64 = 150_000;
+
+impl World {
+    /// Checks [`Rule::OnePartition`] and [`Rule::FormingClaim`] for the next `length` milliseconds, in which nothing changes.
+    ///
+    /// The caller must first handle all events of the current time.
+    pub(crate) fn check_overlaps(&mut self, length: u64) -> Checked {
+        let claiming = self
+            .nodes
+            .iter()
+            .filter(|node| node.is_quorate() || node.is_claiming());
+        let mut rings = claiming.map(|node| node.votequorum.ring());
+        if rings
+            .next()
+            .is_none_or(|first| rings.all(|ring| ring == first))
+        {
+            return Ok(());
+        }
+        let serving = self.serving_nodes();
+        if self.has_split_brain() {
+            if self.times.two_serve == 0 {
+                self.log(|| "two partitions serve".into());
+            }
+            self.times.two_serve += length;
+        }
+        for node in 0..self.nodes.len() {
+            let own = &self.nodes[node].votequorum;
+            // A member of a forming ring may not have entered it yet.
+            let is_apart = |other: &usize| !own.members().contains(&self.nodes[*other].id);
+            let rivals: Vec<usize> = serving.iter().copied().filter(is_apart).collect();
+            if serving.contains(&node) {
+                self.check_split_brain(node, &rivals)?;
+            } else if self.nodes[node].is_claiming() {
+                // Fewer limits apply beside a node that has the vote.
+                let rival = rivals
+                    .iter()
+                    .max_by_key(|&&rival| self.nodes[rival].casts());
+                if let Some(&rival) = rival {
+                    self.check_claim(node, rival, length)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the quorate nodes that can deliver messages.
+    fn serving_nodes(&self) -> Vec<usize> {
+        let serves = |node: &usize| self.nodes[*node].is_quorate() && self.has_token(*node);
+        (0..self.nodes.len()).filter(serves).collect()
+    }
+
+    pub(crate) fn has_split_brain(&self) -> bool {
+        one_partition(&self.active(&self.serving_nodes())).is_err()
+    }
+
+    fn active(&self, nodes: &[usize]) -> Vec<ActiveNode> {
+        let active = |&index: &usize| ActiveNode {
+            node: self.nodes[index].id,
+            ring: self.nodes[index].votequorum.ring(),
+        };
+        nodes.iter().map(active).collect()
+    }
+
+    fn check_split_brain(&mut self, node: usize, rivals: &[usize]) -> Checked {
+        for &other in rivals {
+            let Some(limit) = self.limit_of_pair(node, other) else {
+                return one_partition(&self.active(&[node, other]));
+            };
+            self.limits.insert(limit);
+        }
+        Ok(())
+    }
+
+    fn check_claim(&mut self, node: usize, rival: usize, length: u64) -> Checked {
+        let ring = self.nodes[node].votequorum.ring();
+        let mut claim = self.nodes[node].claim;
+        if claim.ring != ring {
+            claim = Claim {
+                ring,
+                ..Claim::default()
+            };
+        }
+        let of_pair = self.limit_of_pair(node, rival);
+        let limit = of_pair.unwrap_or_else(|| self.limit_of_claim(node, rival));
+        let before_limit = match claim.limit {
+            Some((same, before)) if same == limit => before,
+            Some(_) | None => claim.length,
+        };
+        claim.limit = Some((limit, before_limit));
+        // A ring without the token has ended. Totem alone decides when the next one begins.
+        if self.has_token(node) {
+            claim.length += length;
+        }
+        self.nodes[node].claim = claim;
+        self.times.longest_claim = self.times.longest_claim.max(claim.length);
+        let bound = self.longest_claim(node, limit);
+        if claim.length - before_limit > bound {
+            let (node, rival) = (node + 1, rival + 1);
+            let how = format!(
+                "node {node} claims quorum in a forming ring for more than {bound} ms while node {rival} serves ({})",
+                limit.name()
+            );
+            return broken(Rule::FormingClaim, how);
+        }
+        self.limits.insert(limit);
+        Ok(())
+    }
+
+    /// Returns the limit that covers the claim of a forming node beside one that serves.
+    fn limit_of_claim(&self, index: usize, other: usize) -> Limit {
+        let node = &self.nodes[index];
+        if node.has_longer_vote {
+            Limit::Suspend
+        } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast {
+            Limit::DeadDaemon
+        } else if !node.votequorum.awaits_poll() {
+            Limit::LateNotification
+        } else if node.ended_link.is_some() {
+            Limit::EndedConnection
+        } else if self.is_c_node(index) && (!node.device.is_connected() || self.keeps_like_c(index))
+        {
+            Limit::CNodeWithoutArbiter
+        } else if !self.nodes[other].casts() {
+            Limit::MajorityWithoutArbiter
+        } else {
+            Limit::LateNotification
+        }
+    }
+
+    /// Returns how long a limit lets a node claim quorum in one forming ring, in milliseconds.
+    fn longest_claim(&self, node: usize, limit: Limit) -> u64 {
+        let of_votequorum = self.plan.sync_timeout;
+        let of_lease = self.longest_lease().min(of_votequorum);
+        let longest = match limit {
+            Limit::LateNotification if !self.nodes[node].votequorum.awaits_poll() => of_votequorum,
+            Limit::LateNotification if self.nodes[node].casts() => 0,
+            // The node has withdrawn its vote without the token, and now waits for the decision on its new ring.
+            Limit::LateNotification if !self.is_c_node(node) => of_lease,
+            Limit::EndedConnection | Limit::MajorityWithoutArbiter if !self.is_c_node(node) => {
+                of_lease
+            }
+            _ => of_votequorum,
+        };
+        // Clocks may be 1 % slow.
+        longest + longest / 100 + NOTIFICATION_TIME
+    }
+
+    /// Returns the longest time for which a node waits for a silent server, in milliseconds.
+    fn longest_lease(&self) -> u64 {
+        let devices = self.nodes.iter().filter_map(|node| node.device.ours());
+        let heartbeats = devices.map(|device| u64::from(device.config().heartbeat.0));
+        heartbeats.fold(0, u64::max) * 3 / 2
+    }
+
+    /// Returns the limit that lets two nodes in different rings both claim quorum.
+    fn limit_of_pair(&self, node: usize, other: usize) -> Option<Limit> {
+        self.limit_of_cluster()
+            .or_else(|| self.limit_of_node(node))
+            .or_else(|| self.limit_of_node(other))
+            .or_else(|| self.limit_of_arbiters(node, other))
+    }
+
+    fn limit_of_cluster(&self) -> Option<Limit> {
+        let has_not_met = |at: u64| self.now < at + SETTLING_TIME;
+        if self.plan.algorithm == Algorithm::Test {
+            Some(Limit::TestAlgorithm)
+        } else if self.is_overruled {
+            Some(Limit::Overruled)
+        } else if self.plan.together_at.is_some_and(has_not_met) {
+            Some(Limit::OtherAgreement)
+        } else if !self.plan.c_servers.is_empty()
+            || server_settings(&self.plan).vote_handover == Handover::AtOnce
+        {
+            Some(Limit::CArbiter)
+        } else if self.plan.timeout > LONGEST_TIMEOUT {
+            Some(Limit::LongTimeout)
+        } else if self
+            .nodes
+            .iter()
+            .any(|node| node.is_quorate() && node.has_old_quorum())
+        {
+            Some(Limit::RefusedDevice)
+        } else if self.have_read_different_votes() && !self.server_knows_rival() {
+            Some(Limit::DifferentVotes)
+        } else {
+            None
+        }
+    }
+
+    fn limit_of_node(&self, index: usize) -> Option<Limit> {
+        let node = &self.nodes[index];
+        let conf = node.votequorum.conf();
+        // The other nodes can then keep their quorum for longer than the server waits for this one.
+        let outlasts_wait = self.plan.sync_timeout > 3 * self.plan.timeout
+            && self.heard_servers(node) * 2 <= node.list.len();
+        if node.paused_in == Some(node.votequorum.ring()) {
+            Some(Limit::PausedMachine)
+        } else if self.keeps_votes(index) && (node.has_unprotected_vote() || outlasts_wait) {
+            Some(Limit::KeptVote)
+        } else if node.has_unprotected_vote() {
+            Some(Limit::Suspend)
+        } else if node.is_withdrawing() && !node.votequorum.is_syncing() {
+            Some(Limit::LateNotification)
+        } else if self.depends_on_restored_vote(node) {
+            Some(Limit::RestoredVote)
+        } else if conf.expected_votes.is_some_and(|it| it < conf.node_votes()) {
+            Some(Limit::FewExpectedVotes)
+        } else if self.is_c_node(index) {
+            self.limit_of_c_node(index)
+        } else {
+            None
+        }
+    }
+
+    fn limit_of_c_node(&self, index: usize) -> Option<Limit> {
+        let node = &self.nodes[index];
+        let connection = node.device.connections.first()?;
+        let has_restarted = self.arbiters[connection.arbiter].started_at > node.device.served_at;
+        let keeps_vote = self.keeps_like_c(index) && node.casts();
+        if connection.link.is_some() && connection.link == node.ended_link {
+            Some(Limit::CNodeReset)
+        } else if node.casts() && self.must_withhold(&[index]) {
+            Some(Limit::CNodeIgnoresVotes)
+        } else if keeps_vote && has_restarted {
+            Some(Limit::CNodeAfterRestart)
+        } else if keeps_vote
+            && self.plan.algorithm == Algorithm::Lms
+            && !self.nodes.iter().all(Node::waits_for_every_node)
+        {
+            Some(Limit::CNodeIgnoresVotes)
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether the C program would keep the vote of a node without a server.
+    pub(crate) fn keeps_like_c(&self, node: usize) -> bool {
+        let is_configured = self.nodes[node].file.wait_for_all == Some(true);
+        match self.plan.algorithm {
+            Algorithm::Test | Algorithm::TwoNodeLms => true,
+            Algorithm::Lms => is_configured || self.plan.wait_for_all,
+            Algorithm::FfSplit => false,
+        }
+    }
+
+    fn limit_of_arbiters(&self, node: usize, other: usize) -> Option<Limit> {
+        let arbiter = |node: usize| Some(self.nodes[node].device.connections.first()?.arbiter);
+        let (one, other) = (arbiter(node)?, arbiter(other)?);
+        if one == other {
+            None
+        } else if self.plan.c_nodes > 0 {
+            Some(Limit::CNodeWithOtherArbiter)
+        } else if self.plan.all_servers() > self.plan.servers
+            && self.arbiters[one].identity == self.arbiters[other].identity
+        {
+            Some(Limit::TwoArbiters)
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether a node has the vote beside a ring that has all nodes of another list, although the server has
+    /// served that ring while the node was connected.
+    fn server_knows_rival(&self) -> bool {
+        let is_whole = |node: &&Node| {
+            let listed = node.votequorum.conf().nodes.keys();
+            !node.casts() && listed.eq(node.votequorum.members())
+        };
+        let serving = self.serving_nodes();
+        let active = serving.iter().map(|&index| &self.nodes[index]);
+        active.clone().filter(is_whole).any(|rival| {
+            let mut voters = active.clone().filter(|node| node.casts());
+            voters.any(|node| {
+                node.votequorum.ring() != rival.votequorum.ring()
+                    && node.device.admitted_at + LONGEST_DELAY < rival.device.served_at
+            })
+        })
+    }
+
+    /// Returns whether running nodes have different votes or node lists in cmap.
+    pub(crate) fn have_read_different_votes(&self) -> bool {
+        let running = self.nodes.iter().filter(|node| node.runs());
+        let mut votes = running.map(|node| {
+            let conf = node.votequorum.conf();
+            (
+                &conf.nodes,
+                conf.device.map(|it| it.votes),
+                conf.expected_votes,
+            )
+        });
+        votes
+            .next()
+            .is_some_and(|first| votes.any(|other| other != first))
+    }
+
+    /// Returns whether the node is quorate only because votequorum has just restored an old vote.
+    ///
+    /// This state is allowed for a few milliseconds, until qdevice has corrected the vote.
+    fn depends_on_restored_vote(&self, node: &Node) -> bool {
+        let in_ring = |other: &&Node| other.votequorum.ring() == node.votequorum.ring();
+        let voters = self.nodes.iter().filter(in_ring);
+        node.has_restored_vote(self.now)
+            || self.plan.master_wins
+                && voters
+                    .filter(|other| other.casts())
+                    .all(|other| other.has_restored_vote(self.now))
+    }
+}

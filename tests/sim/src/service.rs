@@ -1,0 +1,211 @@
+//! Checks that a cluster gets the vote, and does not lose it without need.
+
+use crate::corosync::{form_at_once, started};
+use crate::invariants::{
+    Checked, Rule, StablePartition, broken, memory_is_bounded, vote_is_settled,
+};
+use crate::limit::Limit;
+use crate::node::Node;
+use crate::plan::FaultKind;
+use crate::world::World;
+use libqdevice::base::RingId;
+use votequorum::{Conf, Votequorum, ring};
+
+/// Time within which a partition that has got the vote serves, in milliseconds. Longer than a lease.
+const HANDOVER_TIME: u64 = 15_000;
+
+impl World {
+    /// Returns whether a node can provide service.
+    pub(crate) fn serves(&self) -> bool {
+        self.nodes.iter().any(Node::is_quorate)
+    }
+
+    /// Notes that a server has taken the vote from a node, if no node outside its ring can become quorate.
+    pub(crate) fn note_handover(&mut self, node: usize) {
+        let own = &self.nodes[node].votequorum;
+        let is_apart = |other: &&Node| other.runs() && !own.members().contains(&other.id);
+        let others: Vec<&Node> = self.nodes.iter().filter(is_apart).collect();
+        // A node that expects too few votes ends its wait with the vote alone.
+        let is_useless = |other: &&Node| {
+            other.votequorum.waits_for_all()
+                && !other.votequorum.is_syncing()
+                && !self.could_serve(&other.members().collect::<Vec<_>>())
+        };
+        // Only our nodes can tell our server that they have no use for the vote.
+        let can_know = self.plan.c_nodes == 0 && self.plan.c_servers.is_empty();
+        let serves = self.nodes[node].is_quorate() && self.has_token(node);
+        if !can_know || !serves || others.is_empty() || !others.iter().all(is_useless) {
+            return;
+        }
+        let is_unreported =
+            |other: &&Node| self.now < other.lost_quorum_at + self.longest_round_trip();
+        let limit = if self.have_read_different_votes() {
+            Some(Limit::DifferentVotes)
+        } else {
+            others
+                .iter()
+                .any(is_unreported)
+                .then_some(Limit::LateReport)
+        };
+        self.useless_handover = Some((self.now, limit));
+    }
+
+    /// Returns the longest time for a message to a server and another one back, in milliseconds.
+    fn longest_round_trip(&self) -> u64 {
+        const RETRANSMISSION: u64 = 200;
+        let delays = self.nodes.iter().map(|node| node.slow + node.congestion);
+        2 * (self.plan.latency.1 + RETRANSMISSION + delays.fold(0, u64::max))
+    }
+
+    /// Checks [`Rule::UselessHandover`]. A server may give the vote back before it costs the quorum.
+    pub(crate) fn check_handover(&mut self) -> Checked {
+        let is_due = |(at, _): &mut (u64, _)| self.now > *at + HANDOVER_TIME;
+        match self.useless_handover.take_if(is_due) {
+            Some((_, Some(limit))) if !self.serves() => drop(self.limits.insert(limit)),
+            Some((at, None)) if !self.serves() => {
+                let how = format!(
+                    "nobody serves after a server took the vote at {at}, while all others waited for all"
+                );
+                return broken(Rule::UselessHandover, how);
+            }
+            Some(_) | None => {}
+        }
+        Ok(())
+    }
+
+    /// Checks that the right partition has the vote, long after the last fault.
+    ///
+    /// That is only known while every node can reach our servers. [`Rule::BesideC`] judges all other clusters.
+    pub(crate) fn check_stable(&mut self) -> Checked {
+        let has_split_brain = self.has_split_brain();
+        self.is_unserved |= !self.serves() || has_split_brain;
+        let can_get_vote = |node: &Node| {
+            let running = node
+                .list
+                .iter()
+                .filter(|&&name| self.arbiters[node.arbiter(name)].runs());
+            node.votequorum.conf().device.is_some()
+                && !node.has_old_quorum()
+                && node.list == self.nodes[0].list
+                && running.count() * 2 > node.list.len()
+        };
+        // The check of overlaps has judged a split brain already.
+        if has_split_brain
+            || self.plan.has_lasting_fault()
+            || !self.plan.c_servers.is_empty()
+            || !self
+                .nodes
+                .iter()
+                .filter(|node| node.runs())
+                .all(can_get_vote)
+        {
+            return Ok(());
+        }
+        let checked = self.check_winner();
+        if checked.is_err() && self.have_read_different_lists() {
+            // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
+            self.limits.insert(Limit::DifferentVotes);
+            return Ok(());
+        }
+        checked
+    }
+
+    pub(crate) fn have_read_different_lists(&self) -> bool {
+        let running = self.nodes.iter().filter(|node| node.runs());
+        let mut lists = running.map(|node| &node.votequorum.conf().nodes);
+        lists
+            .next()
+            .is_some_and(|first| lists.any(|other| other != first))
+    }
+
+    /// Returns whether a partition must not cast the vote, because the absent nodes could be quorate without it.
+    pub(crate) fn must_withhold(&self, members: &[usize]) -> bool {
+        let mut nodes = members.iter().map(|&index| &self.nodes[index]);
+        nodes.any(|node| are_absent_quorate(&node.votequorum))
+    }
+
+    fn check_winner(&self) -> Checked {
+        let mut running = self.nodes.iter().filter(|node| node.runs());
+        let Some(conf) = running.next().map(|node| node.votequorum.conf()) else {
+            return Ok(());
+        };
+        let stable_partition = |members: &Vec<usize>| {
+            let ring = self.nodes[members[0]].votequorum.ring();
+            let nodes = || members.iter().map(|&index| &self.nodes[index]);
+            let casts = |node: &&Node| {
+                node.casts() && !node.votequorum.is_syncing() && node.votequorum.ring() == ring
+            };
+            StablePartition {
+                casting: nodes().filter(casts).count(),
+                nodes: nodes().map(|node| node.id).collect(),
+            }
+        };
+        let parts: Vec<StablePartition> = self.partitions.iter().map(stable_partition).collect();
+        let withholds = |members: &Vec<usize>| self.must_withhold(members);
+        let is_useless = |members| withholds(members) || !self.could_serve(members);
+        if parts.iter().all(|part| part.casting == 0)
+            && self.partitions.iter().any(withholds)
+            && (self.serves() || self.partitions.iter().all(is_useless))
+        {
+            // The server has chosen a partition that must not cast the vote, and that costs no service.
+            return Ok(());
+        }
+        // A half that waits for all cannot use the vote, so it does not win a tie.
+        let mut running = self.nodes.iter().filter(|node| node.runs());
+        let has_lost_quorum = |node: &Node| self.plan.wait_for_all && !node.votequorum.is_quorate();
+        let has_other_rule = self.plan.keep_active_partition
+            || self.plan.heuristics
+            || running.any(|node| node.votequorum.waits_for_all() || has_lost_quorum(node));
+        let tie_breaker = (!has_other_rule).then_some(self.plan.tie_breaker);
+        vote_is_settled(self.plan.algorithm, conf.nodes.len(), tie_breaker, &parts)
+    }
+
+    /// Returns whether a partition would be quorate if all its nodes cast the vote.
+    pub(crate) fn could_serve(&self, members: &[usize]) -> bool {
+        let copy = |&index: &usize| self.nodes[index].votequorum.clone();
+        let mut nodes: Vec<Votequorum> = members.iter().map(copy).collect();
+        for node in &mut nodes {
+            // A node that cannot poll counts only its own votes.
+            let _ = node.poll(node.ring(), true, self.now);
+        }
+        ring::settle(&mut nodes.iter_mut().collect::<Vec<_>>(), &mut |_| 0);
+        nodes.iter().any(Votequorum::is_quorate)
+    }
+
+    pub(crate) fn check_memory(&self) -> Checked {
+        let servers = self
+            .arbiters
+            .iter()
+            .filter_map(|arbiter| arbiter.server.as_ref()?.ours());
+        // The votes of a thousand other clusters take less than a connection.
+        let others = self.plan.faults.iter().map(|fault| match fault.kind {
+            FaultKind::Flood(clusters) => clusters / 1_000,
+            _ => 0,
+        });
+        let connections = self.nodes.len() + 1 + others.sum::<usize>();
+        for server in servers {
+            memory_is_bounded(server, connections)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the nodes outside the ring would be quorate without a vote if they started together.
+fn are_absent_quorate(votequorum: &Votequorum) -> bool {
+    let file = Conf {
+        wait_for_all: None,
+        ..votequorum.conf().clone()
+    };
+    let absent = file
+        .nodes
+        .keys()
+        .filter(|id| !votequorum.members().contains(id));
+    let mut absent: Vec<Votequorum> = absent
+        .map(|&id| started(id, &file, RingId::new(id, 1)))
+        .collect();
+    form_at_once(
+        &mut absent.iter_mut().collect::<Vec<_>>(),
+        RingId::new(1, 2),
+    );
+    absent.iter().any(Votequorum::is_quorate)
+}
