@@ -42,9 +42,8 @@ async function showHealth() {
     const reply = await client.call(ROOT, "org.freedesktop.DBus.Properties", "Get", [`${NAME}.Net`, "Health"]).catch(() => null);
     if (!reply) return;
     const [state, text, remedy] = reply[0].v;
-    // The heading says that already.
-    $("why").textContent = `${text.replace(/^No quorum\. /, "")}.`;
-    redraw($("cure"), remedy ? [remedy] : [], remedy => fix(remedy)[0]);
+    $("why").textContent = `${text}.`;
+    redraw($("cure"), remedy ? [remedy] : [], fix);
     if (health && health !== state) {
         update();
         examine();
@@ -84,17 +83,8 @@ async function showStatus() {
     $("arbiters").hidden = !rows.length;
 }
 
-/** A command up to the end of its part of the sentence. */
-const COMMAND = /\b((?:corosync-[a-z-]+ (?=-)|(?:systemctl|firewall-cmd|ufw|ip6?tables(?:-legacy)?|nft|timedatectl|chmod|chown|mv) ).+?)(?=[,.:]?(?: \(| (?:on|as|and|or|then|there|shows)\b|$)|[,.:] )/gm;
-
-/** Marks the commands in a text. */
-const withCommands = (/** @type {string} */ text) => text.split(COMMAND).map((part, i) => i % 2 ? h("code", {}, part) : part);
-
-/** Shows how to fix a problem. Indented lines at the end are for corosync.conf. */
-function fix(/** @type {string} */ remedy) {
-    const [, text, lines] = /** @type {string[]} */ (remedy.match(/^(.*?)(?:\n( {2}.*))?$/s));
-    return [h("p", { className: "fix" }, "Fix: ", ...withCommands(text)), ...lines ? [h("pre", {}, lines)] : []];
-}
+/** Shows how to fix a problem. */
+const fix = (/** @type {string} */ remedy) => h("p", { className: "fix" }, `Fix: ${remedy}`);
 
 /** Runs the doctor and lists what it found, problems first. */
 async function examine() {
@@ -108,7 +98,7 @@ async function examine() {
     const passed = findings.filter(finding => finding.severity === "ok");
     const problems = ["error", "warning"].flatMap(severity => findings.filter(finding => finding.severity === severity));
     $("findings").replaceChildren(
-        ...problems.map(({ severity, text, remedy }) => h("li", { className: severity }, text, ...remedy ? fix(remedy) : [])),
+        ...problems.map(({ severity, text, remedy }) => h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : [])),
         ...problems.length ? [] : [h("li", { className: "ok" }, "No problem found.")],
         ...passed.length ? [h("li", { className: "none" }, h("details", {}, h("summary", {}, `${passed.length} check${passed.length > 1 ? "s" : ""} passed`),
             h("ul", {}, ...passed.map(finding => h("li", {}, finding.text)))))] : []);

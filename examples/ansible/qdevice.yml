@@ -74,6 +74,6 @@
         state: started
 
     - name: Wait until all nodes have the vote
-      ansible.builtin.command: corosync-qdevice-tool --wait 60
+      ansible.builtin.command: corosync-qdevice-tool wait 60
       run_once: true
       changed_when: false

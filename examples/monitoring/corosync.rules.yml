@@ -25,14 +25,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is connected but has no vote; corosync-qdevice-tool --explain says why"
+          summary: "{{ $labels.instance }} is connected but has no vote; corosync-qdevice-tool explain says why"
       # All states that have no alert of their own.
       - alert: CorosyncQdeviceUnhealthy
         expr: corosync_qdevice_health{state!~"healthy|no-arbiter|arbiter-missing|heuristics-fail"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is in state {{ $labels.state }}; corosync-qdevice-tool --explain says why and what to do"
+          summary: "{{ $labels.instance }} is in state {{ $labels.state }}; corosync-qdevice-tool explain says why and what to do"
       - alert: CorosyncNotQuorate
         expr: corosync_qdevice_quorate == 0
         for: 30s
@@ -50,7 +50,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The heuristics of {{ $labels.instance }} fail; corosync-qdevice-tool --heuristics says which"
+          summary: "The heuristics of {{ $labels.instance }} fail; corosync-qdevice-tool heuristics says which"
       - alert: CorosyncQdeviceReconnects
         expr: increase(corosync_qdevice_reconnects_total[30m]) > 3
         labels: {severity: warning}
@@ -76,7 +76,7 @@ groups:
         annotations:
           summary: >-
             No node of cluster {{ $labels.cluster }} has the vote;
-            corosync-qnetd-tool --explain -c '{{ reReplaceAll "'" `'\''` $labels.cluster }}' says why
+            corosync-qnetd-tool explain '{{ reReplaceAll "'" `'\''` $labels.cluster }}' says why
       - alert: CorosyncQnetdClusterSplit
         expr: corosync_qnetd_client_vote{vote="nack"} == 1
         for: 1m
@@ -94,7 +94,7 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $value }} nodes have shown no certificate; corosync-qnetd-tool --security says whose"
+          summary: "{{ $value }} nodes have shown no certificate; corosync-qnetd-tool security says whose"
       - alert: CorosyncQnetdAuthFailures
         expr: increase(corosync_qnetd_auth_failures_total[15m]) > 5
         labels: {severity: warning}

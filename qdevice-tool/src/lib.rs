@@ -10,6 +10,7 @@ mod forecast;
 mod metrics;
 mod quorum;
 mod reports;
+mod status;
 mod table;
 mod take_over;
 mod wait;
@@ -42,8 +43,9 @@ pub fn commands() -> clap::Command {
 fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit {
     let (tool, daemon, format) = (context.tool, context.daemon(), context.format);
     match command {
-        Command::Status | Command::Device => reports::device(context, votequorum),
-        Command::Doctor => doctor::run(&context.socket, format, &votequorum.view()),
+        Command::Status => status::run(context, votequorum),
+        Command::Device => reports::device(context, votequorum),
+        Command::Doctor => doctor::run(&context.socket, format, votequorum.view()),
         Command::Forecast => forecast::run(tool, daemon, votequorum, format),
         Command::Explain => reports::explain(context),
         Command::History(table) => reports::history(context, table.layout()),

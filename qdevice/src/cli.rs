@@ -112,7 +112,7 @@ const EXAMPLES: &str = "\
 # Run in the foreground with debug messages
 corosync-qdevice -f -d
 # Find problems of this node and its configuration
-corosync-qdevice-tool --doctor";
+corosync-qdevice-tool doctor";
 
 #[cfg(test)]
 mod tests {

@@ -56,6 +56,7 @@ impl HealthLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use libqdevice::report::Code;
     use libqdevice::report::HealthState::{self, Healthy, NoArbiter, Waiting};
     use libqdevice::report::checks::Finding;
 
@@ -66,7 +67,7 @@ mod tests {
             let finding = if state == Healthy {
                 Finding::ok("well")
             } else {
-                Finding::error(format!("attempt {second}"), "repair")
+                Finding::error(Code::NoArbiter, format!("attempt {second}"), "repair")
             };
             let now = Time::from_millis(second * 1_000);
             log.is_news(now, &Health { state, finding }, Millis(10_000))

@@ -9,6 +9,7 @@ mod fixture;
 mod history;
 mod metrics;
 mod reports;
+mod status;
 mod table;
 mod take_over;
 mod watch;
@@ -39,9 +40,8 @@ pub fn commands() -> clap::Command {
 
 fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
     Ok(match command {
-        Command::Status { cluster } | Command::Nodes { cluster } => {
-            reports::nodes(context, cluster)?
-        }
+        Command::Status { cluster } => status::run(context, cluster.map(reports::name_of)),
+        Command::Nodes { cluster } => reports::nodes(context, cluster)?,
         Command::Doctor => doctor::run(&context.socket, context.format),
         Command::Explain { cluster } => reports::explain(context, cluster.name())?,
         Command::History { cluster, table } => {

@@ -164,7 +164,8 @@ warns_only_about_clock() {
     local report
     report=$(on server 'corosync-qnetd-tool --doctor')
     echo "$report"
-    echo "$report" | grep -q '^ok ' && ! echo "$report" | grep -v -e '^ok ' -e '^ ' -e 'The clock is not synchronised'
+    echo "$report" | grep -q '^ok ' && ! echo "$report" | grep -v -e '^ok ' -e '^ ' -e '^Summary: no errors' \
+        -e 'The clock is not synchronised' -e 'The server runs with -s on'
 }
 
 # The same over ssh, with the certificate program of each make.

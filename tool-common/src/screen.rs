@@ -1,3 +1,4 @@
+use libqdevice::report::checks::Severity;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 
@@ -18,6 +19,14 @@ pub enum Colours {
 }
 
 impl Screen {
+    /// The screen of a pipe.
+    pub const PLAIN: Self = Self {
+        width: 80,
+        height: 24,
+        colours: Colours::Off,
+        is_terminal: false,
+    };
+
     /// Returns the properties of stdout. The environment variable `COLUMNS` overrides the width of the terminal. The
     /// default width is 80.
     pub fn of_stdout() -> Self {
@@ -34,6 +43,19 @@ impl Screen {
                 std::env::var_os("TERM"),
             ),
             is_terminal,
+        }
+    }
+
+    /// Gives a text the colour of a severity.
+    pub fn tint(self, severity: Severity, text: &str) -> String {
+        let colour = match severity {
+            Severity::Ok => "32",
+            Severity::Warning => "1;33",
+            Severity::Error => "1;31",
+        };
+        match self.colours {
+            Colours::On => format!("\x1b[{colour}m{text}\x1b[0m"),
+            Colours::Off => text.to_owned(),
         }
     }
 
@@ -63,9 +85,14 @@ impl Screen {
 
 fn colour(word: &str) -> Option<&'static str> {
     match word {
-        "ACK" | "pass" | "connected" | "verified" | "quorate" | "member" => Some("32"),
-        "NACK" | "fail" | "disconnected" | "connect-failed" | "blocked" | "dead" => Some("31"),
-        "wait" | "connecting" | "plain" | "unsettled" | "nobody" => Some("33"),
+        "ACK" | "pass" | "connected" | "verified" | "quorate" | "member" | "granted" | "cast" => {
+            Some("32")
+        }
+        "NACK" | "fail" | "disconnected" | "connect-failed" | "blocked" | "dead" | "missing"
+        | "refused" | "stopped" => Some("31"),
+        "wait" | "connecting" | "plain" | "unsettled" | "nobody" | "undecided" | "withheld" => {
+            Some("33")
+        }
         _ => None,
     }
 }

@@ -42,14 +42,25 @@ pub fn table(width: u16, header: &[&str], rows: Vec<Vec<String>>) -> String {
         table.set_header(header);
     }
     // comfy-table reserves the first space for a border.
-    let lines = table.lines();
-    let lines = lines.map(|line| {
-        line.strip_prefix(' ')
-            .unwrap_or(&line)
-            .trim_end()
-            .to_owned()
-    });
-    lines.map(|line| line + "\n").collect()
+    table
+        .lines()
+        .map(|line| {
+            line.strip_prefix(' ')
+                .unwrap_or(&line)
+                .trim_end()
+                .to_owned()
+                + "\n"
+        })
+        .collect()
+}
+
+/// Like [`table`], but without rows there is no header either.
+pub fn table_unless_empty(width: u16, header: &[&str], rows: Vec<Vec<String>>) -> String {
+    if rows.is_empty() {
+        String::new()
+    } else {
+        table(width, header, rows)
+    }
 }
 
 /// Formats names and values in two columns.

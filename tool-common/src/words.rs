@@ -2,7 +2,7 @@ use libqdevice::base::shell_word;
 use libqdevice::base::{
     Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Vote, VoteReason,
 };
-use libqdevice::report::{ClusterReport, LinkFailure, Moment, Trigger, VoteChange};
+use libqdevice::report::{ClusterReport, LinkFailure, Moment, NodeReport, Trigger, VoteChange};
 use libqdevice::vote::Finding;
 use std::collections::BTreeSet;
 
@@ -15,12 +15,18 @@ pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
 }
 
 /// Returns the configured nodes of a cluster that are not connected.
+///
+/// Only the node lists with the highest `config_version` count, because older ones may still name a deleted node.
 pub fn missing(cluster: &ClusterReport) -> Vec<NodeId> {
-    let is_connected = |id| cluster.nodes.iter().any(|node| node.id == id);
-    let configured = cluster.nodes.iter().flat_map(|node| &node.configured);
-    let missing: BTreeSet<NodeId> = configured
+    let version = |node: &NodeReport| node.about.configuration_version;
+    let newest = cluster.nodes.iter().map(version).max().flatten();
+    let missing: BTreeSet<NodeId> = cluster
+        .nodes
+        .iter()
+        .filter(|node| version(node) == newest)
+        .flat_map(|node| &node.configured)
         .map(|node| node.id)
-        .filter(|id| !is_connected(*id))
+        .filter(|id| cluster.nodes.iter().all(|node| node.id != *id))
         .collect();
     missing.into_iter().collect()
 }
@@ -28,7 +34,7 @@ pub fn missing(cluster: &ClusterReport) -> Vec<NodeId> {
 /// Proposes how a cluster that had another server before gets the vote from this one.
 pub fn take_over(cluster: &ClusterReport) -> String {
     format!(
-        "Connect {} to this server, or run corosync-qnetd-tool --take-over -c {} if the other server no longer runs",
+        "Connect {} to this server, or run corosync-qnetd-tool take-over {} if the other server no longer runs",
         nodes(&cluster.names(), &missing(cluster)),
         shell_word(&cluster.name)
     )
@@ -94,9 +100,11 @@ pub const fn heuristics(heuristics: Heuristics) -> &'static str {
 
 /// Describes the event that caused a decision, such as `node 1 reported its membership`.
 pub fn trigger(names: &NodeNames, trigger: Trigger, by: Option<NodeId>) -> String {
-    match by.filter(|_| trigger != Trigger::Time) {
-        Some(by) => format!("{} {}", names.phrase(by), trigger.clause()),
-        None => trigger.clause().to_owned(),
+    match by {
+        Some(by) if trigger != Trigger::Time => {
+            format!("{} {}", names.phrase(by), trigger.clause())
+        }
+        Some(_) | None => trigger.clause().to_owned(),
     }
 }
 

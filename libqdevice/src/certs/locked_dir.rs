@@ -80,9 +80,7 @@ impl LockedDir {
         &self,
         change: impl FnOnce(&Database) -> Result<T, CertError>,
     ) -> Result<T, CertError> {
-        let files = Database::files(&self.dir).ok_or_else(|| CertError::NoDatabase {
-            dir: self.dir.clone(),
-        })?;
+        let files = Database::existing_files(&self.dir)?;
         self.roll_back()?;
         let before = self.file_states(files)?;
         let [certificates, keys] =

@@ -1,5 +1,6 @@
-//! Results of checks: output of `--doctor` of the tools and `--check` of the certificate programs.
+//! Results of checks: output of `doctor` of the tools and `--check` of the certificate programs.
 
+use super::code::Code;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
@@ -7,6 +8,8 @@ use std::fmt::Write;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub severity: Severity,
+    #[serde(default = "Code::of_earlier_release")]
+    pub code: Code,
     pub text: String,
     pub remedy: Option<String>,
 }
@@ -27,23 +30,25 @@ impl Finding {
     pub fn ok(text: impl Into<String>) -> Self {
         Self {
             severity: Severity::Ok,
+            code: Code::Passed,
             text: text.into(),
             remedy: None,
         }
     }
 
-    pub fn warning(text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn warning(code: Code, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             severity: Severity::Warning,
+            code,
             text: text.into(),
             remedy: Some(remedy.into()),
         }
     }
 
-    pub fn error(text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn error(code: Code, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             severity: Severity::Error,
-            ..Self::warning(text, remedy)
+            ..Self::warning(code, text, remedy)
         }
     }
 }

@@ -259,6 +259,24 @@ pub struct LinkFailure {
     pub at_ms: Moment,
     /// Reason, as in the log.
     pub text: String,
+    /// Cause, if it is another than a stopped server or a broken network. Older daemons do not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<FailureCause>,
+}
+
+words! {
+    /// Reason why a running server and this node do not work together.
+    pub enum FailureCause {
+        /// Another node of the cluster uses a different tie-breaker.
+        TieBreakerDiffers = "tie-breaker-differs";
+        /// Another node of the cluster uses a different algorithm.
+        AlgorithmDiffers = "algorithm-differs";
+        /// A client with this cluster name and node id is already connected.
+        DuplicateNodeId = "duplicate-node-id";
+        /// TLS could not be established.
+        Tls = "tls";
+        _ => Unknown;
+    }
 }
 
 words! {

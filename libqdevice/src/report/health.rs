@@ -81,7 +81,7 @@ pub enum NoTakeOver {
          change the arbiter without this command"
     )]
     OldArbiter { nodes: String, arbiters: String },
-    #[error("This node is not connected to {0}. corosync-qdevice-tool --doctor shows why")]
+    #[error("This node is not connected to {0}. corosync-qdevice-tool doctor shows why")]
     NotConnected(String),
     #[error(
         "This node still sees {0}, which has another cluster_name. Make it the same in corosync.conf on all nodes"

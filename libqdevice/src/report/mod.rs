@@ -5,6 +5,7 @@
 //! Times are milliseconds since 1970, UTC; durations are milliseconds. `null` means not applicable.
 
 pub mod checks;
+mod code;
 mod decision;
 mod device;
 mod forecast;
@@ -15,17 +16,20 @@ pub mod phrases;
 mod server;
 
 pub use crate::base::{Protection, Trigger};
+pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
     AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport, CommandEnd,
-    CommandResult, ConnectionState, DeviceReport, HeuristicsMode, HeuristicsReport, HeuristicsRun,
-    LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, StorageReport, VoteChange,
-    VoterReport,
+    CommandResult, ConnectionState, DeviceReport, FailureCause, HeuristicsMode, HeuristicsReport,
+    HeuristicsRun, LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, StorageReport,
+    VoteChange, VoterReport,
 };
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
 pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Health, HealthState, NoTakeOver};
-pub use judgement::{CANCEL_WAIT, check_take_over, judge};
+pub use judgement::{
+    CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
+};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,
     HeuristicsResults, NodeReport, ServerReport, VotesSent, WaitsFor,

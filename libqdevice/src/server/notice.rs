@@ -154,7 +154,7 @@ pub enum Notice {
     },
     #[error(
         "Cluster {}: another server gave it the vote before. It gets none until all nodes are connected. \
-         If the other server no longer runs: corosync-qnetd-tool --take-over -c {}",
+         If the other server no longer runs: corosync-qnetd-tool take-over {}",
         .0,
         shell_word(&.0.to_string())
     )]

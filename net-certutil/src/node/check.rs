@@ -3,17 +3,18 @@ use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
 };
 use crate::shared::env::Env;
-use crate::shared::findings::Findings;
+use crate::shared::findings::{Findings, Severity};
 use crate::shared::inventory::names;
 use chrono::{DateTime, Utc};
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{
-    CLUSTER_NICKNAME, Credential, Identity, Role, SERVER_NAME, Side, certified_names,
+    CLUSTER_NICKNAME, CertError, Credential, Identity, Role, SERVER_NAME, Side, certified_names,
     enrol_command, shell_word,
 };
 use libqdevice::client::server_names;
 use libqdevice::corosync_conf::{ConfFault, CorosyncConf};
 use libqdevice::io::corosync_conf;
+use libqdevice::report::Code;
 use libqdevice::tls::{Connector, Fix, Misdated, TlsFault};
 use std::io;
 use std::net::SocketAddr;
@@ -29,6 +30,7 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
         Ok(conf) => conf,
         Err(error) => {
             findings.warning(
+                Code::CheckFailed,
                 format!(
                     "{}: {error}; cannot check the cluster name and the connection to the server",
                     file.display()
@@ -40,6 +42,7 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
     };
     if let Some(fault) = &conf.fault {
         findings.error(
+            Code::ConfSyntax,
             format!("{}, {fault}", file.display()),
             "corosync-cfgtool -R (first correct this line on every node)",
         );
@@ -51,17 +54,30 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
             Err(error) => findings.failed(&error),
         }
     }
-    let own = match &identity.own {
-        Ok(own) => Some(own),
-        Err(error) => {
-            findings.failed(error);
-            None
+    let mut of_connections = Findings::of(Side::Node);
+    let demand = check_connection(&identity, &conf, &mut of_connections);
+    let mut of_own = Findings::of(Side::Node);
+    match (&identity.own, demand) {
+        (Ok(own), _) => check_own(own, &identity, &conf, now, &mut of_own),
+        (Err(CertError::NoCertificate { .. }), Demand::NoCertificate) => {
+            of_own.ok("This node has no certificate of its own, and no server asks for one");
         }
-    };
-    if let Some(own) = own {
-        check_own(own, &identity, &conf, now, findings);
+        (Err(error), _) => of_own.failed(error),
     }
-    check_connection(&identity, &conf, findings);
+    let worst = match demand {
+        Demand::Certificate => Severity::Error,
+        Demand::NoCertificate => Severity::Warning,
+    };
+    findings.append_at_most(of_own, worst);
+    findings.append_at_most(of_connections, Severity::Error);
+}
+
+/// What the servers demand of this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Demand {
+    /// A server asks for a certificate, or has not answered.
+    Certificate,
+    NoCertificate,
 }
 
 fn check_own(
@@ -103,6 +119,7 @@ fn check_own(
         ));
     } else {
         findings.error(
+            Code::WrongCertificate,
             format!(
                 "The certificate is for cluster \"{}\", but corosync.conf has cluster_name \"{}\": the \
                  server will reject this node",
@@ -115,18 +132,20 @@ fn check_own(
 }
 
 /// Checks the connection to each server in `corosync.conf`.
-fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Findings) {
+fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Findings) -> Demand {
     let (Some(cluster), Some(hosts)) = (&conf.cluster, &conf.host) else {
         if conf.cluster.is_some() {
             findings.warning(
+                Code::CheckFailed,
                 "corosync.conf has no quorum.device.net.host: cannot check the connection to the server",
                 "corosync-qdevice-net-certutil --check (again, once the quorum device is configured)",
             );
         }
-        return;
+        return Demand::Certificate;
     };
     match &conf.tls {
         Some(off) if ["off", "no", "0"].contains(&&*off.to_lowercase()) => findings.warning(
+            Code::TlsOff,
             "corosync.conf has tls: off: the daemon does not use these certificates, and anybody on \
              the network path can change votes",
             "corosync-cfgtool -R (first set \"tls: required\" in corosync.conf on every node)",
@@ -135,18 +154,23 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
     }
     let port = conf.port.as_deref().unwrap_or("5403");
     let Ok(port) = port.parse() else {
-        return findings.error(
+        findings.error(
+            Code::ConfValue,
             format!(
                 "corosync.conf has the invalid port \"{}\"",
                 port.escape_debug()
             ),
             "corosync-cfgtool -R (first correct the port in corosync.conf)",
         );
+        return Demand::Certificate;
     };
     let own = identity.own.as_ref().ok();
     let connector = match Connector::new(own, &identity.anchors, SERVER_NAME) {
         Ok(connector) => connector,
-        Err(error) => return findings.failed(&error),
+        Err(error) => {
+            findings.failed(&error);
+            return Demand::Certificate;
+        }
     };
     let targets = server_names(hosts).map(|host| Target {
         host: host.to_owned(),
@@ -161,11 +185,24 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         let probes: Vec<_> = probes.collect();
         probes.into_iter().map(ScopedJoinHandle::join).collect()
     });
+    let mut demand = Demand::NoCertificate;
     for (target, outcome) in targets.iter().zip(outcomes) {
+        let accepts_anybody = matches!(
+            outcome,
+            Ok(Ok(Outcome::NoTls { .. }
+                | Outcome::Accepted {
+                    needs_certificate: false,
+                    ..
+                }))
+        );
+        if !accepts_anybody {
+            demand = Demand::Certificate;
+        }
         if let Ok(outcome) = outcome {
             report(target, own, conf, outcome, findings);
         }
     }
+    demand
 }
 
 fn report(
@@ -191,14 +228,17 @@ fn report(
             misdated,
         }) => {
             if let Some(misdated) = misdated {
-                let remedy = match misdated {
-                    Misdated::Expired { .. } => "corosync-qnetd-certutil --renew (on the server)",
-                    Misdated::Early { .. } => CLOCK,
+                let (code, remedy) = match misdated {
+                    Misdated::Expired { .. } => (
+                        Code::ServerCertificateExpiry,
+                        "corosync-qnetd-certutil --renew (on the server)",
+                    ),
+                    Misdated::Early { .. } => (Code::Clock, CLOCK),
                 };
                 let text = format!(
                     "{misdated}. corosync-qdevice connects anyway, also that of the C package"
                 );
-                findings.warning(text, remedy);
+                findings.warning(code, text, remedy);
             }
             let client_result = if needs_certificate && own.is_some() {
                 "accepts this node's certificate for its cluster"
@@ -216,9 +256,9 @@ fn report(
                           COROSYNC_QNETD_OPTIONS)";
             let is_required = conf.tls.as_deref().map(str::to_lowercase);
             if is_required.as_deref() == Some("required") {
-                findings.error(text, remedy);
+                findings.error(Code::TlsOff, text, remedy);
             } else {
-                findings.warning(text, remedy);
+                findings.warning(Code::TlsOff, text, remedy);
             }
         }
         Err(error) => report_error(target, conf, error, findings),
@@ -233,25 +273,40 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
         Some(Fix::Clock) => CLOCK.to_owned(),
         None => otherwise.to_owned(),
     };
+    let code = |fault: &TlsFault, otherwise| match fault.fix() {
+        Some(Fix::Clock) => Code::Clock,
+        Some(Fix::Enrol) => Code::WrongCertificate,
+        None => otherwise,
+    };
     match error {
         probe::Error::Unresolved(why) => findings.error(
+            Code::NameUnresolved,
             format!("Cannot resolve the server name {shown}: {why}"),
             format!("getent ahosts {}", shell_word(host)),
         ),
         probe::Error::Unreachable(why) => findings.error(
+            Code::ServerUnreachable,
             format!("Cannot connect to the server {shown}: {why}"),
             "systemctl start corosync-qnetd (on the server; its firewall must allow the port)",
         ),
         probe::Error::NotQnetd(why) => findings.error(
+            Code::NotQnetd,
             format!("The program at {shown} is not corosync-qnetd: {why}"),
-            "corosync-qnetd-tool -s (on the server; it shows the port)",
+            "corosync-qnetd-tool status (on the server; it shows the port)",
+        ),
+        probe::Error::Stalled => findings.error(
+            Code::TlsStalls,
+            format!("Cannot establish TLS with {shown}: {error}"),
+            "ip link set DEVICE mtu MTU (here and on the server, with the MTU of the path; or let its routers clamp the MSS of TCP)",
         ),
         probe::Error::Handshake(fault) => findings.error(
+            code(&fault, Code::TlsFailed),
             format!("Cannot establish TLS with {shown}: {}", fault.text()),
             remedy(&fault, "corosync-qnetd-certutil --check (on the server)"),
         ),
         // The server gives no reason if the certificate is for another cluster.
         probe::Error::Refused(fault) => findings.error(
+            code(&fault, Code::WrongCertificate),
             format!("The server at {shown} rejected this node: {}", fault.text()),
             remedy(&fault, &conf.enrol_command()),
         ),

@@ -47,6 +47,8 @@ pub(crate) enum Error {
     Unreachable(String),
     /// The peer does not speak the protocol.
     NotQnetd(String),
+    /// The server has replied to the first, short message only. Certificates need large packets.
+    Stalled,
     /// The TLS handshake failed.
     Handshake(TlsFault),
     /// The server rejected this node.
@@ -59,6 +61,12 @@ impl fmt::Display for Error {
             Self::Unresolved(why) | Self::Unreachable(why) | Self::NotQnetd(why) => {
                 f.write_str(why)
             }
+            Self::Stalled => write!(
+                f,
+                "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
+                 are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
+                STEP_TIMEOUT.as_secs()
+            ),
             Self::Handshake(fault) | Self::Refused(fault) => fault.fmt(f),
         }
     }
@@ -90,15 +98,15 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
     let start = Message::StartTls(Plain { seq: Some(2) });
     queue(&mut framed, &start);
     let sent = async { framed.send_all().await.map_err(not_qnetd) };
-    with_timeout(sent, stalled).await?;
+    with_timeout(sent, || Error::Stalled).await?;
     let (transport, read) = framed.into_parts();
     let handshake = async {
         let done = connector.connect(transport, read).await;
         done.map_err(Error::Handshake)
     };
-    let (transport, misdated) = with_timeout(handshake, stalled).await?;
+    let (transport, misdated) = with_timeout(handshake, || Error::Stalled).await?;
     let mut framed = Framed::new(transport, MAX_MESSAGE_SIZE);
-    with_timeout(check_accepted(&mut framed), stalled).await?;
+    with_timeout(check_accepted(&mut framed), || Error::Stalled).await?;
     Ok(Outcome::Accepted {
         address,
         needs_certificate: reply.client_cert_required.is_some_and(|flag| flag != 0),
@@ -186,15 +194,6 @@ fn silent() -> Error {
         "no reply within {} seconds. If it is corosync-qnetd, it hangs, or packets are lost",
         STEP_TIMEOUT.as_secs()
     ))
-}
-
-/// Returns the error for a server that has replied to the first, short message only. Certificates need large packets.
-fn stalled() -> Error {
-    Error::Handshake(TlsFault::internal(format!(
-        "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
-         are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
-        STEP_TIMEOUT.as_secs()
-    )))
 }
 
 fn not_qnetd(error: LinkError) -> Error {

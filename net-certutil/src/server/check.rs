@@ -1,10 +1,10 @@
 use crate::server::ca::AUTHORITY_FILE;
 use crate::shared::check::{
-    check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
+    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
 };
 use crate::shared::env::Env;
 use crate::shared::files;
-use crate::shared::findings::{Findings, Severity};
+use crate::shared::findings::Findings;
 use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::{DateTime, Utc};
@@ -13,6 +13,7 @@ use libqdevice::certs::{
     SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, new_authority_command,
     parse_certificate, read_deny_list, shell_word,
 };
+use libqdevice::report::Code;
 use std::path::Path;
 
 /// Checks the database, the server's certificates and those that it has signed.
@@ -51,6 +52,7 @@ fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings
     });
     if !is_ours {
         findings.warning(
+            Code::CaNotPublished,
             format!(
                 "{} does not contain the authority's certificate, which new nodes need",
                 file.display()
@@ -98,6 +100,7 @@ fn check_own(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut
         ));
     } else {
         findings.warning(
+            Code::WrongCertificate,
             format!(
                 "The server's certificate is for \"{}\" and not for \"{SERVER_NAME}\": nodes reject it \
                  unless they run with -S net_nss_qnetd_cn",
@@ -120,6 +123,7 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
             });
             if let Some(fault) = list.fault(&file) {
                 findings.error(
+                    Code::RevocationList,
                     format!("Some revoked certificates may be accepted: {fault}"),
                     format!("${{EDITOR:-vi}} {}", shell_word(&file.to_string_lossy())),
                 );
@@ -142,6 +146,7 @@ fn check_clusters(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings:
         let name = entry.clusters.first().map_or("NAME", String::as_str);
         if !is_signed_here {
             findings.warning(
+                Code::WrongCertificate,
                 format!(
                     "The certificate of cluster {} was issued by another authority, before this \
                      database was created: the server rejects its nodes",
@@ -151,7 +156,7 @@ fn check_clusters(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings:
             );
         } else if let Some(text) = policy_fault(&entry.certificate) {
             let remedy = format!("{} (on one node)", enrol_command(name, "SERVER"));
-            findings.warning(text, remedy);
+            findings.warning(Code::WeakKey, text, remedy);
         } else if entry.date_warning().is_some() {
             check_cluster_dates(entry, findings);
         } else {
@@ -170,6 +175,8 @@ fn check_cluster_dates(entry: &Entry, findings: &mut Findings) {
         entry.cluster(),
         entry.date_warning().unwrap_or_default()
     );
-    let remedy = renewal(entry, Side::Server);
-    findings.add(Severity::Warning, text, remedy);
+    match renewal(entry, Side::Server) {
+        Some(remedy) => findings.warning(Code::ClusterCertificateExpiry, text, remedy),
+        None => findings.warning(Code::Clock, text, CLOCK),
+    }
 }

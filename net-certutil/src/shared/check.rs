@@ -8,6 +8,7 @@ use libqdevice::certs::{
     Access, AnchorSource, CertError, Credential, Database, Description, Identity, Phase, Role,
     Side, chain_fault, shell_word,
 };
+use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};
 use openssl::x509::X509;
 use std::path::Path;
@@ -36,6 +37,7 @@ pub(crate) fn load_identity(
     };
     if identity.anchor_source == AnchorSource::Nickname {
         findings.warning(
+            Code::CaNotPublished,
             "No authority is marked as trusted in the database; using the one named \"QNet CA\"",
             format!(
                 "certutil -M -n 'QNet CA' -t {} -d {}",
@@ -56,14 +58,19 @@ pub(crate) fn check_dates(entry: &Entry, side: Side, findings: &mut Findings) {
         return;
     };
     let text = capitalized(&format!("{} {warning}", entry.title()));
+    let expiry = match entry.role {
+        Role::Authority => Code::CaExpiry,
+        Role::Server => Code::ServerCertificateExpiry,
+        Role::Cluster => Code::ClusterCertificateExpiry,
+    };
     match renewal(entry, side) {
         Some(remedy) if entry.status == Status::ByDate(Phase::Ended) => {
-            findings.error(text, remedy);
+            findings.error(expiry, text, remedy);
         }
-        Some(remedy) => findings.warning(text, remedy),
+        Some(remedy) => findings.warning(expiry, text, remedy),
         // Nodes accept a server that is not valid yet, but the server does not accept such nodes.
-        None if side == Side::Node => findings.warning(text, CLOCK),
-        None => findings.error(text, CLOCK),
+        None if side == Side::Node => findings.warning(Code::Clock, text, CLOCK),
+        None => findings.error(Code::Clock, text, CLOCK),
     }
 }
 
@@ -81,6 +88,7 @@ pub(crate) fn check_chain(
     match chain_fault(&own.certificate, anchors, side) {
         Ok(None) => {}
         Ok(Some(why)) => findings.error(
+            Code::WrongCertificate,
             format!("The authority in this database does not confirm the certificate: {why}"),
             remedy,
         ),
@@ -99,7 +107,7 @@ pub(crate) fn check_policy(
     let mut all = authorities.chain([(&own.certificate, own_remedy)]);
     // A new CA also replaces the other certificates.
     if let Some((text, remedy)) = all.find_map(|(one, remedy)| Some((policy_fault(one)?, remedy))) {
-        findings.error(text, remedy);
+        findings.error(Code::WeakKey, text, remedy);
     }
 }
 

@@ -49,11 +49,8 @@ impl<'a> Env<'a> {
     /// Returns the directory of the database. Fails if there is no database.
     pub(crate) fn existing_database(&self, side: Side) -> Result<PathBuf, CertError> {
         let dir = self.database(side);
-        if Database::files(&dir).is_some() {
-            Ok(dir)
-        } else {
-            Err(CertError::NoDatabase { dir })
-        }
+        Database::existing_files(&dir)?;
+        Ok(dir)
     }
 
     /// Returns the directory that contains the server's database, normally `/etc/corosync/qnetd`.

@@ -2,6 +2,7 @@ use crate::shared::command_line::Format;
 use crate::shared::env::Env;
 use crate::shared::listing::{SCHEMA, side_name};
 use libqdevice::certs::{CertError, Side};
+use libqdevice::report::Code;
 use libqdevice::report::checks::{self, Finding};
 use serde::Serialize;
 
@@ -31,44 +32,47 @@ impl Findings {
     }
 
     pub(crate) fn ok(&mut self, text: impl Into<String>) {
-        self.add(Severity::Ok, text, None);
+        self.found.push(Finding::ok(text));
     }
 
-    pub(crate) fn warning(&mut self, text: impl Into<String>, remedy: impl Into<String>) {
-        self.add(Severity::Warning, text, Some(remedy.into()));
+    pub(crate) fn warning(
+        &mut self,
+        code: Code,
+        text: impl Into<String>,
+        remedy: impl Into<String>,
+    ) {
+        self.found.push(Finding::warning(code, text, remedy));
     }
 
-    pub(crate) fn error(&mut self, text: impl Into<String>, remedy: impl Into<String>) {
-        self.add(Severity::Error, text, Some(remedy.into()));
+    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<String>) {
+        self.found.push(Finding::error(code, text, remedy));
     }
 
     /// Adds an error, with the command that fixes it if there is one.
     pub(crate) fn failed(&mut self, error: &CertError) {
-        let remedy = error.remedy(self.side);
-        self.add(Severity::Error, capitalized(&error.to_string()), remedy);
+        self.found.push(Finding {
+            severity: Severity::Error,
+            code: code_of(error),
+            text: capitalized(&error.to_string()),
+            remedy: error.remedy(self.side),
+        });
     }
 
-    pub(crate) fn add(
-        &mut self,
-        severity: Severity,
-        text: impl Into<String>,
-        remedy: Option<String>,
-    ) {
-        let text = text.into();
-        self.found.push(Finding {
-            severity,
-            text,
-            remedy,
-        });
+    /// Adds the findings of other checks, but none as worse than `limit`.
+    pub(crate) fn append_at_most(&mut self, other: Self, limit: Severity) {
+        for mut finding in other.found {
+            finding.severity = finding.severity.min(limit);
+            self.found.push(finding);
+        }
     }
 
     /// Prints all results. Returns the exit status.
     pub(crate) fn show(mut self, env: &mut Env<'_>, format: Format) -> u8 {
-        let remedies = self
-            .found
-            .iter_mut()
-            .filter_map(|found| found.remedy.as_mut());
-        remedies.for_each(|remedy| *remedy = env.with_database(remedy));
+        for finding in &mut self.found {
+            if let Some(remedy) = &mut finding.remedy {
+                *remedy = env.with_database(remedy);
+            }
+        }
         let result = checks::worst(&self.found);
         match format {
             Format::Json => env.print_json(&Report {
@@ -83,6 +87,23 @@ impl Findings {
             }
         }
         result as u8
+    }
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "all other errors of a check concern the database"
+)]
+const fn code_of(error: &CertError) -> Code {
+    match error {
+        CertError::Closed { .. } => Code::NoPermission,
+        CertError::NoLibrary { .. } | CertError::Busy { .. } => Code::CheckFailed,
+        CertError::NoDatabase { .. } => Code::NoDatabase,
+        CertError::NoCertificate { .. } | CertError::NoKey { .. } | CertError::NoAnchor { .. } => {
+            Code::NoCertificate
+        }
+        CertError::DenyList { .. } => Code::RevocationList,
+        _ => Code::DatabaseUnusable,
     }
 }
 

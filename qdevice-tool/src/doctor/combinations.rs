@@ -1,31 +1,28 @@
-use super::conf::Edit;
 use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 
 /// Finds numbers of nodes with which a quorum device does more harm than good.
-pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Option<Finding> {
+pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
     let nodes = config.nodes.len();
-    let remove = |otherwise: &str| {
-        edit.remedy(&format!(
-            "{otherwise}, or remove section device from section quorum"
-        ))
-    };
     if nodes == 1 {
         return Some(Finding::warning(
+            Code::NoRedundancy,
             "The only node depends on the arbiter: if one of them fails, both stop",
-            remove("add a second node"),
+            "add a second node, or run corosync-qdevice-tool remove",
         ));
     }
     (nodes % 2 == 1 && config.strategy.algorithm() == Algorithm::FfSplit).then(|| {
         Finding::warning(
+            Code::OddNodes,
             format!(
                 "{nodes} nodes with ffsplit depend on the arbiter: while it is down, {} may fail. Without a quorum device, {} \
                  may fail at any time",
                 nodes_that_may_fail(nodes, 1),
                 nodes_that_may_fail(nodes, 0)
             ),
-            remove("add or remove a node"),
+            "run corosync-qdevice-tool remove on every node. Or add a node",
         )
     })
 }
@@ -56,7 +53,7 @@ mod tests {
         let conf = format!("{before}nodelist {{\n{nodes}}}\n");
         let cmap = cmap_of(&CorosyncConf::parse(conf.as_bytes()));
         let config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
-        check(&config, Edit::EachNode).map_or(String::new(), |found| found.text)
+        check(&config).map_or(String::new(), |found| found.text)
     }
 
     #[test]

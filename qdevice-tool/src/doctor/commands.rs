@@ -1,5 +1,6 @@
 use super::conf::Edit;
 use libqdevice::client::{ClientConfig, HeuristicsMode, HeuristicsPlan, split_command};
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{CommandEnd, HeuristicsRun};
 use std::ffi::OsStr;
@@ -7,6 +8,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use tool_common::doctor::{is_denied, no_permission};
 
 /// Checks that the heuristics commands can be executed, and that they ended in the last run.
 ///
@@ -23,8 +25,9 @@ pub(crate) fn check(
     }
     if plan.commands.is_empty() {
         return vec![Finding::warning(
+            Code::HeuristicsCommand,
             "Heuristics are on, but no command is configured",
-            edit.remedy("set quorum.device.heuristics.exec_NAME or mode: off"),
+            edit.remedy("add a command as quorum.device.heuristics.exec_NAME, or set quorum.device.heuristics.mode to off"),
         )];
     }
     let check = |(name, command): (&String, &Vec<u8>)| {
@@ -32,6 +35,9 @@ pub(crate) fn check(
         let program = words.first().map(Vec::as_slice).unwrap_or_default();
         let path = Path::new(OsStr::from_bytes(program));
         let shown = path.display();
+        if fs::metadata(path).is_err_and(|error| is_denied(&error)) {
+            return no_permission(format_args!("heuristics command {name}"));
+        }
         match fault(path, use_path) {
             None if last_run.is_some_and(|run| is_endless(name, run, plan)) => {
                 let command = String::from_utf8_lossy(command);
@@ -45,6 +51,7 @@ pub(crate) fn check(
                     )
                 };
                 Finding::warning(
+                    Code::HeuristicsSlow,
                     format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
                     edit.remedy(&match edit {
                         Edit::EachNode => format!(
@@ -60,6 +67,7 @@ pub(crate) fn check(
             }
             None => Finding::ok(format!("Heuristics command {name} is executable: {shown}")),
             Some(why) => Finding::error(
+                Code::HeuristicsCommand,
                 format!("Heuristics command {name} always fails: {shown} {why}"),
                 edit.remedy(&format!(
                     "set quorum.device.heuristics.exec_{name} to the absolute path of an executable"

@@ -1,6 +1,7 @@
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, START_DEVICE};
 use libqdevice::io::corosync_conf::TestResult;
+use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
 
 /// How an administrator changes `corosync.conf`.
@@ -23,6 +24,15 @@ impl Edit {
         }
     }
 
+    /// Returns the instruction for a change that `corosync-qdevice` reads only when it starts.
+    pub(crate) fn remedy_for_device(self, change: &str) -> String {
+        let separator = match self {
+            Self::EachNode => ". ",
+            Self::Proxmox => "\n",
+        };
+        format!("{}{separator}{RESTART_DEVICE}", self.remedy(change))
+    }
+
     /// Returns the instruction for a change that corosync reads only when it starts.
     fn remedy_with_restart(self, change: &str) -> String {
         match self {
@@ -39,8 +49,10 @@ impl Edit {
     }
 }
 
+pub(super) const RESTART_DEVICE: &str = "Then run systemctl restart corosync-qdevice on every node";
+
 /// Commands that change `corosync.conf` on Proxmox. [Proxmox VE Administration Guide, "Edit corosync.conf"]
-pub(super) const PROXMOX: &str = "\
+const PROXMOX: &str = "\
 \x20 cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new
   nano /etc/pve/corosync.conf.new   # also add 1 to config_version
   mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
@@ -63,7 +75,17 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
         (None, TestResult::Rejected(reason)) => reason,
         (None, TestResult::Accepted | TestResult::Unknown(_)) => return None,
     };
+    // [C: exec/totemconfig.c, `find_local_node`]
+    if reason.contains("No valid name found for local host") {
+        return Some(Finding::error(
+            Code::NotANode,
+            "The node list in corosync.conf has neither the host name nor an address of this machine",
+            "if this node was removed from the cluster, run systemctl disable --now corosync-qdevice corosync. Otherwise give \
+             it back the host name or the address that it has in the node list",
+        ));
+    }
     Some(Finding::error(
+        Code::ConfSyntax,
         format!("corosync does not start with corosync.conf: {reason}"),
         edit.remedy("correct this line"),
     ))
@@ -79,6 +101,7 @@ pub(crate) fn check_conflicts(conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
             } else {
                 Severity::Error
             },
+            code: Code::ConfConflict,
             text: format!("corosync.conf, {conflict}"),
             remedy: Some(if conflict.remedy.needs_restart() {
                 edit.remedy_with_restart(&conflict.remedy.to_string())

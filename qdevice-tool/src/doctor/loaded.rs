@@ -5,6 +5,7 @@
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
 };
+use libqdevice::report::Code;
 use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
 
@@ -40,6 +41,7 @@ fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Findin
     keys.retain(|key| !conf.is_set(key));
     (!keys.is_empty()).then(|| {
         Finding::error(
+            Code::RestartCorosync,
             format!(
                 "corosync still runs with {} and ignores the quorum device. If only some nodes restart, both halves of the \
                  cluster can be quorate",
@@ -63,7 +65,7 @@ fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding>
         }
         (true, true) | (false, false) => return None,
     };
-    Some(Finding::warning(text, restart()))
+    Some(Finding::warning(Code::RestartCorosync, text, restart()))
 }
 
 fn restart() -> String {
@@ -78,8 +80,9 @@ fn check_votes(
     let votes = conf.votes();
     if view.device_votes == 0 && votes.device_votes() != 0 {
         return Some(Finding::error(
+            Code::ConfNotLoaded,
             "corosync has not loaded section quorum.device of corosync.conf",
-            "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync there",
+            "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync corosync-qdevice there",
         ));
     }
     let mut differences = Vec::new();
@@ -103,6 +106,7 @@ fn check_votes(
     }
     (!differences.is_empty()).then(|| {
         Finding::error(
+            Code::ConfNotLoaded,
             format!(
                 "corosync runs with other votes than corosync.conf gives: {}",
                 differences.join(", ")

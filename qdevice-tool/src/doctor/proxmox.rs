@@ -2,6 +2,7 @@ use super::conf::Edit;
 use libqdevice::base::shell_word;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use std::path::Path;
 
@@ -13,6 +14,7 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
         .collect();
     (!lines.is_empty()).then(|| {
         Finding::warning(
+            Code::ProxmoxSyntax,
             format!(
                 "Proxmox VE cannot read corosync.conf, which it needs to add a node, to remove the device and for its \
                  firewall: {}",
@@ -35,6 +37,7 @@ pub(super) fn check_hooks(directory: &Path) -> Option<Finding> {
     (!found.is_empty()).then(|| {
         let lasting = word(&lasting);
         Finding::warning(
+            Code::ProxmoxHooks,
             format!(
                 "pvecm qdevice remove would delete the hooks in {}",
                 directory.display()
@@ -64,7 +67,9 @@ mod tests {
         let old = root.join("qdevice/hooks.d");
         fs::create_dir_all(&old).unwrap();
         test_support::script::install(&old.join("mail"), 0o755, "#!/bin/sh\n");
-        apply(check_hooks(&old).unwrap().remedy.as_deref());
+        let finding = check_hooks(&old).unwrap();
+        assert_eq!(finding.code, Code::ProxmoxHooks);
+        apply(finding.remedy.as_deref());
         let again = check_hooks(&old);
         fs::remove_dir_all(root.join("qdevice")).unwrap();
         let left = hooks::installed(&old).hooks;

@@ -1,71 +1,68 @@
 use super::conf::Edit;
-use libqdevice::base::{NodeId, NodeNames, NodeState};
+use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{CANCEL_WAIT, QuorumView};
+use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
 use tool_common::words;
 
-/// Finds a missing quorum or missing nodes if the daemon is stopped, or is the C program.
+/// Finds a missing quorum or missing nodes from votequorum alone. `absent` are the configured nodes outside this partition.
 pub(crate) fn without_report(
     names: &NodeNames,
     view: &QuorumView,
-    is_stopped: bool,
+    absent: &[NodeId],
 ) -> Option<Finding> {
-    let missing = view
-        .nodes
-        .iter()
-        .filter(|node| node.state != NodeState::Member);
-    let missing: Vec<NodeId> = missing.map(|node| node.id).collect();
-    let others = words::nodes(names, &missing);
-    let start = "start the missing nodes, or repair their network";
-    if view.quorate {
-        let text = format!(
-            "{} {} down or cut off",
-            words::sentence(&others),
-            words::verb(&missing, "is", "are")
-        );
-        return (!missing.is_empty()).then(|| Finding::warning(text, start));
-    }
-    let (why, remedy) = if is_stopped {
-        (
-            ", and corosync-qdevice does not run",
-            "run systemctl start corosync-qdevice".to_owned(),
-        )
-    } else if view.waits_for_all() {
-        (
-            ", but waits for all nodes (wait_for_all)",
+    let nodes = words::nodes(names, absent);
+    let down = format!(
+        "{nodes} {} down or cut off",
+        words::verb(absent, "is", "are")
+    );
+    let start = format!(
+        "start {nodes}, or repair {} network",
+        words::verb(absent, "its", "their")
+    );
+    let (cause, remedy) = match (view.quorate, absent) {
+        (true, []) => return None,
+        (true, _) => {
+            return Some(Finding::warning(
+                Code::NodeMissing,
+                words::sentence(&down),
+                start,
+            ));
+        }
+        (false, []) => (
+            "votequorum expects more votes than all nodes have".to_owned(),
+            "run corosync-qdevice-tool quorum, and compare its votes with corosync.conf".to_owned(),
+        ),
+        (false, _) if view.waits_for_all() => (
+            format!("it waits for all nodes (wait_for_all), and {down}"),
             format!("{start}. {CANCEL_WAIT}"),
-        )
-    } else {
-        ("", start.to_owned())
+        ),
+        (false, _) => (down, start),
     };
+    Some(no_quorum(Code::NoQuorum, view, &cause, remedy))
+}
+
+/// Describes a partition without quorum.
+pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: String) -> Finding {
     let (has, needs) = (view.total_votes, view.quorum);
-    Some(Finding::error(
-        format!("No quorum. This partition has {has} of {needs} necessary votes{why}"),
-        remedy,
-    ))
+    let text =
+        format!("No quorum. This partition has {has} of {needs} necessary votes, and {cause}");
+    Finding::error(code, text, remedy)
 }
 
 /// Finds problems of votequorum that do not go away by themselves.
-pub(crate) fn check_state(view: &Result<QuorumView, String>, edit: Edit) -> Vec<Finding> {
-    let view = match view {
-        Ok(view) => view,
-        Err(why) => {
-            return vec![Finding::error(
-                format!("corosync does not answer: {why}"),
-                "start it with systemctl start corosync, and run this command as root",
-            )];
-        }
-    };
+pub(crate) fn check_state(view: &QuorumView, edit: Edit) -> Vec<Finding> {
     let has = |flag: &str| view.flags.iter().any(|found| found == flag);
     let mut findings = Vec::new();
     if has("two-node") {
         findings.push(Finding::error(
+            Code::ConfConflict,
             "votequorum runs with two_node and ignores the quorum device: both nodes are quorate after a split",
-            format!("{}\nThen run systemctl restart corosync-qdevice on every node", edit.remedy("remove two_node")),
+            edit.remedy_for_device("remove quorum.two_node"),
         ));
     }
     if view.expected_votes >= MAX_EXPECTED {
         findings.push(Finding::error(
+            Code::ConfConflict,
             format!(
                 "{} votes are expected: from {MAX_EXPECTED} on, corosync counts every partition as quorate",
                 view.expected_votes
@@ -83,6 +80,7 @@ const MAX_EXPECTED: u32 = 510;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use libqdevice::base::NodeState;
     use libqdevice::report::{Heading, Moment, VoterReport};
 
     /// Returns the state of a node that is alone and has no quorum.
@@ -112,7 +110,7 @@ mod tests {
     fn texts(change: impl FnOnce(&mut QuorumView)) -> Vec<String> {
         let mut view = alone();
         change(&mut view);
-        check_state(&Ok(view), Edit::EachNode)
+        check_state(&view, Edit::EachNode)
             .into_iter()
             .map(|finding| finding.text)
             .collect()
@@ -135,16 +133,15 @@ mod tests {
 
     #[test]
     fn explains_missing_quorum_without_daemon() {
-        let explain = |view, is_stopped| {
-            let found = without_report(&NodeNames::default(), &view, is_stopped).unwrap();
-            found.text + ": " + &found.remedy.unwrap()
+        let explain = |view: &QuorumView| {
+            let found = without_report(&NodeNames::default(), view, &[NodeId(2)]);
+            found.unwrap().text
         };
-        let stopped = "1 of 2 necessary votes, and corosync-qdevice does not run: run systemctl start corosync-qdevice";
-        assert!(explain(alone(), true).ends_with(stopped));
         let mut view = alone();
+        assert!(explain(&view).ends_with("1 of 2 necessary votes, and node 2 is down or cut off"));
         view.total_votes = 2;
-        assert!(explain(view.clone(), false).contains("waits for all nodes"));
+        assert!(explain(&view).contains("waits for all nodes"));
         view.quorate = true;
-        assert!(explain(view, false).starts_with("Node 2 is down or cut off"));
+        assert_eq!(explain(&view), "Node 2 is down or cut off");
     }
 }

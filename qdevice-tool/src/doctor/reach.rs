@@ -1,12 +1,14 @@
 use super::conf::Edit;
-use libqdevice::base::{Millis, TlsSupport};
+use libqdevice::base::{Millis, TlsSupport, shell_word};
 use libqdevice::client::{AddressFamily, ClientConfig, CmapSnapshot};
 use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
-use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::Code;
+use libqdevice::report::checks::{Finding, Severity, worst};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
@@ -24,22 +26,19 @@ pub(crate) fn network(
     edit: Edit,
 ) -> Vec<Finding> {
     thread::scope(|scope| {
-        let certificates = scope.spawn(|| certificates(config, certificate_program, database));
+        let certificates =
+            scope.spawn(|| certificates(config, certificate_program, database, edit));
         let servers = config.each_server();
         let names = servers.iter().map(|server| server.host.clone());
         let addresses = resolve(names.chain(node_names(config, cmap)).collect());
         let mut findings = at_once(&servers, |one| server(one, &addresses, edit));
-        let is_lost = |finding: &Finding| finding.severity == Severity::Error;
-        let mut certificates = certificates.join().unwrap_or_default();
-        if findings.iter().any(is_lost) {
+        let mut certificates = certificates
+            .join()
+            .unwrap_or_else(|panic| resume_unwind(panic));
+        if worst(&findings) == Severity::Error {
             // The certificate program has found the same.
-            certificates
-                .retain(|finding| !finding.text.starts_with("Cannot connect to the server"));
-        }
-        for finding in &mut certificates {
-            if finding.text.contains("TLS stalls") {
-                finding.remedy = Some(STALL_REMEDY.to_owned());
-            }
+            let same = [Code::NameUnresolved, Code::ServerUnreachable];
+            certificates.retain(|finding| !same.contains(&finding.code));
         }
         findings.extend(hosts(config, cmap, &addresses));
         findings.extend(certificates);
@@ -51,10 +50,14 @@ pub(crate) fn network(
 fn at_once<T: Sync, R: Send>(items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let run = &run;
     thread::scope(|scope| {
-        let threads = items.iter().map(|item| scope.spawn(move || run(item)));
-        let threads: Vec<_> = threads.collect();
-        let results = threads.into_iter();
-        results.filter_map(|thread| thread.join().ok()).collect()
+        let threads: Vec<_> = items
+            .iter()
+            .map(|item| scope.spawn(move || run(item)))
+            .collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect()
     })
 }
 
@@ -69,8 +72,9 @@ fn resolve(names: BTreeSet<String>) -> Addresses {
         let sender = sender.clone();
         // Not a scoped thread: a look-up cannot be cancelled.
         thread::spawn(move || {
-            let found = (name.as_str(), 0).to_socket_addrs();
-            let found = found.map(|found| found.map(|address| address.ip()).collect());
+            let found = (name.as_str(), 0)
+                .to_socket_addrs()
+                .map(|found| found.map(|address| address.ip()).collect());
             // After a timeout nobody receives it.
             let _ = sender.send((name, found));
         });
@@ -99,6 +103,7 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
     let addresses: Vec<SocketAddr> = match addresses.get(&config.host) {
         None => {
             return Finding::error(
+                Code::NameUnresolved,
                 format!(
                     "Cannot resolve the server name {shown}: no reply within {} s",
                     RESOLVE_TIMEOUT.0 / 1000
@@ -114,16 +119,25 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
         }
         Some(Err(error)) => {
             return Finding::error(
+                Code::NameUnresolved,
                 format!("Cannot resolve the server name {shown}: {}", Plain(error)),
-                "correct quorum.device.net.host or the DNS settings of this node; an entry in /etc/hosts also \
-                 works when the network fails",
+                "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, run \
+                 corosync-qdevice-tool arbiters set HOST on every node",
             );
         }
     };
     if addresses.is_empty() {
         return Finding::error(
+            Code::NameUnresolved,
             format!("The server {shown} has no address of the family set by force_ip_version"),
-            edit.remedy("remove quorum.device.net.force_ip_version"),
+            edit.remedy_for_device("remove quorum.device.net.force_ip_version"),
+        );
+    }
+    if !addresses.iter().any(has_route) {
+        return Finding::error(
+            Code::NoRoute,
+            format!("This node has no route to the server {shown}"),
+            "repair the network of this node: ip address shows its links, and ip route its routes",
         );
     }
     let mut reasons = Vec::new();
@@ -139,10 +153,21 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
         }
     }
     Finding::error(
+        Code::ServerUnreachable,
         format!("Cannot connect to the server: {}", reasons.join("; ")),
         "on the server, run systemctl start corosync-qnetd, and open the port in its firewall (corosync-qnetd-tool \
-         --doctor shows how)",
+         doctor shows how)",
     )
+}
+
+/// Asks the kernel for a route. Connecting a UDP socket sends no packet.
+fn has_route(address: &SocketAddr) -> bool {
+    let any: IpAddr = match address {
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let connected = UdpSocket::bind((any, 0)).and_then(|socket| socket.connect(address));
+    !connected.is_err_and(|error| error.kind() == io::ErrorKind::NetworkUnreachable)
 }
 
 /// Returns the names and addresses of the cluster's nodes.
@@ -169,8 +194,9 @@ fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> V
         let shown = server.host.escape_debug();
         if own.iter().any(|address| nodes.contains(&address)) {
             findings.push(Finding::warning(
+                Code::SharedMachine,
                 format!("The server {shown} is a node of this cluster: if it fails, two votes are lost at once"),
-                "run the server on another machine",
+                format!("set up an arbiter on another machine. {MOVE}"),
             ));
         }
         let is_same = |other: &&ClientConfig| {
@@ -180,10 +206,11 @@ fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> V
         if let Some(other) = servers[..index].iter().find(is_same) {
             let other = other.host.escape_debug();
             findings.push(Finding::warning(
+                Code::SharedMachine,
                 format!(
                     "The servers {other} and {shown} are the same machine, so they fail together"
                 ),
-                "run each server on a machine of its own",
+                format!("set up each arbiter on a machine of its own. {MOVE}"),
             ));
         }
     }
@@ -191,19 +218,58 @@ fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> V
 }
 
 /// Checks the certificates of this node. Returns a warning if TLS is off.
-fn certificates(config: &ClientConfig, program: &Path, database: &str) -> Vec<Finding> {
+fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edit) -> Vec<Finding> {
+    let cluster = config.cluster_name.to_text().0;
     if config.tls == TlsSupport::Unsupported {
         return vec![Finding::warning(
+            Code::TlsOff,
             "corosync.conf says tls: off: anybody on the network path can change votes",
-            "run corosync-qdevice-net-certutil -Q --replace -n CLUSTER SERVER NODE..., then set tls: required in corosync.conf",
+            format!(
+                "{}. Then {}",
+                enrol(&cluster, "on every node"),
+                edit.remedy_for_device("set quorum.device.net.tls to required")
+            ),
         )];
     }
-    check_certificates(program, database)
+    let mut findings = check_certificates(program, database);
+    for finding in &mut findings {
+        if let Some(remedy) = remedy_with_tools(finding.code, &cluster) {
+            finding.remedy = Some(remedy);
+        }
+    }
+    findings
 }
 
-/// Fix for a TLS handshake that times out. The certificate program proposes only to check certificates.
-const STALL_REMEDY: &str = "lower the MTU on this node and on the server to that of the path, or let the routers \
-     between them clamp the MSS of TCP";
+/// Returns the fix for a finding of the certificate program, where the tools have commands for it.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "all other findings keep their fix"
+)]
+fn remedy_with_tools(code: Code, cluster: &str) -> Option<String> {
+    Some(match code {
+        Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => enrol(cluster, "on this node"),
+        Code::ClusterCertificateExpiry => format!(
+            "run corosync-qnetd-tool certs renew {} on the server, and the command that it prints on every node",
+            shell_word(cluster)
+        ),
+        Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server".to_owned(),
+        Code::TlsFailed | Code::TlsOff | Code::NotQnetd => "run corosync-qnetd-tool doctor on the server".to_owned(),
+        Code::TlsStalls => "lower the MTU on this node and on the server to that of the path, or let the routers between \
+             them clamp the MSS of TCP"
+            .to_owned(),
+        _ => return None,
+    })
+}
+
+/// Returns the instruction that gives nodes a certificate. `place` says which, such as `on every node`.
+fn enrol(cluster: &str, place: &str) -> String {
+    format!(
+        "run corosync-qnetd-tool token {} --add on the server, and the command that it prints {place}",
+        shell_word(cluster)
+    )
+}
+
+const MOVE: &str = "Then run corosync-qdevice-tool arbiters set HOST... on every node";
 
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

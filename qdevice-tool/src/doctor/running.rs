@@ -1,72 +1,14 @@
-//! Checks the running daemon: its health and its settings.
+//! Compares the running daemon with corosync.conf.
 
+use super::conf::RESTART_DEVICE;
 use libqdevice::client::ClientConfig;
-use libqdevice::io::os_error::Plain;
-use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
+use libqdevice::report::{Code, DeviceReport};
 use std::collections::BTreeSet;
-use tool_common::answer::{Failed, Source};
 use tool_common::words;
 
-/// Reads the status of the daemon.
-pub(crate) fn status(source: Source<'_>) -> Result<DeviceReport, Failed> {
-    source.read(&QdeviceJson::Status.line())
-}
-
-/// Returns the problem of the node, unless later checks may find a more exact cause while the services still run.
-pub(crate) fn urgent(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Option<Finding> {
-    let health = judge(report, votequorum);
-    let is_link = [HealthState::NoArbiter, HealthState::ArbiterMissing].contains(&health.state);
-    let can_wait = health.is_ok() || is_link && report.quorate;
-    (!can_wait).then_some(health.finding)
-}
-
-/// Checks that the daemon runs with the settings in corosync.conf. Adds its health if that was not [`urgent`].
-///
-/// `is_explained` says whether an error was found that prevents the connection.
-pub(crate) fn check(
-    status: &Result<DeviceReport, Failed>,
-    config: &ClientConfig,
-    is_explained: bool,
-) -> Vec<Finding> {
-    let report = match status {
-        Ok(report) => report,
-        Err(Failed::Connect(error)) => {
-            return vec![Finding::error(
-                format!("Cannot connect to corosync-qdevice: {}", Plain(error)),
-                "start it with systemctl start corosync-qdevice, and run this command as root",
-            )];
-        }
-        Err(Failed::NoJson) => {
-            return vec![Finding::ok(
-                "corosync-qdevice is running. It is the C program: see corosync-qdevice-tool -s for its state",
-            )];
-        }
-        Err(error) => {
-            return vec![Finding::warning(
-                format!("Cannot read the status of corosync-qdevice: {error}"),
-                "run corosync-qdevice-tool -s",
-            )];
-        }
-    };
-    let old = old_settings(report, config);
-    let health = judge(report, None);
-    let agreed = report.agreement.as_ref().filter(|_| health.is_ok());
-    let agreed = agreed.map(|one| {
-        Finding::ok(format!(
-            "All nodes count the vote of {}",
-            one.servers.join(", ")
-        ))
-    });
-    let is_new =
-        urgent(report, None).is_none() && (health.is_ok() || !is_explained && old.is_none());
-    let health = is_new.then_some(health.finding);
-    old.into_iter().chain(health).chain(agreed).collect()
-}
-
 /// Finds settings in corosync.conf that the daemon reads only when it starts.
-fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
+pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
     let server = &report.server;
     let servers = config.each_server();
     let wanted: BTreeSet<&str> = servers.iter().map(|server| &*server.host).collect();
@@ -95,9 +37,20 @@ fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding>
             words::tie_breaker(&config.names, server.tie_breaker),
             words::tie_breaker(&config.names, config.tie_breaker),
         ),
+        (
+            "timeout",
+            report.timeout_ms.to_string(),
+            config.timeout.0.to_string(),
+        ),
+        (
+            "sync_timeout",
+            report.sync_timeout_ms.to_string(),
+            config.sync_timeout.0.to_string(),
+        ),
     ];
-    let differing = values.iter().filter(|(_, used, wanted)| used != wanted);
-    let differing: Vec<String> = differing
+    let differing: Vec<String> = values
+        .iter()
+        .filter(|(_, used, wanted)| used != wanted)
         .map(|(key, used, wanted)| {
             format!(
                 "{key} {} instead of {}",
@@ -108,11 +61,12 @@ fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding>
         .collect();
     (!differing.is_empty()).then(|| {
         Finding::error(
+            Code::RestartDaemon,
             format!(
                 "corosync-qdevice still uses old settings: {}",
                 differing.join(", ")
             ),
-            "run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
+            format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
         )
     })
 }
@@ -122,49 +76,28 @@ mod tests {
     use super::*;
     use crate::doctor::cmap_of;
     use crate::fixture;
-    use libqdevice::base::NodeId;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
-    use libqdevice::report::ConnectionState;
-
-    /// Returns the findings about the daemon of the fixture, for a server in corosync.conf.
-    fn findings(host: &str, is_connected: bool, is_explained: bool) -> Vec<String> {
-        let conf = include_str!("example.conf")
-            .replace("127.0.0.1\n   algorithm", &format!("{host}\n   algorithm"));
-        let conf = conf.replace("tls: off", "tls: required\n   tie_breaker: 1");
-        let cmap = cmap_of(&CorosyncConf::parse(conf.as_bytes()));
-        let mut config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
-        config.host = host.to_owned();
-        let mut status = fixture::device();
-        status.membership.push(NodeId(2));
-        if !is_connected {
-            status.link.state = ConnectionState::ConnectFailed;
-        }
-        let found = check(&Ok(status), &config, is_explained);
-        found.into_iter().map(|finding| finding.text).collect()
-    }
 
     #[test]
     fn finds_settings_that_need_restart() {
-        let used = "qnetd.example.org";
-        let [connected] = &findings(used, true, false)[..] else {
-            panic!("one finding");
-        };
-        assert!(
-            connected.starts_with("This node has the vote of"),
-            "{connected}"
-        );
+        let conf =
+            include_str!("example.conf").replace("tls: off", "tls: required\n tie_breaker: 1");
+        let cmap = cmap_of(&CorosyncConf::parse(conf.as_bytes()));
+        let mut config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
+        let found =
+            |config: &ClientConfig| old_settings(&fixture::device(), config).map(|it| it.text);
         assert_eq!(
-            findings("new.example.org", true, false)[0],
-            "corosync-qdevice still uses old settings: host qnetd.example.org instead of new.example.org"
+            found(&config).unwrap(),
+            "corosync-qdevice still uses old settings: host qnetd.example.org instead of 127.0.0.1"
         );
-    }
-
-    #[test]
-    fn lost_connection_has_one_finding() {
-        let used = "qnetd.example.org";
-        assert!(findings(used, false, false)[0].starts_with("This node is not connected"));
-        assert_eq!(findings(used, false, true), [""; 0]);
-        assert_eq!(findings("new.example.org", false, false).len(), 1);
+        config.host = "qnetd.example.org".to_owned();
+        assert_eq!(found(&config), None);
+        config.sync_timeout.0 = 20_000;
+        assert!(
+            found(&config)
+                .unwrap()
+                .ends_with("sync_timeout 30000 instead of 20000")
+        );
     }
 }

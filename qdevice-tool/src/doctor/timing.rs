@@ -1,6 +1,8 @@
 use super::conf::Edit;
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::{ClientConfig, HeuristicsMode};
+use libqdevice::corosync_conf::RESTART_CLUSTER;
+use libqdevice::report::Code;
 use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
 use std::path::Path;
@@ -55,11 +57,12 @@ pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
         .filter(|rule| rule.0)
         .map(|(_, key, value, relation, other, harm)| {
             Finding::warning(
+                Code::Timeouts,
                 format!(
                     "{key} ({} ms) is {relation} ({} ms): {harm}",
                     value.0, other.0
                 ),
-                edit.remedy(&format!("remove or correct {key}")),
+                edit.remedy_for_device(&format!("correct or remove {key}")),
             )
         })
         .collect();
@@ -84,13 +87,14 @@ pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> 
     }
     let nodes = words::nodes(&status.names(), &status.other_programs);
     Some(Finding::warning(
+        Code::Timeouts,
         format!(
             "Another version of corosync-qdevice runs on {nodes}. If that is the C program and its node dies, the server waits \
              up to {server} ms, but corosync only {corosync} ms: the other nodes may lose quorum"
         ),
         format!(
             "install this version there. Or {}",
-            edit.remedy(&format!(
+            edit.remedy_for_device(&format!(
                 "set quorum.device.sync_timeout to {}",
                 status.timeout_ms * 2
             ))
@@ -114,12 +118,13 @@ pub(crate) fn check_watchdog(text: &str, file: &Path, sync_timeout: Millis) -> F
             Ok(seconds) => seconds,
             Err(_) => {
                 return Finding::error(
+                    Code::Watchdog,
                     format!(
                         "{}: SBD_WATCHDOG_TIMEOUT is \"{}\"",
                         file.display(),
                         text.escape_debug()
                     ),
-                    "set it to a number of seconds on every node",
+                    format!("set it to a number of seconds on every node, then {RESTART_CLUSTER}"),
                 );
             }
         },
@@ -131,12 +136,14 @@ pub(crate) fn check_watchdog(text: &str, file: &Path, sync_timeout: Millis) -> F
         ));
     }
     Finding::warning(
+        Code::Watchdog,
         format!(
             "The SBD watchdog timeout ({seconds} s) is not longer than quorum.device.sync_timeout ({sync} ms): \
              a node may be reset while it waits for the quorum device"
         ),
         format!(
-            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node. Or \
+            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node, then \
+             {RESTART_CLUSTER}. Or \
              reduce sync_timeout in corosync.conf, and timeout to half of it; shorter network stalls then cost the vote",
             sync.div_ceil(1000) + MARGIN,
             file.display()

@@ -179,7 +179,7 @@ pub enum RegisterFault {
 const fn conflict(error: CsError) -> &'static str {
     if error.is_access() {
         ". corosync.conf has a setting that excludes a quorum device, such as two_node. After a split, both halves of the \
-         cluster may be quorate. Fix: run corosync-qdevice-tool --doctor"
+         cluster may be quorate. Fix: run corosync-qdevice-tool doctor"
     } else {
         ""
     }

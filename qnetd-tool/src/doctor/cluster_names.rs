@@ -1,6 +1,6 @@
 use libqdevice::base::{NodeId, NodeName, RingId};
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{ClusterReport, NodeReport};
+use libqdevice::report::{ClusterReport, Code, NodeReport, RENAME_CLUSTER};
 use std::collections::BTreeMap;
 use tool_common::words;
 
@@ -22,6 +22,7 @@ fn shared_name(cluster: &ClusterReport) -> Option<Finding> {
     let names = cluster.names();
     let (one, other) = pairs.find(|(one, other)| !knows(one, other) && !knows(other, one))?;
     Some(Finding::error(
+        Code::NameShared,
         format!(
             "Two clusters have the name \"{}\": nodes {} ({}) and {} ({}) are not configured in the same cluster",
             cluster.name.escape_debug(),
@@ -30,7 +31,7 @@ fn shared_name(cluster: &ClusterReport) -> Option<Finding> {
             names.label(other.id),
             ip(other)
         ),
-        RENAME,
+        RENAME_CLUSTER,
     ))
 }
 
@@ -59,6 +60,7 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
         let (other, of) = members.iter().find(is_other)?;
         let names = cluster.names();
         Some(Finding::error(
+            Code::OtherName,
             format!(
                 "Clusters \"{}\" and \"{}\" seem to be one cluster with two names: {} uses the first, {} the second. After a \
                  split, both halves could serve",
@@ -67,7 +69,7 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
                 names.label(node.id),
                 names.label(of.id)
             ),
-            "set the same cluster_name in corosync.conf on all its nodes, then restart corosync where it was different",
+            "make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice",
         ))
     });
     several.collect()
@@ -81,8 +83,6 @@ pub(super) fn ip(node: &NodeReport) -> &str {
     let address = words::address(&node.address);
     address.rsplit_once(':').map_or(address, |(ip, _)| ip)
 }
-
-pub(super) const RENAME: &str = "if these are two clusters, stop one of them on all its nodes, set another cluster_name in its corosync.conf, and enrol it again";
 
 #[cfg(test)]
 mod tests {

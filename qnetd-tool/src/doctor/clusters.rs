@@ -1,7 +1,10 @@
-use super::cluster_names::{self, RENAME, ip};
+use super::cluster_names::{self, ip};
+use super::daemon::with_options;
 use libqdevice::base::NodeId;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::{ClusterReport, Failure, Moment, ServerReport};
+use libqdevice::report::checks::{Finding, Severity, worst};
+use libqdevice::report::{
+    ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport, same_on_all_nodes,
+};
 use std::collections::BTreeMap;
 use tool_common::words;
 
@@ -19,13 +22,36 @@ pub(crate) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
         .saturating_sub(server.started_at_ms.0);
     findings.extend(cluster_names::check(clusters));
     for cluster in clusters {
-        findings.extend(split(cluster));
-        findings.extend(earlier_server(cluster).or_else(|| missing_nodes(cluster)));
+        findings.extend(problems(cluster));
         findings.extend(reconnects(cluster, uptime));
     }
     let failures = server.failures.iter();
     let current = failures.filter(|failure| is_current(failure, server.heading.at_ms, clusters));
     findings.extend(current.map(rejected));
+    findings
+}
+
+/// Finds what keeps a cluster from its quorum, or from surviving the next failure.
+pub(crate) fn problems(cluster: &ClusterReport) -> Vec<Finding> {
+    let absent = earlier_server(cluster).or_else(|| missing_nodes(cluster));
+    let mut findings: Vec<Finding> = split(cluster).into_iter().chain(absent).collect();
+    let name = cluster.name.escape_debug();
+    let is_blocked = cluster.nodes.iter().all(|node| node.quorate == Some(false));
+    if is_blocked && worst(&findings) != Severity::Error {
+        let blocked = Finding::error(
+            Code::NoQuorum,
+            format!("No connected node of cluster \"{name}\" has quorum"),
+            "run corosync-qdevice-tool doctor on one of its nodes",
+        );
+        findings.insert(0, blocked);
+    }
+    if matches!(&cluster.nodes[..], [only] if only.configured.len() == 1) {
+        findings.push(Finding::warning(
+            Code::NoRedundancy,
+            format!("Cluster \"{name}\" has only one node, so it survives no failure"),
+            "add a second node",
+        ));
+    }
     findings
 }
 
@@ -49,6 +75,7 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
     let voters = cluster.nodes.iter().filter(|node| node.may_cast);
     let voters: Vec<NodeId> = voters.map(|node| node.id).collect();
     Some(Finding::error(
+        Code::Split,
         format!(
             "Cluster \"{}\" is split into {}: {} {} the vote",
             cluster.name.escape_debug(),
@@ -79,15 +106,16 @@ fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
         None
     } else if seen.any(|node| missing.contains(node)) {
         Some(Finding::error(
+            Code::NodeApart,
             format!(
                 "{text}, but other nodes see {}: corosync-qdevice does not run there, or names another cluster or server",
                 words::verb(&missing, "it", "them")
             ),
-            format!("run corosync-qdevice-tool --doctor on {nodes}"),
+            format!("run corosync-qdevice-tool doctor on {nodes}"),
         ))
     } else {
-        let remedy = format!("start {nodes}, or run corosync-qdevice-tool --doctor there");
-        Some(Finding::warning(text, remedy))
+        let remedy = format!("start {nodes}, or run corosync-qdevice-tool doctor there");
+        Some(Finding::warning(Code::NodeMissing, text, remedy))
     }
 }
 
@@ -95,6 +123,7 @@ fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
 fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
     cluster.awaits_nodes.then(|| {
         Finding::error(
+            Code::EarlierServer,
             format!(
                 "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
                 cluster.name.escape_debug()
@@ -106,24 +135,25 @@ fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
 
 /// Finds a cluster whose nodes keep losing the connection.
 fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
-    let ends = cluster.counts.disconnects.iter();
-    let ends: Vec<_> = ends.filter(|(reason, _)| *reason != "asked").collect();
-    let total: u64 = ends.iter().map(|(_, count)| **count).sum();
+    let mut ends = cluster.counts.disconnects.clone();
+    ends.remove("asked");
+    let total: u64 = ends.values().sum();
     if total < MIN_RECONNECTS || uptime_ms / total > RECONNECT_INTERVAL_MS {
         return None;
     }
-    let ends: Vec<String> = ends
+    let reasons: Vec<String> = ends
         .iter()
         .map(|(reason, count)| format!("{reason}: {count}"))
         .collect();
     Some(Finding::warning(
+        Code::Reconnecting,
         format!(
             "The nodes of cluster \"{}\" keep reconnecting: {total} connections ended in {} minutes ({})",
             cluster.name.escape_debug(),
             uptime_ms / 60_000,
-            ends.join(", ")
+            reasons.join(", ")
         ),
-        "run corosync-qdevice-tool --explain on its nodes: it shows why they lost the server",
+        "run corosync-qdevice-tool explain on its nodes: it shows why they lost the server",
     ))
 }
 
@@ -154,20 +184,21 @@ fn rejected(failure: &Failure) -> Finding {
         words::local(failure.at_ms),
         failure.text
     );
-    let remedy = match failure.reason.as_str() {
-        "duplicate-node-id" => RENAME,
-        "tie-breaker-differs" | "algorithm-differs" => {
-            "make quorum.device.net the same in corosync.conf on every node, then run corosync-cfgtool -R"
-        }
-        "other-protocol" => {
-            "if you do not expect this client, close the port for it in the firewall"
-        }
-        "too-many-clients" => {
-            "raise the limit -m in COROSYNC_QNETD_OPTIONS, then run systemctl restart corosync-qnetd"
-        }
-        _ => "run corosync-qdevice-tool --doctor on that node",
+    let (code, remedy) = match failure.reason.as_str() {
+        "duplicate-node-id" => (Code::NameShared, RENAME_CLUSTER.to_owned()),
+        "tie-breaker-differs" => (Code::SettingsDiffer, same_on_all_nodes("tie_breaker")),
+        "algorithm-differs" => (Code::SettingsDiffer, same_on_all_nodes("algorithm")),
+        "other-protocol" => (
+            Code::ClientRejected,
+            "if you do not expect this client, close the port for it in the firewall".to_owned(),
+        ),
+        "too-many-clients" => (Code::ClientRejected, with_options("raise the limit -m")),
+        _ => (
+            Code::ClientRejected,
+            "run corosync-qdevice-tool doctor on that node".to_owned(),
+        ),
     };
-    Finding::warning(text, remedy)
+    Finding::warning(code, text, remedy)
 }
 
 /// Minimum number of lost connections of a cluster that keeps reconnecting.
@@ -177,7 +208,7 @@ const MIN_RECONNECTS: u64 = 10;
 /// milliseconds.
 const RECONNECT_INTERVAL_MS: u64 = 30 * 60 * 1000;
 
-/// Maximum age of a connection failure that `--doctor` still reports, in milliseconds.
+/// Maximum age of a connection failure that the doctor still reports, in milliseconds.
 const RECENT_MS: u64 = 60 * 60 * 1000;
 
 #[cfg(test)]
@@ -233,12 +264,39 @@ mod tests {
     }
 
     #[test]
+    fn deleted_node_is_not_missing() {
+        let text = found(|_, clusters| {
+            heal(clusters);
+            let nodes = &mut clusters[0].nodes;
+            nodes.pop();
+            for node in nodes.iter_mut() {
+                node.membership.pop();
+            }
+            // Only this node has reported the new list so far.
+            nodes[0].configured.pop();
+            nodes[0].about.configuration_version = Some(4);
+        });
+        assert_eq!(text, "ok       Connected clusters: 1, nodes: 3\n");
+    }
+
+    #[test]
+    fn finds_complete_cluster_without_quorum() {
+        let text = found(|_, clusters| {
+            heal(clusters);
+            for node in &mut clusters[0].nodes {
+                node.quorate = Some(false);
+            }
+        });
+        assert!(text.contains("ERROR    No connected node of"), "{text}");
+    }
+
+    #[test]
     fn proposes_to_take_cluster_over() {
         let text = found(|_, clusters| {
             clusters[0].awaits_nodes = true;
             clusters[0].nodes.pop();
         });
-        let command = "corosync-qnetd-tool --take-over -c hospital-east";
+        let command = "corosync-qnetd-tool take-over hospital-east";
         assert!(text.contains(command), "{text}");
         assert!(text.contains("Connect east4"), "{text}");
     }

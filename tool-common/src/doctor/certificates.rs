@@ -1,4 +1,6 @@
+use super::unknown::no_permission;
 use libqdevice::io::os_error::Plain;
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use serde::Deserialize;
 use std::path::Path;
@@ -7,32 +9,32 @@ use std::process::Command;
 /// Runs a certificate program with `--check`. The program checks the database, the certificates,
 /// the names and, on a node, a TLS handshake.
 pub fn check_certificates(program: &Path, database: &str) -> Vec<Finding> {
-    let remedy = "install the certificate program of the same version";
-    let output = Command::new(program)
-        .args(["--check", "--json", "--database", database])
-        .output();
-    let output = match output {
-        Ok(output) => output,
-        Err(error) => {
-            let text = format!(
-                "Cannot check the certificates: {}: {}",
-                program.display(),
-                Plain(&error)
-            );
-            return vec![Finding::warning(text, remedy)];
-        }
-    };
-    match serde_json::from_slice::<Report>(&output.stdout) {
-        Ok(report) => report.findings,
-        // The script of the C package has no --check.
-        Err(_) => vec![Finding::warning(
+    let unchecked = |reason: String| {
+        vec![Finding::warning(
+            Code::CheckFailed,
             format!(
-                "Cannot check the certificates: {} does not support --check",
+                "Cannot check the certificates: {}{reason}",
                 program.display()
             ),
-            remedy,
-        )],
+            "install the certificate program of the same version",
+        )]
+    };
+    let mut command = Command::new(program);
+    command.args(["--check", "--json", "--database", database]);
+    let output = match command.output() {
+        Ok(output) => output,
+        Err(error) => return unchecked(format!(": {}", Plain(&error))),
+    };
+    let Ok(Report { findings }) = serde_json::from_slice(&output.stdout) else {
+        // The script of the C package has no --check.
+        return unchecked(" does not support --check".to_owned());
+    };
+    if findings.iter().any(|one| one.code == Code::NoPermission) {
+        return vec![no_permission(format_args!(
+            "the certificates in {database}"
+        ))];
     }
+    findings
 }
 
 #[derive(Deserialize)]

@@ -1,17 +1,23 @@
+use super::unknown::no_permission;
 use libqdevice::notify::hooks;
-use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::Code;
+use libqdevice::report::checks::Finding;
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// Lists the hooks in a directory that run, and those that do not.
 pub fn check_hooks(directory: &Path) -> Vec<Finding> {
     let found = hooks::installed(directory);
-    let refused = found.refused.iter().map(|whole| {
-        let (text, fix) = whole.split_once(" Fix: ").unzip();
-        Finding {
-            severity: Severity::Error,
-            text: text.unwrap_or(whole).trim_end_matches('.').to_owned(),
-            remedy: fix.map(|fix| format!("run {fix}")),
+    let shown = directory.display();
+    let refused = found.refused.into_iter().map(|refusal| {
+        if refusal.error == Some(ErrorKind::PermissionDenied) {
+            return no_permission(format_args!("the hooks in {shown}"));
         }
+        let remedy = match refusal.command {
+            Some(command) => format!("run {command}"),
+            None => format!("delete the files in {shown} that you do not need"),
+        };
+        Finding::error(Code::HookRefused, refusal.text, remedy)
     });
     let runs = found.hooks.iter().map(|hook| {
         let hook = hook.display();

@@ -1,6 +1,7 @@
 use crate::answer::Source;
 use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::options::{Given, flag, parse, program, valued};
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::settings::{Settings, split};
 use std::ffi::{OsStr, OsString};
@@ -31,8 +32,10 @@ impl DaemonOptions {
     ///
     /// Reads the command line of the process, so it also works with older daemons and the C programs.
     pub fn of(daemon: Source<'_>, name: &'static str) -> Self {
-        let process = daemon.process().and_then(|id| command_line(id, name));
-        process.map_or_else(|| Self::in_files(name), Self::parse)
+        match daemon.process().and_then(|id| command_line(id, name)) {
+            Some(words) => Self::parse(words),
+            None => Self::in_files(name),
+        }
     }
 
     /// Returns the options in the files that the unit reads.
@@ -78,16 +81,26 @@ impl DaemonOptions {
 
 /// Returns the command line of a process. `None` if it is another program.
 fn command_line(process: i32, name: &str) -> Option<Vec<OsString>> {
-    let words = fs::read(format!("/proc/{process}/cmdline")).ok()?;
-    let words = words
+    let bytes = fs::read(format!("/proc/{process}/cmdline")).ok()?;
+    let words: Vec<OsString> = bytes
         .strip_suffix(b"\0")
-        .unwrap_or(&words)
-        .split(|byte| *byte == 0);
-    let words: Vec<OsString> = words
+        .unwrap_or(&bytes)
+        .split(|byte| *byte == 0)
         .map(|word| OsStr::from_bytes(word).to_owned())
         .collect();
     let is_daemon = Path::new(words.first()?).file_name() == Some(name.as_ref());
     is_daemon.then_some(words)
+}
+
+/// Returns the file from which the unit of a daemon takes its options.
+pub fn options_file(name: &str) -> String {
+    // The file in /etc/sysconfig replaces the other one.
+    let sysconfig = format!("/etc/sysconfig/{name}");
+    if Path::new(&sysconfig).exists() {
+        sysconfig
+    } else {
+        format!("/etc/default/{name}")
+    }
 }
 
 /// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.
@@ -101,6 +114,7 @@ pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
     let etc = etc.display();
     (!lost.is_empty()).then(|| {
         Finding::warning(
+            Code::OptionsReplaced,
             format!(
                 "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
                 lost.join(" ").trim_end().escape_debug()

@@ -25,10 +25,7 @@ impl Database {
     ///
     /// A database in the old format (`cert8.db`) can be read. Opening it for writing converts it.
     pub fn open(dir: &Path, access: Access) -> Result<Self, CertError> {
-        let files = Self::files(dir).ok_or_else(|| CertError::NoDatabase {
-            dir: dir.to_owned(),
-        })?;
-        for file in files {
+        for file in Self::existing_files(dir)? {
             check_file(&dir.join(file))?;
         }
         Self::open_at(dir, dir, access)
@@ -118,6 +115,23 @@ impl Database {
         formats
             .into_iter()
             .find(|[certificates, _]| dir.join(certificates).is_file())
+    }
+
+    /// Like [`Self::files`], but fails without a database. A directory that the user may not search is not called empty.
+    pub fn existing_files(dir: &Path) -> Result<[&'static str; 2], CertError> {
+        if let Some(files) = Self::files(dir) {
+            return Ok(files);
+        }
+        let path = dir.join("cert9.db");
+        Err(match path.metadata() {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => CertError::Closed {
+                path,
+                reason: error.to_string(),
+            },
+            Ok(_) | Err(_) => CertError::NoDatabase {
+                dir: dir.to_owned(),
+            },
+        })
     }
 
     /// Returns the content of `pkcs11.txt` as `certutil -N` writes it. NSS's own programs need this file.

@@ -7,12 +7,14 @@ use crate::client::config::ClientConfig;
 use crate::client::link::{ServerLink, Session};
 use crate::client::node::Node;
 use crate::client::observer::View;
+use crate::client::reason::{LinkFault, Reason};
 use crate::client::turn::Local;
 use crate::report::{
-    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, Heading, LinkFailure,
-    LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
+    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, Heading,
+    LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
 };
 use crate::wire::Announcement;
+use crate::wire::ReplyErrorCode;
 
 /// Returns the reply to the IPC command `json status`. The daemon adds the values that the node does not know.
 pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceReport {
@@ -186,7 +188,23 @@ fn link_report(link: &ServerLink, wall: Wall<'_>) -> LinkReport {
         last_failure: link.log().last_failure().map(|(at, reason)| LinkFailure {
             at_ms: wall(*at),
             text: reason.to_string(),
+            cause: failure_cause(reason),
         }),
+    }
+}
+
+fn failure_cause(reason: &Reason) -> Option<FailureCause> {
+    if let Reason::LinkLost(LinkFault::TlsFailed(_)) = reason {
+        return Some(FailureCause::Tls);
+    }
+    let Reason::InitRefused(number) = reason else {
+        return None;
+    };
+    match ReplyErrorCode::from_number(*number) {
+        Some(ReplyErrorCode::TieBreakerDiffers) => Some(FailureCause::TieBreakerDiffers),
+        Some(ReplyErrorCode::AlgorithmDiffers) => Some(FailureCause::AlgorithmDiffers),
+        Some(ReplyErrorCode::DuplicateNodeId) => Some(FailureCause::DuplicateNodeId),
+        Some(_) | None => None,
     }
 }
 
@@ -266,6 +284,7 @@ mod tests {
         let at_ms = Moment(bench.now);
         bench.wait(8_000);
         let expected = LinkFailure {
+            cause: None,
             at_ms,
             text: "Can't connect to qnetd host. Connection refused".into(),
         };

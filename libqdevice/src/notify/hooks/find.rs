@@ -1,4 +1,5 @@
 use crate::base::shell_word;
+use std::fmt;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -10,9 +11,38 @@ pub struct Found {
     /// Programs that run.
     pub hooks: Vec<PathBuf>,
     /// Errors: hooks that cannot be run.
-    pub refused: Vec<String>,
+    pub refused: Vec<Refusal>,
     /// Messages about programs that are not run because of their names.
     pub skipped: Vec<String>,
+}
+
+/// Reason why a hook does not run. `Display` is the log line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    pub text: String,
+    /// Shell command that fixes it, if there is one.
+    pub command: Option<String>,
+    /// Error of the system, if the hook could not be examined.
+    pub error: Option<io::ErrorKind>,
+}
+
+impl Refusal {
+    const fn new(text: String, command: Option<String>) -> Self {
+        Self {
+            text,
+            command,
+            error: None,
+        }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.command {
+            Some(command) => write!(f, "{}. Fix: {command}", self.text),
+            None => f.write_str(&self.text),
+        }
+    }
 }
 
 /// Finds the hooks at `path`: the program itself, or all programs in the directory. Empty if `path`
@@ -36,7 +66,7 @@ pub(super) fn hooks(path: &Path, owner: u32) -> Found {
             "Running only the first {MAX_HOOKS} hooks in {}",
             path.display()
         );
-        found.refused.push(text);
+        found.refused.push(Refusal::new(text, None));
         found.hooks.truncate(MAX_HOOKS);
     }
     found
@@ -56,10 +86,9 @@ impl Found {
                 Ok(entries) => entries.iter().for_each(|entry| self.take(entry, owner)),
                 Err(error) => self.refused.push(unreadable(path, &error)),
             },
-            Ok(Some(Kind::Other)) => self.refused.push(format!(
-                "Cannot run hook {}: not an executable file. Fix: chmod 755 {}",
-                path.display(),
-                shell_word(&path.to_string_lossy())
+            Ok(Some(Kind::Other)) => self.refused.push(Refusal::new(
+                format!("Cannot run hook {}: not an executable file", path.display()),
+                Some(format!("chmod 755 {}", shell_word(&path.to_string_lossy()))),
             )),
             Ok(None) => {}
             Err(refused) => self.refused.push(refused),
@@ -93,7 +122,7 @@ enum Kind {
 }
 
 /// Returns the kind of the file at `path`, following symbolic links. `None` if the file does not exist.
-fn look(path: &Path, owner: u32) -> Result<Option<Kind>, String> {
+fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -110,9 +139,9 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, String> {
         return Ok(Some(kind));
     }
     let path = shell_word(&path.to_string_lossy());
-    Err(format!(
-        "Cannot run hooks from {path}: it must be owned and writable by root only. \
-         Fix: chown root:root {path}; chmod go-w {path}"
+    Err(Refusal::new(
+        format!("Cannot run hooks from {path}: it must be owned and writable by root only"),
+        Some(format!("chown root:root {path}; chmod go-w {path}")),
     ))
 }
 
@@ -158,8 +187,12 @@ const LEFTOVER_WORDS: [&str; 10] = [
 /// Such words after the name of a package manager, such as `mail.dpkg-old` or `mail.rpmsave`.
 const PACKAGE_WORDS: [&str; 8] = ["bak", "dist", "new", "old", "orig", "remove", "save", "tmp"];
 
-fn unreadable(path: &Path, error: &io::Error) -> String {
-    format!("Cannot run hooks from {}: {error}", path.display())
+fn unreadable(path: &Path, error: &io::Error) -> Refusal {
+    Refusal {
+        text: format!("Cannot run hooks from {}: {error}", path.display()),
+        command: None,
+        error: Some(error.kind()),
+    }
 }
 
 /// Maximum number of hooks.

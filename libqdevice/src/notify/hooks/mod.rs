@@ -9,7 +9,7 @@ mod run;
 use super::Records;
 use crate::base::{Facts, Level, Repeats};
 use crate::io::log::{tell, tell_of};
-pub use find::{Found, lasting_directory};
+pub use find::{Found, Refusal, lasting_directory};
 use nix::unistd::{User, geteuid};
 use run::Runner;
 use std::collections::BTreeSet;
@@ -106,7 +106,8 @@ impl Hooks {
                 .filter(|record| record.event.kind.runs_hooks())
             {
                 let found = find::hooks(&self.path, self.owner);
-                self.log_once(Level::Error, found.refused);
+                let refused = found.refused.iter().map(ToString::to_string);
+                self.log_once(Level::Error, refused.collect());
                 self.log_once(Level::Info, found.skipped);
                 if found.hooks.is_empty() {
                     // Not searched again for each of the events that arrive together.

@@ -184,7 +184,7 @@ fn rejects_hooks_writable_by_others() {
     let Found { hooks, refused, .. } = find::hooks(&folder.hooks(), current_user());
     assert_eq!(hooks, std::slice::from_ref(&good));
     assert_eq!(
-        refused,
+        refused.iter().map(ToString::to_string).collect::<Vec<_>>(),
         [format!(
             "Cannot run hooks from {0}: it must be owned and writable by root only. \
              Fix: chown root:root {0}; chmod go-w {0}",
@@ -234,7 +234,7 @@ fn skips_backups_and_disabled_hooks() {
     folder.add("note.old", 0o644, "no program");
     let found = find::hooks(&folder.hooks(), current_user());
     assert_eq!(found.hooks, run.map(|name| folder.hooks().join(name)));
-    assert_eq!(found.refused, [""; 0]);
+    assert_eq!(found.refused, []);
     assert_eq!(found.skipped.len(), skipped.len());
     for (text, name) in found.skipped.iter().zip(skipped) {
         let start = format!("Not running hook {}/{name}: ", folder.hooks().display());

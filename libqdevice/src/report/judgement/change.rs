@@ -3,13 +3,14 @@
 use super::{Case, TAKE_OVER};
 use crate::base::NodeId;
 use crate::report::checks::Finding;
+use crate::report::code::Code;
 use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
 use crate::report::health::NoTakeOver;
 use crate::report::phrases::sentence;
 
 impl Case<'_> {
     /// Says why the arbiters in corosync.conf do not count yet.
-    pub(super) fn unfinished(&self, change: &AgreementReport) -> Finding {
+    pub(super) fn unfinished(&self, code: Code, change: &AgreementReport) -> Finding {
         let (old, new) = (change.servers.join(", "), change.configured.join(", "));
         let state = if old == new {
             let other = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
@@ -27,7 +28,7 @@ impl Case<'_> {
             remedy = format!("{remedy}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}");
         }
         let obstacle = obstacle.map(|text| format!(". All nodes must agree, but {text}"));
-        Finding::error(state + &obstacle.unwrap_or_default(), remedy)
+        Finding::error(code, state + &obstacle.unwrap_or_default(), remedy)
     }
 
     /// Returns what keeps the nodes from changing their arbiters, and the fix.
@@ -44,22 +45,25 @@ impl Case<'_> {
             .awaited
             .iter()
             .any(|one| one.node == self.report.node);
-        let lost = self
-            .lost(is_lost)
-            .filter(|_| is_unready && !self.reaches_configured());
-        let (text, remedy) = if let Some((_, remedy)) = lost {
+        let lost = if is_unready && !self.reaches_configured() {
+            self.lost(Code::NoArbiter, is_lost)
+        } else {
+            None
+        };
+        let (text, remedy) = if let Some(lost) = lost {
             (
                 format!("this node cannot connect to {}", self.hosts(is_lost)),
-                remedy,
+                lost.remedy,
             )
         } else if !self.absent.is_empty() {
             (self.down(), self.start_absent())
         } else if let Some(who) = awaited(AwaitedFor::Configuration) {
             (
                 format!("corosync-qdevice on {who} has started with other arbiters"),
-                "make quorum.device.net.host the same in corosync.conf on all nodes, run corosync-cfgtool -R, and restart \
-                 corosync-qdevice where it has changed"
-                    .to_owned(),
+                format!(
+                    "on {who}, run corosync-qdevice-tool arbiters set {}",
+                    change.configured.join(" ")
+                ),
             )
         } else if let Some(who) = awaited(AwaitedFor::Connection) {
             (
@@ -73,7 +77,7 @@ impl Case<'_> {
                     change.configured.join(", ")
                 ),
                 format!(
-                    "run corosync-qnetd-tool --doctor on {}",
+                    "run corosync-qnetd-tool doctor on {}",
                     change.configured.join(", ")
                 ),
             )
@@ -97,8 +101,12 @@ impl Case<'_> {
         let Some(change) = self.change else {
             return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));
         };
-        let own = self.reaches_agreed().then_some(self.report.node);
-        let reaching = (self.report.reaching.clone()).unwrap_or_else(|| Vec::from_iter(own));
+        let reaching = match &self.report.reaching {
+            Some(reaching) => reaching.clone(),
+            // An older daemon reports only its own connection.
+            None if self.reaches_agreed() => vec![self.report.node],
+            None => Vec::new(),
+        };
         if !reaching.is_empty() {
             return Err(NoTakeOver::OldArbiter {
                 nodes: sentence(&self.nodes(&reaching)),

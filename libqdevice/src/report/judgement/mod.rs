@@ -1,18 +1,31 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 
 mod change;
+mod link;
+
+pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 
 use super::checks::{Finding, Severity};
+use super::code::Code;
 use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport, QuorumView};
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use crate::base::{Heuristics, NodeId, NodeNames, Vote};
 use crate::corosync_conf::{RESTART_CLUSTER, START_DEVICE};
 
-/// Returns the most urgent problem of a node.
+/// Returns the most urgent problem of a node. Its text begins with "No quorum" if that is so.
 ///
 /// `votequorum` confirms two causes that the daemon can only suspect. It never changes the state.
 pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
+    let mut health = diagnose(report, votequorum);
+    if !report.quorate {
+        health.finding.text.insert_str(0, "No quorum. ");
+    }
+    health
+}
+
+/// Returns the same as [`judge`], for an output that shows the quorum elsewhere.
+pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
     let case = Case::new(report, votequorum);
     let rules = [
         Case::other_name,
@@ -34,7 +47,6 @@ pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
     let (state, mut finding) = found.unwrap_or_else(|| case.healthy());
     if !report.quorate {
         finding.severity = Severity::Error;
-        finding.text.insert_str(0, "No quorum. ");
     }
     // Parts of the text may come from the server.
     finding.text = finding.text.replace(char::is_control, " ");
@@ -95,11 +107,16 @@ impl<'a> Case<'a> {
                 ""
             }
         );
-        let mut remedy = "make cluster_name the same in corosync.conf on all nodes, and restart corosync where it has changed".to_owned();
+        let mut remedy = "make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice".to_owned();
         if yields && self.check_take_over().is_ok() {
             remedy = format!("{remedy}. Or, if {who} will stay off, {TAKE_OVER}");
         }
-        (!others.is_empty()).then(|| (HealthState::OtherName, Finding::error(text, remedy)))
+        (!others.is_empty()).then(|| {
+            (
+                HealthState::OtherName,
+                Finding::error(Code::OtherName, text, remedy),
+            )
+        })
     }
 
     /// A server accepts only one connection of a node.
@@ -116,11 +133,12 @@ impl<'a> Case<'a> {
                 .then_some((connected, &server.host))
         })?;
         let finding = Finding::error(
+            Code::NamedTwice,
             format!(
                 "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
             ),
-            "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. In host and more_hosts, replace \
-             both by that name. Run corosync-cfgtool -R, then on every node systemctl restart corosync-qdevice",
+            "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. Then, on every node, run \
+             corosync-qdevice-tool arbiters set NAME, with the names of all arbiters",
         );
         Some((HealthState::NamedTwice, finding))
     }
@@ -129,6 +147,7 @@ impl<'a> Case<'a> {
         let needed = self.report.needed_expected_votes?;
         let who = self.nodes(&self.absent);
         let finding = Finding::error(
+            Code::UnsafeVotes,
             format!(
                 "This node casts no vote, because {who} could be quorate without it: a corosync that has just started \
                  expects too few votes"
@@ -173,7 +192,7 @@ impl<'a> Case<'a> {
                 ", and this node has no vote"
             }
         );
-        let mut finding = Finding::error(text, remedy);
+        let mut finding = Finding::error(Code::CannotStore, text, remedy);
         if !is_the_cause {
             finding.severity = Severity::Warning;
         }
@@ -183,7 +202,12 @@ impl<'a> Case<'a> {
     fn vote_not_counted(&self) -> Problem {
         let change = self.change?;
         let is_so = !self.has_vote() && !self.reaches_agreed() && self.reaches_configured();
-        is_so.then(|| (HealthState::VoteNotCounted, self.unfinished(change)))
+        is_so.then(|| {
+            (
+                HealthState::VoteNotCounted,
+                self.unfinished(Code::VoteNotCounted, change),
+            )
+        })
     }
 
     fn no_arbiter(&self) -> Problem {
@@ -195,13 +219,22 @@ impl<'a> Case<'a> {
             Some(change) => change.configured.contains(&one.host),
             None => one.counts,
         };
-        let (text, remedy) = self.lost(|one| is_needed(one) && !one.is_connected())?;
+        let lost = self.lost(Code::NoArbiter, |one| is_needed(one) && !one.is_connected())?;
         let remedy = if self.report.quorate || self.absent.is_empty() {
-            remedy
+            lost.remedy
+        } else if lost.code == Code::NoArbiter && self.is_cut_off() {
+            format!(
+                "this node reaches no other machine, so check its own network first. If that works, start {}, or {}",
+                self.nodes(&self.absent),
+                lost.remedy
+            )
         } else {
-            format!("start {}, or {remedy}", self.nodes(&self.absent))
+            format!("start {}, or {}", self.nodes(&self.absent), lost.remedy)
         };
-        Some((HealthState::NoArbiter, Finding::error(text, remedy)))
+        Some((
+            HealthState::NoArbiter,
+            Finding::error(lost.code, lost.text, remedy),
+        ))
     }
 
     fn no_vote(&self) -> Problem {
@@ -213,9 +246,10 @@ impl<'a> Case<'a> {
         if !self.servers.iter().any(refusing) {
             let hosts = self.hosts(|one| one.counts && one.is_connected());
             let finding = Finding::warning(
+                Code::Waiting,
                 format!("This node waits for the vote of {hosts}"),
                 format!(
-                    "wait some seconds. If it lasts, run corosync-qnetd-tool --explain on {hosts}"
+                    "wait some seconds. If it lasts, run corosync-qnetd-tool explain on {hosts}"
                 ),
             );
             return Some((HealthState::Waiting, finding));
@@ -224,8 +258,9 @@ impl<'a> Case<'a> {
         let text = format!("This partition does not get the vote of {hosts}");
         let finding = if self.absent.is_empty() {
             Finding::error(
+                Code::NotChosen,
                 text + ", although all nodes are in it",
-                format!("run corosync-qnetd-tool --doctor on {hosts}"),
+                format!("run corosync-qnetd-tool doctor on {hosts}"),
             )
         } else {
             let heuristics = match self.report.heuristics.latest {
@@ -233,6 +268,7 @@ impl<'a> Case<'a> {
                 Heuristics::Pass | Heuristics::Undefined => "",
             };
             Finding::error(
+                Code::NotChosen,
                 format!("{text}, and {}{heuristics}", self.down()),
                 self.start_absent() + ": corosync-cfgtool -s shows the links",
             )
@@ -246,17 +282,19 @@ impl<'a> Case<'a> {
             return None;
         } else if self.absent.is_empty() {
             Finding::error(
+                Code::NoQuorum,
                 "All nodes are here and this node has the vote, but votequorum expects more votes",
-                "run corosync-quorumtool -s and compare the votes with corosync.conf",
+                "run corosync-qdevice-tool doctor, which compares the votes with corosync.conf",
             )
         } else if waits_for_all {
             Finding::error(
+                Code::NoQuorum,
                 format!("This node has the vote, but {} (wait_for_all)", self.down()),
                 format!("start {}. {CANCEL_WAIT}", self.nodes(&self.absent)),
             )
         } else {
             let text = format!("This node has the vote, but {}", self.down());
-            Finding::error(text, self.start_absent())
+            Finding::error(Code::NoQuorum, text, self.start_absent())
         };
         Some((HealthState::NoQuorum, finding))
     }
@@ -274,40 +312,50 @@ impl<'a> Case<'a> {
             return None;
         } else if apart.iter().any(has_vote) {
             Finding::error(
+                Code::NodeApart,
                 text + ", but has a vote. After a split, both halves could serve",
                 "make cluster_name and quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a \
-                 copy of an arbiter runs: corosync-qnetd-tool -l on each machine shows the nodes that use it",
+                 copy of an arbiter runs: corosync-qnetd-tool nodes on each machine shows the nodes that use it",
             )
         } else {
             let risk = match self.votequorum {
                 Some(_) => "",
                 None => ". With a vote from elsewhere, both halves could serve after a split",
             };
-            let remedy = format!("run corosync-qdevice-tool --doctor on {who}");
-            Finding::warning(text + risk, remedy)
+            let remedy = format!("run corosync-qdevice-tool doctor on {who}");
+            Finding::warning(Code::NodeApart, text + risk, remedy)
         };
         Some((HealthState::NodeApart, finding))
     }
 
     fn changing_arbiters(&self) -> Problem {
-        Some((HealthState::ChangingArbiters, self.unfinished(self.change?)))
+        let finding = self.unfinished(Code::ChangingArbiters, self.change?);
+        Some((HealthState::ChangingArbiters, finding))
     }
 
     fn node_missing(&self) -> Problem {
-        let finding = Finding::warning(sentence(&self.down()), self.start_absent());
+        let finding = Finding::warning(
+            Code::NodeMissing,
+            sentence(&self.down()),
+            self.start_absent(),
+        );
         (!self.absent.is_empty()).then_some((HealthState::NodeMissing, finding))
     }
 
     fn arbiter_missing(&self) -> Problem {
-        let (text, remedy) = self.lost(|one| one.counts && !one.is_connected())?;
-        Some((HealthState::ArbiterMissing, Finding::warning(text, remedy)))
+        let lost = self.lost(Code::ArbiterMissing, |one| {
+            one.counts && !one.is_connected()
+        })?;
+        let finding = Finding::warning(lost.code, lost.text, lost.remedy);
+        Some((HealthState::ArbiterMissing, finding))
     }
 
     /// The result of a passive node is undefined.
     fn heuristics_fail(&self) -> Problem {
         let finding = Finding::warning(
+            Code::HeuristicsFail,
             "The heuristics of this node fail. In a split, a half whose nodes pass goes on instead",
-            "run corosync-qdevice-tool --heuristics to see which command fails",
+            "run corosync-qdevice-tool heuristics to see which command fails",
         );
         let fails = self.report.heuristics.latest == Heuristics::Fail;
         fails.then_some((HealthState::HeuristicsFail, finding))
@@ -319,6 +367,7 @@ impl<'a> Case<'a> {
             return None;
         }
         let finding = Finding::warning(
+            Code::RestartCorosync,
             format!("{keys} has changed, but corosync reads it only when it starts"),
             format!("{RESTART_CLUSTER}. {START_DEVICE}"),
         );
@@ -353,22 +402,9 @@ impl<'a> Case<'a> {
         connected.count() * 2 > configured.len()
     }
 
-    /// Describes servers that are not connected, and the fix. `None` if no server matches.
-    fn lost(&self, matches: impl Fn(&BackingServer) -> bool) -> Option<(String, String)> {
-        let first = self.servers.iter().find(|one| matches(one))?;
-        let hosts = self.hosts(matches);
-        let failure = first.link.last_failure.as_ref();
-        let failure = failure.map(|one| format!(": {}", one.text.trim_end_matches('.')));
-        Some((
-            format!(
-                "This node is not connected to {hosts}{}",
-                failure.unwrap_or_default()
-            ),
-            format!(
-                "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool --doctor \
-                 there shows why it rejects this node"
-            ),
-        ))
+    /// Whether this node sees no other node and no server.
+    fn is_cut_off(&self) -> bool {
+        self.report.membership.len() == 1 && !self.servers.iter().any(BackingServer::is_connected)
     }
 
     fn hosts(&self, matches: impl Fn(&BackingServer) -> bool) -> String {
@@ -395,7 +431,7 @@ impl<'a> Case<'a> {
     }
 }
 
-const TAKE_OVER: &str = "run corosync-qdevice-tool --take-over";
+const TAKE_OVER: &str = "run corosync-qdevice-tool take-over";
 
 /// Second fix for a partition that waits for all nodes.
 pub const CANCEL_WAIT: &str = "If the missing nodes are certainly down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";

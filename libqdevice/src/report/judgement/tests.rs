@@ -121,7 +121,7 @@ fn no_take_over_while_old_arbiter_answers() {
     assert!(
         !judge(&report(&changes), None)
             .to_string()
-            .contains("--take-over")
+            .contains("take-over")
     );
     changes["reaching"] = json!([]);
     assert_eq!(check_take_over(&report(&changes)), Ok(()));
@@ -136,7 +136,7 @@ fn node_yields_to_other_cluster_name() {
     let refusal = NoTakeOver::OtherName("n2".into());
     assert_eq!(check_take_over(&report(&changes)), Err(refusal));
     changes["membership"] = json!([1]);
-    expect(&changes, HealthState::OtherName, "--take-over");
+    expect(&changes, HealthState::OtherName, "tool take-over");
 }
 
 #[test]
@@ -170,4 +170,42 @@ fn votequorum_confirms_wait_for_all() {
     let text = |flag| judge(&alone, Some(&votequorum(flag))).to_string();
     assert!(text("wait-for-all").ends_with("quorum.cancel_wait_for_all u8 1"));
     assert!(text("qdevice").ends_with("Fix: start n2, or repair its network"));
+}
+
+#[test]
+fn rejected_node_does_not_blame_the_server() {
+    for (cause, code, part) in [
+        (
+            "tie-breaker-differs",
+            Code::SettingsDiffer,
+            "use another tie_breaker",
+        ),
+        (
+            "algorithm-differs",
+            Code::SettingsDiffer,
+            "use another algorithm",
+        ),
+        ("duplicate-node-id", Code::NameShared, "another client"),
+        ("tls", Code::NoArbiter, "checks the certificates"),
+    ] {
+        let mut changes = json!({"link": link("connecting"), "cast": cast("nack")});
+        changes["link"]["last_failure"] = json!({"at_ms": 1, "text": "Failed", "cause": cause});
+        expect(&changes, HealthState::NoArbiter, part);
+        let health = judge(&report(&changes), None);
+        assert_eq!(health.finding.code, code);
+        assert!(
+            !health.to_string().contains("start corosync-qnetd"),
+            "{health}"
+        );
+    }
+}
+
+#[test]
+fn node_that_reaches_nobody_suspects_its_network() {
+    let changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
+    expect(
+        &changes,
+        HealthState::NoArbiter,
+        "check its own network first",
+    );
 }

@@ -4,15 +4,20 @@ mod iptables;
 mod nft;
 mod rules;
 
+use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use rules::{Chain, Outcome, outcome};
 use std::fs;
 use std::process::Command;
+use tool_common::doctor::no_permission;
 
 /// Checks the rules of `nft` and `iptables`, which firewalld and ufw use, too.
 ///
 /// `has_nodes` says whether nodes of other hosts are connected. Returns `None` if the rules cannot be read.
 pub(crate) fn check(port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
+    if !rustix::process::geteuid().is_root() {
+        return Some(no_permission("the firewall"));
+    }
     Firewall::read(port)?.judge(port, has_nodes)
 }
 
@@ -61,6 +66,7 @@ impl Firewall {
         let first = |wanted| results.iter().find(|(_, outcome)| *outcome == wanted);
         if let Some((Chain { table, name, .. }, _)) = first(Outcome::Blocks) {
             return Some(Finding::warning(
+                Code::Firewall,
                 format!(
                     "The firewall blocks port {port}: chain {name} of table {table} has no rule that accepts it"
                 ),
@@ -72,11 +78,12 @@ impl Firewall {
             None => Finding::ok(accepts),
             Some(_) if has_nodes() => Finding::ok(format!("{accepts}: nodes are connected")),
             Some((Chain { table, name, .. }, _)) => Finding::warning(
+                Code::CheckFailed,
                 format!(
                     "Unknown whether the firewall blocks port {port}: chain {name} of table {table} has rules that \
                      this check does not understand"
                 ),
-                "run corosync-qdevice-tool --doctor on a node, which connects to the port",
+                "run corosync-qdevice-tool doctor on a node, which connects to the port",
             ),
         };
         self.is_complete.then_some(finding)
@@ -148,7 +155,7 @@ mod tests {
         let finding = examined();
         match finding.severity {
             Severity::Ok => "accepts",
-            Severity::Warning if finding.text.starts_with("The firewall blocks") => "blocks",
+            Severity::Warning if finding.code == Code::Firewall => "blocks",
             Severity::Warning | Severity::Error => "unknown",
         }
     }

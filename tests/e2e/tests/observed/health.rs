@@ -16,7 +16,7 @@ use test_support::namespaces::{IsolatedTest, empty};
 const A: &str = "127.0.0.11";
 const B: &str = "127.0.0.12";
 const C: &str = "127.0.0.13";
-const TAKE_OVER: &str = "corosync-qdevice-tool --take-over";
+const TAKE_OVER: &str = "corosync-qdevice-tool take-over";
 
 #[test]
 fn split_and_lost_arbiter() {
@@ -43,7 +43,7 @@ fn split_and_lost_arbiter() {
     arbiter.kill_arbiter().unwrap();
     let remedy = cluster.shows(1, "no-arbiter", "No quorum. This node is not connected");
     assert!(
-        remedy.starts_with("start node2, or start corosync-qnetd"),
+        remedy.contains("start node2, or start corosync-qnetd"),
         "{remedy}"
     );
 }
@@ -93,7 +93,7 @@ fn arbiter_with_another_ca() {
     let socket = new.arbiter_socket();
     let explained = tool("qnetd-tool", &socket, &["--explain"]).0;
     assert!(!explained.contains("node1 has the vote"), "{explained}");
-    assert!(explained.contains("--take-over"), "{explained}");
+    assert!(explained.contains("tool take-over"), "{explained}");
     let metrics = tool("qnetd-tool", &socket, &["--metrics"]).0;
     assert!(
         metrics.contains("vote_holders{cluster=\"loopback\"} 0"),
@@ -378,6 +378,10 @@ impl Cluster {
             // votequorum tells the tools more about a node that is apart.
             assert!(output.contains(remedy) || state == "node-apart", "{output}");
         }
+        let summary = json(&self.tool(id, &["status", "--json"]).0);
+        assert_eq!(summary["quorate"], is_quorate, "{summary}");
+        let code = if is_well { Value::Null } else { state.into() };
+        assert_eq!(summary["findings"][0]["code"], code, "{summary}");
         let metrics = output("--metrics");
         let is_set =
             |line: &&str| line.starts_with("corosync_qdevice_health{") && line.ends_with(" 1");
@@ -393,11 +397,11 @@ impl Cluster {
     fn follow_take_over(&self, id: u32, remedy: &str) {
         let (_, command) = remedy.rsplit_once(" run ").unwrap();
         assert_eq!(command, TAKE_OVER);
-        let options: Vec<&str> = command.split(' ').skip(1).collect();
-        assert_eq!(
-            self.tool(id, &options),
-            (String::new(), String::new(), Some(0))
-        );
+        // Without a terminal, the command needs the consent in advance.
+        let (_, error, code) = self.tool(id, &["take-over"]);
+        assert!(error.contains("add --yes") && code == Some(1), "{error}");
+        let (_, error, code) = self.tool(id, &["take-over", "--yes"]);
+        assert_eq!((error.as_str(), code), ("", Some(0)));
     }
 
     /// Runs the tool with the corosync.conf and the votequorum of a node.
@@ -406,7 +410,7 @@ impl Cluster {
             |id| format!("node {{\nname: node{id}\nnodeid: {id}\nring0_addr: 127.0.0.{id}\n}}\n");
         let conf = format!(
             "totem {{\nversion: 2\ncluster_name: loopback\n}}\nnodelist {{\n{}{}}}\nquorum {{\nprovider: corosync_votequorum\n\
-             device {{\nmodel: net\nvotes: 1\nnet {{\nhost: {}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
+             device {{\nmodel: net\nvotes: 1\ntimeout: 3000\nnet {{\nhost: {}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
             node(1),
             node(2),
             self.hosts[&id]

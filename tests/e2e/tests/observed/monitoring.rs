@@ -3,6 +3,8 @@
 use super::{ALL, node, our_testbed, server};
 use e2e::stage::Testbed;
 use libqdevice::base::RingId;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -35,14 +37,17 @@ fn alert_rules_use_existing_metrics() {
 
 /// Runs the Nagios check. Returns its output and exit code, or `None` if Python is not installed.
 pub(crate) fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
+    run_check(&format!("'{ALL}' {tool}"), socket, args)
+}
+
+/// Like [`check`], with the whole command line of the tool.
+fn run_check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/monitoring");
     let mut command = Command::new("python3");
     command
         .arg(script.join("check_corosync_qdevice"))
         .args(args);
-    command
-        .args(["--tool", &format!("'{ALL}' {tool}"), "--socket"])
-        .arg(socket);
+    command.args(["--tool", tool, "--socket"]).arg(socket);
     let Ok(output) = command.output() else {
         test_support::skip::because("python3 is not installed");
         return None;
@@ -87,4 +92,20 @@ fn nagios_check_returns_exit_codes() {
     );
     let (text, code) = check("qdevice-tool", &testbed.node_socket(2), &[]).unwrap();
     assert!(text.starts_with("CRITICAL: ") && code == Some(2), "{text}");
+}
+
+#[test]
+fn missing_permission_is_not_a_stopped_daemon() {
+    if test_support::skip::without_root() || test_support::skip::without(&["setpriv", "python3"]) {
+        return;
+    }
+    let mut testbed = our_testbed();
+    testbed.start_arbiter().unwrap();
+    let socket = testbed.arbiter_socket();
+    fs::set_permissions(&socket, Permissions::from_mode(0o000)).unwrap();
+    // Without its capabilities, root is subject to the permissions like any user.
+    let tool = format!("setpriv --bounding-set -all '{ALL}' qnetd-tool");
+    let (text, code) = run_check(&tool, &socket, &["--qnetd"]).unwrap();
+    assert!(text.starts_with("UNKNOWN: this user may not"), "{text}");
+    assert_eq!(code, Some(3));
 }

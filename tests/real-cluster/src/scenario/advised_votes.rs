@@ -167,12 +167,15 @@ fn follow(cluster: &mut Cluster, fix: &str) -> Result<()> {
                     &Remedy::Set("quorum.expected_votes", votes.to_owned()),
                 )?;
             }
-            ["add", "these", "lines", ..] => {
+            // This server has no certificates. The scenario `cure-device` runs the real commands.
+            ["corosync-qnetd-tool", "token", ..] => {
                 let device = cluster.conf().device.to_string();
                 let provider = "corosync_votequorum\n";
                 edit_all(cluster, |text| {
                     text.replace(provider, &format!("{provider}{device}"))
                 })?;
+                type_on_node(cluster, 1, "corosync-cfgtool -R")?;
+                type_on_all(cluster, "systemctl start corosync-qdevice")?;
             }
             ["corosync-cfgtool", "-R", ..] => type_on_node(cluster, 1, "corosync-cfgtool -R")?,
             ["stop", "the", "cluster", ..] => type_on_all(cluster, "systemctl stop corosync")?,

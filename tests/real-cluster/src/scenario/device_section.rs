@@ -1,6 +1,6 @@
 //! Adds the quorum device to a running cluster and removes it.
 
-use super::doctor::{examine, finds};
+use super::doctor::finds;
 use super::{Outcome, Scenario, Stage};
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -8,7 +8,7 @@ use crate::conf::{Conf, Device, PLACE};
 use crate::interrupt;
 use crate::process::SHORT_TIMEOUT;
 use crate::program::{Program, Side};
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use std::fs;
 use std::time::Duration;
 
@@ -38,9 +38,7 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
             &format!("ERROR    {PLACE} has no quorum device"),
         )?;
 
-        let device = proposed_section(cluster)?;
-        let provider = "provider: corosync_votequorum\n";
-        let with_device = without_device.replace(provider, &(provider.to_owned() + &device));
+        let with_device = cluster.conf().to_string();
         add(cluster, &with_device, outcome)?;
 
         configure(cluster, &without_device)?;
@@ -88,17 +86,6 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
     outcome.add("votes after reload", Moment::now().since(reloaded));
     cluster.wait_for_all_votes()?;
     interrupt::pause(Duration::from_secs(1))
-}
-
-/// Returns the section `quorum.device` that `corosync-qdevice-tool --doctor` proposes.
-fn proposed_section(cluster: &Cluster) -> Result<String> {
-    let text = examine(cluster, &["--doctor"])?.stdout;
-    let start = text.find("  device {").context("no section in the text")?;
-    let (section, _) = text[start..]
-        .split_once("\n           }\n")
-        .context("no end")?;
-    let host = format!("{}\n tls: off", Device::default().host);
-    Ok(section.replace("SERVER", &host) + "\n}\n")
 }
 
 fn configure(cluster: &Cluster, conf: &str) -> Result<()> {

@@ -1,0 +1,83 @@
+//! Advice for servers that are not connected.
+
+use super::Case;
+use crate::report::code::Code;
+use crate::report::device::{BackingServer, FailureCause};
+
+/// Why servers are not connected, and the fix.
+pub(super) struct Lost {
+    pub(super) code: Code,
+    pub(super) text: String,
+    pub(super) remedy: String,
+}
+
+impl Case<'_> {
+    /// Describes the servers that match. `None` if there are none.
+    ///
+    /// `unexplained` is the code if the first of them may simply be down.
+    pub(super) fn lost(
+        &self,
+        unexplained: Code,
+        matches: impl Fn(&BackingServer) -> bool,
+    ) -> Option<Lost> {
+        let first = self.servers.iter().find(|one| matches(one))?;
+        let hosts = self.hosts(matches);
+        let failure = first.link.last_failure.as_ref();
+        let not_connected = match failure {
+            Some(failure) => {
+                let reason = failure.text.trim_end_matches('.');
+                format!("This node is not connected to {hosts}: {reason}")
+            }
+            None => format!("This node is not connected to {hosts}"),
+        };
+        Some(match failure.and_then(|failure| failure.cause) {
+            Some(FailureCause::TieBreakerDiffers) => differs(&first.host, "tie_breaker"),
+            Some(FailureCause::AlgorithmDiffers) => differs(&first.host, "algorithm"),
+            Some(FailureCause::DuplicateNodeId) => Lost {
+                code: Code::NameShared,
+                text: format!(
+                    "{} rejects this node, because another client with this cluster_name and node id is connected",
+                    first.host
+                ),
+                remedy: format!(
+                    "{RENAME_CLUSTER}. If this node has just restarted, wait some seconds instead"
+                ),
+            },
+            Some(FailureCause::Tls) => Lost {
+                code: unexplained,
+                text: not_connected,
+                remedy: "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server"
+                    .to_owned(),
+            },
+            Some(FailureCause::Unknown) | None => Lost {
+                code: unexplained,
+                text: not_connected,
+                remedy: format!(
+                    "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool doctor \
+                     there shows why it rejects this node"
+                ),
+            },
+        })
+    }
+}
+
+fn differs(host: &str, key: &str) -> Lost {
+    Lost {
+        code: Code::SettingsDiffer,
+        text: format!("{host} rejects this node, because the other nodes use another {key}"),
+        remedy: same_on_all_nodes(key),
+    }
+}
+
+/// Returns the fix for nodes with different values of a key in section `quorum.device.net`.
+pub fn same_on_all_nodes(key: &str) -> String {
+    format!(
+        "make quorum.device.net.{key} the same in corosync.conf on all nodes, then run corosync-cfgtool -R. Then run \
+         systemctl restart corosync-qdevice on every node"
+    )
+}
+
+/// Fix for two clusters with one name.
+pub const RENAME_CLUSTER: &str = "if these are two clusters, stop one of them on all its nodes, set another cluster_name in its \
+     corosync.conf, and start it again. Then run corosync-qnetd-tool token NEW_NAME on the server, and the command that it prints \
+     on every node of that cluster";

@@ -1,0 +1,63 @@
+//! Files and programs that the doctor examines.
+
+use super::conf::Edit;
+use super::corosync;
+use libqdevice::base::NodeId;
+use libqdevice::io::corosync_conf::{self, TestResult};
+use std::path::PathBuf;
+
+/// Path of the corosync configuration.
+pub(crate) const CONF: &str = "/etc/corosync/corosync.conf";
+
+/// Files and programs of this node. Tests use others.
+#[derive(Debug)]
+pub(crate) struct Places {
+    pub(super) conf: PathBuf,
+    /// File that all nodes share on Proxmox.
+    pub(super) proxmox: PathBuf,
+    /// Paths of the SBD configuration, first on Debian and then on other distributions.
+    pub(super) sbd: [PathBuf; 2],
+    /// Files that show that SBD is active. One of them is sufficient.
+    pub(super) sbd_active: [PathBuf; 2],
+    /// File that exists while the daemon waits for the other nodes to join.
+    pub(super) joining: PathBuf,
+    pub(super) certificate_program: PathBuf,
+    /// Asks corosync whether it accepts the configuration.
+    pub(super) corosync_test: fn(&[u8]) -> TestResult,
+    /// Finds out why corosync does not answer.
+    pub(super) corosync_process: fn() -> corosync::Process,
+    /// Returns the latest lines of corosync's log. The argument is its log file, if it has one.
+    pub(super) corosync_log: fn(Option<&str>) -> String,
+    /// Returns the `config_version` that a node has last sent to this one.
+    pub(super) last_version: fn(NodeId) -> Option<u64>,
+}
+
+impl Default for Places {
+    fn default() -> Self {
+        Self {
+            conf: CONF.into(),
+            proxmox: "/etc/pve/corosync.conf".into(),
+            sbd: ["/etc/default/sbd".into(), "/etc/sysconfig/sbd".into()],
+            sbd_active: [
+                "/run/sbd.pid".into(),
+                "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
+            ],
+            certificate_program: "corosync-qdevice-net-certutil".into(),
+            corosync_test: corosync_conf::test,
+            joining: "/var/lib/corosync/qdevice-joining".into(),
+            corosync_process: corosync::process,
+            corosync_log: corosync::log,
+            last_version: corosync::last_version,
+        }
+    }
+}
+
+impl Places {
+    pub(super) fn edit(&self) -> Edit {
+        if self.proxmox.exists() {
+            Edit::Proxmox
+        } else {
+            Edit::EachNode
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! Runs all checks with files in a temporary directory.
+
+use super::*;
+use libqdevice::base::NodeId;
+use libqdevice::io::corosync_conf::TestResult;
+use libqdevice::report::checks::text;
+use libqdevice::report::{Heading, Moment};
+use serde_json::{from_value, json};
+use std::net::TcpListener;
+use test_support::refusing::RefusingPort;
+
+/// Configuration files of a node in a temporary directory.
+struct Node(tempfile::TempDir);
+
+impl Node {
+    fn new(conf: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("conf"), conf).unwrap();
+        let answer = r#"{"schema":1,"side":"node","result":"error","findings":[
+            {"severity":"error","text":"It has ended","remedy":"renew it"}]}"#;
+        let script = format!("#!/bin/sh\ncat <<'END'\n{answer}\nEND\n");
+        test_support::script::install(&dir.path().join("certutil"), 0o755, &script);
+        Self(dir)
+    }
+
+    /// Runs all checks. Returns the report as text, and the highest severity that it contains.
+    fn examined(&self) -> (String, Severity) {
+        let findings = self.findings();
+        (text(&findings, "Fix"), worst(&findings))
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let places = self.places();
+        examine(&stopped(&places), &QdeviceSettings::default())
+    }
+
+    fn places(&self) -> Places {
+        let place = |name: &str| self.0.path().join(name);
+        Places {
+            conf: place("conf"),
+            proxmox: place("pve"),
+            sbd: [place("sbd"), place("sbd2")],
+            sbd_active: [place("sbd"), place("sbd.pid")],
+            certificate_program: place("certutil"),
+            joining: place("joining"),
+            corosync_test: |_| TestResult::Accepted,
+            corosync_process: || corosync::Process::Stopped,
+            corosync_log: |_| String::new(),
+            last_version: |_| None,
+        }
+    }
+
+    /// Returns the report as JSON.
+    fn report(&self) -> serde_json::Value {
+        let findings = self.findings();
+        let heading = Heading::of("qdevice-doctor", Moment(1));
+        json!(doctor::Report::new(heading, findings))
+    }
+}
+
+/// Returns the situation of a node on which neither corosync nor the daemon runs.
+fn stopped(places: &Places) -> Situation<'_> {
+    let daemon = Source::at(Path::new("/no/such/socket"));
+    Situation::read(places, daemon, Err("Error CS_ERR_LIBRARY".to_owned()))
+}
+
+fn conf() -> String {
+    include_str!("example.conf").to_owned()
+}
+
+fn conf_with_port(port: u16) -> String {
+    conf().replace("tls: off", &format!("tls: off\n port: {port}"))
+}
+
+#[test]
+fn reports_two_node_beside_device() {
+    let conf = conf().replace("quorum {", "quorum {\n two_node: 1");
+    let (text, worst) = Node::new(&conf).examined();
+    assert!(
+        text.contains(
+            "ERROR    corosync.conf, line 6: corosync does not start with quorum.two_node"
+        ),
+        "{text}"
+    );
+    assert_eq!(worst, Severity::Error);
+}
+
+#[test]
+fn file_with_an_error_is_not_called_valid() {
+    for key in ["last_man_standing", "two_node", "auto_tie_breaker"] {
+        let conf = conf().replace("quorum {", &format!("quorum {{\n {key}: 1"));
+        let (text, _) = Node::new(&conf).examined();
+        assert!(text.contains("ERROR    corosync.conf, line 6"), "{text}");
+        assert!(!text.contains("is valid"), "{text}");
+    }
+}
+
+#[test]
+fn stalled_tls_names_the_mtu() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let conf = conf_with_port(listener.local_addr().unwrap().port());
+    let node = Node::new(&conf.replace("tls: off", "tls: on"));
+    let script = fs::read_to_string(node.0.path().join("certutil")).unwrap();
+    let script = script.replace(r#""text""#, r#""code":"tls-stalls","text""#);
+    test_support::script::install(&node.0.path().join("certutil"), 0o755, &script);
+    let (text, _) = node.examined();
+    assert!(text.contains("Fix: lower the MTU"), "{text}");
+}
+
+#[test]
+fn missing_device_proposes_join_and_no_start() {
+    let conf = conf().replace("device {", "other {");
+    let (text, _) = Node::new(&conf).examined();
+    assert!(
+        text.contains("Fix: run corosync-qnetd-tool token hospital"),
+        "{text}"
+    );
+    assert!(!text.contains("start corosync-qdevice"), "{text}");
+}
+
+#[test]
+fn names_blank_in_value_only_on_proxmox() {
+    let node = Node::new(&conf().replace("tls: off", "tls: off\n x: a, b"));
+    assert!(!node.examined().0.contains("Proxmox"));
+    fs::write(node.0.path().join("pve"), "").unwrap();
+    let (text, _) = node.examined();
+    assert!(text.contains("the value contains a blank"), "{text}");
+}
+
+#[test]
+fn proposes_shared_file_on_proxmox() {
+    let node = Node::new(&conf().replace("device {", "device {\n sync_timeout: 5000"));
+    fs::write(node.0.path().join("pve"), "").unwrap();
+    let (text, _) = node.examined();
+    assert!(text.contains("in the file that all nodes share:"), "{text}");
+    assert!(
+        text.contains("/etc/pve/corosync.conf\n         Then run systemctl restart"),
+        "{text}"
+    );
+    assert!(!text.contains("on every node, then run"), "{text}");
+}
+
+#[test]
+fn reports_stopped_corosync() {
+    let (text, _) = Node::new(&conf()).examined();
+    assert!(
+        text.contains("ERROR    corosync does not answer: Error CS_ERR_LIBRARY"),
+        "{text}"
+    );
+}
+
+#[test]
+fn reports_reachable_server_without_tls() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (text, _) = Node::new(&conf_with_port(port)).examined();
+    assert!(text.contains("accepts connections at 127.0.0.1"), "{text}");
+    assert!(
+        text.contains("tls: off: anybody on the network path can change votes"),
+        "{text}"
+    );
+    assert!(
+        text.contains("ERROR    Cannot connect to corosync-qdevice"),
+        "{text}"
+    );
+}
+
+#[test]
+fn reports_unreachable_server_with_fix() {
+    let port = RefusingPort::reserve();
+    let node = Node::new(&conf_with_port(port.address().port()));
+    let (text, worst) = node.examined();
+    assert!(
+        text.contains("ERROR    Cannot connect to the server"),
+        "{text}"
+    );
+    assert!(
+        text.contains("Fix: on the server, run systemctl start corosync-qnetd"),
+        "{text}"
+    );
+    assert_eq!(worst, Severity::Error);
+}
+
+#[test]
+fn forecast_warns_about_watchdog() {
+    let node = Node::new(&conf());
+    let risky = || text(&risky_settings(&node.places()), "Fix");
+    assert_eq!(risky(), "");
+    fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5").unwrap();
+    assert!(risky().contains("a node may be reset while it waits for the quorum device"));
+}
+
+#[test]
+fn deleted_node_is_not_called_down() {
+    let node = Node::new(&conf());
+    let places = node.places();
+    let mut view = loaded::tests::running_with(&[]);
+    let voter = |id, state| json!({"id": id, "state": state, "votes": 1, "device": []});
+    view.nodes = from_value(json!([
+        voter(1, "member"),
+        voter(2, "member"),
+        voter(3, "dead")
+    ]))
+    .unwrap();
+    let mut report = crate::fixture::device();
+    report.membership.push(NodeId(2));
+    report
+        .configured
+        .push(from_value(json!({"id": 3, "data_center": 0})).unwrap());
+    let mut situation = stopped(&places);
+    situation.quorum = Ok(view);
+    for report in [None, Some(report)] {
+        if let Some(report) = report {
+            situation.report = Ok(report);
+        }
+        let found = text(&examine(&situation, &QdeviceSettings::default()), "Fix");
+        assert!(!found.contains("down or cut off"), "{found}");
+    }
+}
+
+#[test]
+fn own_certificate_is_not_blamed_on_the_server() {
+    let node = Node::new(&conf());
+    let places = node.places();
+    let mut report = crate::fixture::device();
+    report.link.state = libqdevice::report::ConnectionState::Connecting;
+    let cause = Finding::error(Code::WrongCertificate, "It is revoked", "enrol");
+    let mut situation = stopped(&places);
+    for (quorate, count) in [(true, 1), (false, 2)] {
+        report.quorate = quorate;
+        situation.report = Ok(report.clone());
+        let found = with_state(&situation, vec![cause.clone()]);
+        assert_eq!(found.len(), count);
+        assert!(
+            found.iter().all(|one| one.remedy == cause.remedy),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
+fn reports_servers_that_fail_together() {
+    let conf = conf().replace("host: 127.0.0.1", "host: 127.0.0.1, localhost");
+    let (text, _) = Node::new(&conf).examined();
+    assert!(
+        text.contains("The servers 127.0.0.1 and localhost are the same machine"),
+        "{text}"
+    );
+    assert!(!text.contains("is a node of this cluster"), "{text}");
+    let conf = conf.replace("nodeid: 1", "nodeid: 1\n ring1_addr: 127.0.0.1");
+    let (text, _) = Node::new(&conf).examined();
+    assert!(
+        text.contains("The server 127.0.0.1 is a node of this cluster"),
+        "{text}"
+    );
+}
+
+#[test]
+fn tls_includes_findings_of_certificate_program() {
+    let node = Node::new(&conf().replace("tls: off", "tls: required"));
+    let (text, _) = node.examined();
+    assert!(
+        text.contains("ERROR    It has ended\n         Fix: renew it"),
+        "{text}"
+    );
+    let usage = "#!/bin/sh\necho usage\n";
+    test_support::script::install(&node.0.path().join("certutil"), 0o755, usage);
+    assert!(node.examined().0.contains("does not support --check"));
+    fs::remove_file(node.0.path().join("certutil")).unwrap();
+    assert!(node.examined().0.contains("No such file"));
+}
+
+#[test]
+fn json_matches_text_and_schema() {
+    let port = RefusingPort::reserve();
+    let conf = conf_with_port(port.address().port());
+    let node = Node::new(&conf.replace("tls: off", "tls: required"));
+    let report = node.report();
+    assert_eq!(report["report"], "qdevice-doctor");
+    assert_eq!(report["result"], "error");
+    let findings = report["findings"].as_array().unwrap();
+    let of_program = findings
+        .iter()
+        .find(|found| found["text"] == "It has ended");
+    assert_eq!(of_program.unwrap()["remedy"], "renew it");
+    assert_eq!(findings[0]["code"], "server-unreachable");
+    let passed = findings.last().unwrap();
+    assert_eq!(passed["severity"], "ok");
+    assert_eq!(passed["remedy"], serde_json::Value::Null);
+    let schema = include_str!("../../../docs/json-schema.json");
+    let schema: serde_json::Value = serde_json::from_str(schema).unwrap();
+    let known = &schema["$defs"]["qdevice-doctor"]["properties"];
+    for name in report.as_object().unwrap().keys() {
+        assert!(known.get(name).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn reports_configuration_errors_of_the_daemon() {
+    for (from, to, expected) in [
+        ("host: 127.0.0.1", "", "quorum.device.net.host"),
+        ("cluster_name: hospital", "", "Cluster name"),
+        (
+            "tls: off",
+            "port: 70000",
+            "quorum.device.net.port must be in range",
+        ),
+        (
+            "algorithm: ffsplit",
+            "algorithm: best",
+            "Unknown decision algorithm best",
+        ),
+    ] {
+        let (text, worst) = Node::new(&conf().replace(from, to)).examined();
+        assert!(text.contains(expected), "{text}");
+        assert_eq!(worst, Severity::Error);
+    }
+}
+
+#[test]
+fn device_votes_must_suit_algorithm() {
+    let report = |from, to| Node::new(&conf().replace(from, to)).examined().0;
+    assert!(
+        report("votes: 1", "votes: 2").contains("does not start unless quorum.device.votes is 1")
+    );
+    assert!(report("votes: 1", "").contains("does not start unless"));
+    let lms = conf().replace("algorithm: ffsplit", "algorithm: lms");
+    let suits = Node::new(&lms).examined().0;
+    assert!(!suits.contains("The device has"), "{suits}");
+    let three = Node::new(&lms.replace("votes: 1", "votes: 3"));
+    assert!(
+        three
+            .examined()
+            .0
+            .contains("The device has 3 votes. With lms it should have 1")
+    );
+}
+
+#[test]
+fn checks_watchdog_only_if_sbd_is_active() {
+    let node = Node::new(&conf());
+    assert!(!node.examined().0.contains("SBD"));
+    fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5\n").unwrap();
+    assert!(node.examined().0.contains("set SBD_WATCHDOG_TIMEOUT=35 in"));
+}

@@ -1,0 +1,176 @@
+//! Checks that the daemon runs, and the options with which it runs.
+
+use libqdevice::base::TlsSupport;
+use libqdevice::report::checks::Finding;
+use libqdevice::report::{Code, ServerReport};
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
+use tool_common::answer::Failed;
+use tool_common::doctor::{is_stopped, options_file, without_report};
+
+pub(crate) const DAEMON: &str = "corosync-qnetd";
+
+/// Checks that the daemon runs and listens on an address that nodes can reach.
+pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> Finding {
+    match status {
+        // Connected nodes would show that a forwarder or a tunnel leads there.
+        Ok(status) if listens_on_loopback(status) && status.clusters == 0 => Finding::error(
+            Code::LoopbackOnly,
+            format!(
+                "corosync-qnetd listens on {}, which other hosts cannot reach without a forwarder, and no node is connected",
+                status.listen
+            ),
+            with_options("remove the option -l"),
+        ),
+        Ok(status) => Finding::ok(format!(
+            "corosync-qnetd is running and listens on {}",
+            status.listen
+        )),
+        Err(fault) if is_stopped(fault) && is_in_use(port) => Finding::error(
+            Code::PortInUse,
+            format!("corosync-qnetd is not running, and another program uses its port {port}"),
+            format!(
+                "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run systemctl start {DAEMON}"
+            ),
+        ),
+        Err(fault) => without_report(DAEMON, fault),
+    }
+}
+
+/// Checks that only nodes with the certificate of their cluster can connect.
+pub(super) fn check_tls(status: &ServerReport) -> Finding {
+    let (text, change) = match (status.tls, status.client_certificate_required) {
+        (TlsSupport::Required, true) => {
+            return Finding::ok(
+                "The server accepts only nodes with the certificate of their cluster",
+            );
+        }
+        (TlsSupport::Unsupported, _) => {
+            return Finding::warning(
+                Code::TlsOff,
+                "The server runs with -s off: anybody on the network path can change votes",
+                format!(
+                    "run corosync-qnetd-certutil -i if there is no certificate database yet. Then {}, then {ENROL}",
+                    with_options("set the option -s on")
+                ),
+            );
+        }
+        (_, false) => (
+            "The server runs with -c off: anybody who reaches its port can connect as a node of any cluster",
+            "set the options -s req -c on",
+        ),
+        (TlsSupport::Supported, true) => (
+            "The server runs with -s on, so it also accepts clients without TLS, which need no certificate",
+            "set the option -s req",
+        ),
+    };
+    let remedy = match status.clients.plain + status.clients.encrypted {
+        0 => with_options(change),
+        count => format!(
+            "first give all nodes a certificate, because the change locks out the {count} that have shown none: {ENROL}. Then {}",
+            with_options(change)
+        ),
+    };
+    Finding::warning(Code::TlsOptional, text, remedy)
+}
+
+const ENROL: &str =
+    "run corosync-qnetd-tool token CLUSTER --add, and the command that it prints on every node";
+
+/// Returns the instruction for a change of the daemon's options, such as `remove the option -l`.
+pub(super) fn with_options(change: &str) -> String {
+    format!(
+        "{change} in COROSYNC_QNETD_OPTIONS in {}, then run systemctl restart {DAEMON}",
+        options_file(DAEMON)
+    )
+}
+
+pub(super) fn listens_on_loopback(status: &ServerReport) -> bool {
+    let host = split_address(&status.listen).and_then(|(host, _)| host.parse().ok());
+    host.is_some_and(|host: IpAddr| host.to_canonical().is_loopback())
+}
+
+/// Splits `host:port`. IPv6 addresses have no brackets.
+pub(super) fn split_address(listen: &str) -> Option<(&str, u16)> {
+    let (host, port) = listen.rsplit_once(':')?;
+    Some((host, port.parse().ok()?))
+}
+
+fn is_in_use(port: u16) -> bool {
+    let bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
+    bound.is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::report::checks::Severity;
+    use test_support::script::apply;
+
+    #[test]
+    fn proposed_command_finds_program_on_the_port() {
+        if test_support::skip::without(&["ss"]) {
+            return;
+        }
+        let listener = TcpListener::bind("0.0.0.0:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
+        let finding = check_daemon(&down, port);
+        assert_eq!(finding.code, Code::PortInUse);
+        let name = std::env::current_exe().unwrap();
+        let name = name.file_name().unwrap().to_str().unwrap().get(..15);
+        let output = apply(finding.remedy.as_deref());
+        assert!(output.contains(name.unwrap()), "{output}");
+        drop(listener);
+        let remedy = check_daemon(&down, port).remedy;
+        assert_eq!(
+            remedy.as_deref(),
+            Some("run systemctl start corosync-qnetd")
+        );
+    }
+
+    #[test]
+    fn loopback_address_is_an_error_without_nodes() {
+        let mut status = crate::fixture::server();
+        for (listen, severity) in [
+            ("*:5403", Severity::Ok),
+            ("10.0.0.1:5403", Severity::Ok),
+            ("127.0.0.1:5403", Severity::Error),
+            ("::1:5403", Severity::Error),
+        ] {
+            listen.clone_into(&mut status.listen);
+            for (clusters, severity) in [(0, severity), (1, Severity::Ok)] {
+                status.clusters = clusters;
+                let finding = check_daemon(&Ok(status.clone()), 0);
+                assert_eq!(finding.severity, severity, "{listen} {clusters}");
+            }
+        }
+    }
+
+    #[test]
+    fn closed_socket_is_not_a_stopped_daemon() {
+        let listener = TcpListener::bind("0.0.0.0:0").unwrap();
+        let closed = Err(Failed::Connect(ErrorKind::PermissionDenied.into()));
+        let finding = check_daemon(&closed, listener.local_addr().unwrap().port());
+        assert_eq!(finding.code, Code::NoPermission);
+    }
+
+    #[test]
+    fn required_tls_does_not_lock_out_nodes() {
+        let mut status = crate::fixture::server();
+        let remedy = |status: &ServerReport| check_tls(status).remedy;
+        assert!(
+            remedy(&status)
+                .unwrap()
+                .starts_with("first give all nodes a certificate")
+        );
+        status.clients.plain = 0;
+        assert!(
+            remedy(&status)
+                .unwrap()
+                .starts_with("set the option -s req")
+        );
+        status.tls = TlsSupport::Required;
+        assert_eq!(remedy(&status), None);
+    }
+}

@@ -1,0 +1,211 @@
+//! Checks that the user of the daemon can use its files.
+
+use libqdevice::base::shell_word;
+use libqdevice::io::os_error::Plain;
+use libqdevice::report::Code;
+use libqdevice::report::checks::Finding;
+use rustix::fs::statvfs;
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use tool_common::doctor::{is_denied, no_permission};
+
+/// Checks that the daemon's user, and nobody else, can read the private keys.
+pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding> {
+    let shown = shell_word(&database.to_string_lossy());
+    // A missing database is reported by the certificate program.
+    let dir = fs::metadata(database).ok()?;
+    let found = |name| fs::metadata(database.join(name)).ok();
+    let keys: Vec<Metadata> = KEYS.into_iter().filter_map(found).collect();
+    // An empty password needs no file.
+    let password = found("pwdfile.txt").filter(|file| file.len() > 1);
+    let others = READ_BESIDE_KEYS
+        .into_iter()
+        .filter_map(found)
+        .chain(password);
+    let mut files = others.chain(keys.iter().cloned());
+    if !may(&dir, user, ENTER) || !files.all(|file| may(&file, user, READ)) {
+        return Some(Finding::error(
+            Code::KeysUnreadable,
+            format!("User {} of corosync-qnetd cannot read {shown}", user.0),
+            format!("run chown -R {} {shown}", user.0),
+        ));
+    }
+    let is_open = |file: &Metadata| file.mode() & READ != 0;
+    (dir.mode() & ENTER != 0 && keys.iter().any(is_open)).then(|| {
+        Finding::warning(
+            Code::KeysExposed,
+            format!("Every user of this host can read the private keys in {shown}"),
+            format!("run chmod o-rwx {shown}"),
+        )
+    })
+}
+
+/// Checks that the daemon can save the votes for its next start.
+pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
+    let shown = shell_word(&dir.to_string_lossy());
+    let harm = "after a restart of the server, clusters may have to wait for their vote";
+    let checked = fs::metadata(dir).and_then(|found| Ok((found, statvfs(dir)?)));
+    let (found, space) = match checked {
+        Ok(checked) => checked,
+        Err(error) if is_denied(&error) => return no_permission(shown),
+        Err(error) => {
+            let owner = user.map_or_else(String::new, |(user, _)| format!("-o {user} "));
+            return Finding::warning(
+                Code::StateUnwritable,
+                format!("Cannot save votes in {shown}: {}; {harm}", Plain(&error)),
+                format!("run install -d {owner}-m 750 {shown}"),
+            );
+        }
+    };
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    // Some file systems have no fixed number of files.
+    let has_files = space.f_files == 0 || space.f_favail > 0;
+    if free < MIN_FREE || !has_files {
+        return Finding::error(
+            Code::DiskFull,
+            format!("The file system of {shown} is full: {harm}"),
+            "delete files that you do not need from this file system",
+        );
+    }
+    match user {
+        Some(user) if !may(&found, user, WRITE | ENTER) => Finding::warning(
+            Code::StateUnwritable,
+            format!(
+                "User {} of corosync-qnetd cannot save votes in {shown}: {harm}",
+                user.0
+            ),
+            format!("run chown -R {} {shown}", user.0),
+        ),
+        Some(_) | None => Finding::ok(format!("Votes can be saved in {shown}")),
+    }
+}
+
+/// Whether a user has the permissions for a file. `permissions` is a combination of [`READ`],
+/// [`WRITE`] and [`ENTER`].
+fn may(file: &Metadata, (user, group): (u32, u32), permissions: u32) -> bool {
+    let granted = if file.uid() == user {
+        file.mode() >> 6
+    } else if file.gid() == group {
+        file.mode() >> 3
+    } else {
+        file.mode()
+    };
+    user == 0 || granted & permissions == permissions
+}
+
+/// Files of a certificate database with private keys, in the current and in the old format.
+const KEYS: [&str; 2] = ["key4.db", "key3.db"];
+
+/// Files without private keys that the daemon reads. The certificate programs use further ones.
+const READ_BESIDE_KEYS: [&str; 3] = ["cert9.db", "cert8.db", "revoked.txt"];
+
+/// Permission to read a file, for [`may`].
+const READ: u32 = 0o4;
+const WRITE: u32 = 0o2;
+const ENTER: u32 = 0o1;
+
+/// Free space below which a file system counts as full, in bytes.
+const MIN_FREE: u64 = 1 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::report::checks::Severity;
+    use std::os::unix::fs::{PermissionsExt as _, chown};
+    use std::process::Command;
+    use test_support::namespaces::IsolatedTest;
+    use test_support::script::apply;
+
+    /// User id and group id of an unprivileged user.
+    const USER: (u32, u32) = (65_534, 65_534);
+
+    #[test]
+    fn proposed_owner_can_read_the_database() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("key4.db"), "").unwrap();
+        fs::set_permissions(
+            dir.path().join("key4.db"),
+            fs::Permissions::from_mode(0o600),
+        )
+        .unwrap();
+        // The C package leaves such files.
+        fs::write(dir.path().join("noise.txt"), "a7").unwrap();
+        fs::set_permissions(
+            dir.path().join("noise.txt"),
+            fs::Permissions::from_mode(0o600),
+        )
+        .unwrap();
+        let finding = check_access(dir.path(), USER).unwrap();
+        assert_eq!(finding.code, Code::KeysUnreadable);
+        apply(finding.remedy.as_deref());
+        chown(dir.path().join("noise.txt"), Some(0), Some(0)).unwrap();
+        assert_eq!(check_access(dir.path(), USER), None);
+    }
+
+    #[test]
+    fn proposed_mode_hides_the_private_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(dir.path().join("key4.db"), "").unwrap();
+        fs::set_permissions(
+            dir.path().join("key4.db"),
+            fs::Permissions::from_mode(0o644),
+        )
+        .unwrap();
+        let own = fs::metadata(dir.path()).unwrap();
+        let user = (own.uid(), own.gid());
+        let finding = check_access(dir.path(), user).unwrap();
+        assert_eq!(finding.code, Code::KeysExposed);
+        apply(finding.remedy.as_deref());
+        assert_eq!(check_access(dir.path(), user), None);
+    }
+
+    #[test]
+    fn proposed_directory_can_hold_the_state() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let state = dir.path().join("state");
+        for break_it in [
+            |_: &Path| (),
+            |state: &Path| chown(state, Some(0), Some(0)).unwrap(),
+        ] {
+            break_it(&state);
+            let finding = check_state(&state, Some(USER));
+            assert_eq!(finding.code, Code::StateUnwritable);
+            apply(finding.remedy.as_deref());
+            assert_eq!(check_state(&state, Some(USER)).severity, Severity::Ok);
+        }
+    }
+
+    #[test]
+    fn reports_full_file_system() {
+        let isolated = IsolatedTest {
+            options: &[],
+            programs: &["mount"],
+        };
+        if !isolated.is_inside("doctor::files::tests::reports_full_file_system") {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let mounted = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=2m", "tmpfs"])
+            .arg(dir.path())
+            .status();
+        assert!(mounted.unwrap().success());
+        let file = dir.path().join("file");
+        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        fs::write(&file, vec![0; 3 << 19]).unwrap();
+        let finding = check_state(dir.path(), None);
+        assert_eq!(finding.code, Code::DiskFull);
+        fs::remove_file(&file).unwrap();
+        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        let unmounted = Command::new("umount").arg(dir.path()).status();
+        assert!(unmounted.unwrap().success());
+    }
+}

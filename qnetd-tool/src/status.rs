@@ -1,0 +1,328 @@
+//! The command `status`: the verdict about all clusters, then the clusters or the nodes of one.
+
+use crate::doctor::{self, DAEMON};
+use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
+use libqdevice::io::clock;
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{ClusterList, ClusterReport, Heading, NodeReport, ServerReport};
+use serde::Serialize;
+use std::cmp::Reverse;
+use tool_common::answer::{Failed, Source};
+use tool_common::cli::{Context, Format};
+use tool_common::doctor::{describe, without_report};
+use tool_common::screen::Screen;
+use tool_common::table::{table, table_unless_empty};
+use tool_common::tool::{Exit, print, print_json};
+use tool_common::words;
+
+pub(crate) fn run(context: &Context, cluster: Option<ClusterName>) -> Exit {
+    let socket = doctor::daemon_socket(&context.socket);
+    let reports = read(Source::at(&socket), cluster.clone());
+    let heading = clock::heading("qnetd-summary");
+    let summary = match &reports {
+        Ok((server, list)) => Summary::of(heading, server, &list.clusters),
+        Err(fault) => Summary {
+            heading,
+            listen: None,
+            findings: vec![without_report(DAEMON, fault)],
+            clusters: Vec::new(),
+        },
+    };
+    let printed = match (context.format, &cluster) {
+        (Format::Json, _) => print_json(&summary),
+        (Format::Text, Some(name)) if reports.is_ok() && summary.clusters.is_empty() => {
+            print(&format!("No node of cluster \"{name}\" is connected.\n"))
+        }
+        (Format::Text, _) => print(&summary.text(Screen::of_stdout())),
+    };
+    if printed == Exit::Done && reports.is_err() {
+        Exit::Unreachable
+    } else {
+        printed
+    }
+}
+
+fn read(
+    daemon: Source<'_>,
+    cluster: Option<ClusterName>,
+) -> Result<(ServerReport, ClusterList), Failed> {
+    Ok((
+        daemon.ask(&QnetdJson::Status)?,
+        daemon.ask(&QnetdJson::List(cluster))?,
+    ))
+}
+
+/// Output of `status --json`.
+#[derive(Debug, Serialize)]
+struct Summary<'a> {
+    #[serde(flatten)]
+    heading: Heading,
+    /// Listening address. `None` if the daemon has sent no report.
+    listen: Option<&'a str>,
+    /// The most urgent problem of each cluster, or why the daemon has sent no report.
+    findings: Vec<Finding>,
+    /// The connected clusters, worst first.
+    clusters: Vec<Cluster<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Cluster<'a> {
+    name: &'a str,
+    algorithm: Algorithm,
+    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say it.
+    quorate: Option<bool>,
+    /// Whether the cluster stays quorate if any one node fails. Assumes one vote for each node.
+    survives_node_failure: bool,
+    connected: Vec<NodeId>,
+    missing: Vec<NodeId>,
+    #[serde(skip)]
+    report: &'a ClusterReport,
+}
+
+impl<'a> Cluster<'a> {
+    fn of(report: &'a ClusterReport) -> Self {
+        let missing = words::missing(report);
+        let all = report.nodes.len() + missing.len();
+        let serving = report
+            .nodes
+            .iter()
+            .filter(|node| node.may_cast && node.quorate != Some(false))
+            .count();
+        let needed = match report.algorithm {
+            Algorithm::FfSplit => all.div_ceil(2),
+            Algorithm::Lms | Algorithm::TwoNodeLms | Algorithm::Test => 1,
+        };
+        Self {
+            name: &report.name,
+            algorithm: report.algorithm,
+            quorate: report.nodes.iter().map(|node| node.quorate).max().flatten(),
+            survives_node_failure: serving > needed,
+            connected: report.nodes.iter().map(|node| node.id).collect(),
+            missing,
+            report,
+        }
+    }
+
+    fn severity(&self) -> Severity {
+        if self.quorate == Some(false) {
+            Severity::Error
+        } else if self.survives_node_failure {
+            Severity::Ok
+        } else {
+            Severity::Warning
+        }
+    }
+
+    fn verdict(&self) -> String {
+        let name = self.name.escape_debug();
+        let state = match self.quorate {
+            Some(true) => "is quorate",
+            Some(false) => {
+                return format!("Cluster \"{name}\" has NO QUORUM on its connected nodes.");
+            }
+            None => "is connected",
+        };
+        if self.survives_node_failure {
+            format!("Cluster \"{name}\" {state} and survives the failure of any one node.")
+        } else {
+            format!("Cluster \"{name}\" {state}, but the failure of one more node can STOP it.")
+        }
+    }
+
+    fn node_table(&self, width: u16) -> String {
+        let names = self.report.names();
+        let connected = self.report.nodes.iter().map(|node| {
+            let address = words::address(&node.address);
+            let cells = [
+                address
+                    .rsplit_once(':')
+                    .map_or(address, |(host, _)| host)
+                    .to_owned(),
+                node.protection.word().to_owned(),
+                names.list(&node.membership),
+                vote(node).to_owned(),
+            ];
+            (node.id, cells)
+        });
+        let missing = self
+            .missing
+            .iter()
+            .map(|id| (*id, ["missing", "-", "-", "-"].map(str::to_owned)));
+        let mut nodes: Vec<_> = connected.chain(missing).collect();
+        nodes.sort_by_key(|(id, _)| *id);
+        let row = |(id, cells): (NodeId, [String; 4])| {
+            [words::cell(id, names.get(id))]
+                .into_iter()
+                .chain(cells)
+                .collect()
+        };
+        table(
+            width,
+            &["NODE", "ADDRESS", "TLS", "PARTITION", "VOTE"],
+            nodes.into_iter().map(row).collect(),
+        )
+    }
+
+    fn row(&self) -> Vec<String> {
+        let connected = self.connected.len();
+        let quorum = match self.quorate {
+            Some(true) => "quorate",
+            Some(false) => "blocked",
+            None => "-",
+        };
+        vec![
+            self.name.escape_debug().to_string(),
+            self.algorithm.word().to_owned(),
+            format!("{connected} of {}", connected + self.missing.len()),
+            quorum.to_owned(),
+            if self.survives_node_failure {
+                "yes"
+            } else {
+                "no"
+            }
+            .to_owned(),
+        ]
+    }
+}
+
+fn vote(node: &NodeReport) -> &'static str {
+    match node.last_vote() {
+        Some(Vote::Ack) => "granted",
+        Some(Vote::Nack) => "refused",
+        Some(Vote::AskLater | Vote::WaitForReply | Vote::NoChange) | None => "undecided",
+    }
+}
+
+impl<'a> Summary<'a> {
+    fn of(heading: Heading, server: &'a ServerReport, reports: &'a [ClusterReport]) -> Self {
+        let mut clusters: Vec<Cluster<'a>> = reports.iter().map(Cluster::of).collect();
+        clusters.sort_by_key(|cluster| {
+            (
+                Reverse(cluster.severity()),
+                cluster.missing.is_empty(),
+                cluster.name,
+            )
+        });
+        let most_urgent =
+            |cluster: &Cluster<'_>| doctor::problems(cluster.report).into_iter().next();
+        Self {
+            heading,
+            listen: Some(&server.listen),
+            findings: clusters.iter().filter_map(most_urgent).collect(),
+            clusters,
+        }
+    }
+
+    fn text(&self, screen: Screen) -> String {
+        let findings = self.findings.iter().take(MAX_FINDINGS);
+        let mut problems: String = findings.map(|finding| describe(finding, screen)).collect();
+        let Some(listen) = self.listen else {
+            return problems;
+        };
+        if self.findings.len() > MAX_FINDINGS {
+            problems += "More clusters have problems: corosync-qnetd-tool doctor lists all.\n";
+        }
+        let severity = self
+            .clusters
+            .first()
+            .map_or(Severity::Ok, Cluster::severity);
+        let details = match &self.clusters[..] {
+            [only] => only.node_table(screen.width),
+            _ => self.cluster_table(screen.width),
+        };
+        let sections = [
+            screen.tint(severity, &self.verdict()) + "\n",
+            problems,
+            screen.paint(&details),
+            format!("This arbiter listens on {listen}.\n"),
+        ];
+        let filled: Vec<String> = sections
+            .into_iter()
+            .filter(|text| !text.is_empty())
+            .collect();
+        filled.join("\n")
+    }
+
+    fn verdict(&self) -> String {
+        let count = |severity| {
+            self.clusters
+                .iter()
+                .filter(|one| one.severity() == severity)
+                .count()
+        };
+        let all = self.clusters.len();
+        match (
+            &self.clusters[..],
+            count(Severity::Error),
+            count(Severity::Warning),
+        ) {
+            ([], ..) => {
+                "No cluster is connected. To add one, run corosync-qnetd-tool token CLUSTER"
+                    .to_owned()
+            }
+            ([only], ..) => only.verdict(),
+            (_, 0, 0) => {
+                format!("All {all} clusters are quorate and survive the failure of any one node.")
+            }
+            (_, 0, fragile) => format!(
+                "All {all} clusters are quorate, but the failure of one node can stop {fragile} of them."
+            ),
+            (_, blocked, _) => format!("There is NO QUORUM in {blocked} of {all} clusters."),
+        }
+    }
+
+    fn cluster_table(&self, width: u16) -> String {
+        let header = ["CLUSTER", "ALGORITHM", "NODES", "QUORUM", "SURVIVES A NODE"];
+        let rows = self.clusters.iter().take(MAX_CLUSTERS).map(Cluster::row);
+        let text = table_unless_empty(width, &header, rows.collect());
+        match self.clusters.len().saturating_sub(MAX_CLUSTERS) {
+            0 => text,
+            more => format!("{text}... and {more} more: corosync-qnetd-tool nodes lists all.\n"),
+        }
+    }
+}
+
+/// Limits that keep the text on one screen.
+const MAX_FINDINGS: usize = 2;
+const MAX_CLUSTERS: usize = 10;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+
+    fn text(clusters: &[ClusterReport]) -> String {
+        let server = fixture::server();
+        Summary::of(server.heading.clone(), &server, clusters).text(Screen::PLAIN)
+    }
+
+    #[test]
+    fn half_of_a_cluster_survives_a_failure_only_with_lms() {
+        let mut clusters = fixture::list().clusters;
+        let half = text(&clusters[..1]);
+        assert!(
+            half.starts_with("Cluster \"hospital-east\" is quorate, but"),
+            "{half}"
+        );
+        assert!(half.contains("east3, east4  refused"), "{half}");
+        clusters[0].algorithm = Algorithm::Lms;
+        assert!(text(&clusters[..1]).contains("is quorate and survives"));
+    }
+
+    #[test]
+    fn many_clusters_fit_on_one_screen_with_the_worst_first() {
+        let [split, blocked] = &fixture::list().clusters[..] else {
+            panic!("the fixture has two clusters");
+        };
+        let mut clusters = vec![split.clone(); 999];
+        clusters.push(blocked.clone());
+        let text = text(&clusters);
+        assert!(
+            text.starts_with("There is NO QUORUM in 1 of 1000 clusters.\n"),
+            "{text}"
+        );
+        assert!(text.contains("SURVIVES A NODE\na b "), "{text}");
+        assert!(text.lines().count() <= 24, "{text}");
+    }
+}

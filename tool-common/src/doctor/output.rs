@@ -1,0 +1,118 @@
+//! Prints the findings of a doctor: errors first, and a summary last.
+
+use crate::cli::Format;
+use crate::screen::Screen;
+use crate::tool::{Exit, print, print_json};
+use libqdevice::io::clock;
+use libqdevice::report::checks::{self, Finding, Severity};
+use libqdevice::report::{Code, Heading};
+use serde::Serialize;
+use std::cmp::Reverse;
+use std::io::{self, IsTerminal as _, Write as _};
+
+/// Runs the checks and prints their findings. `name` is that of the JSON report.
+pub fn run(name: &str, format: Format, examine: impl FnOnce() -> Vec<Finding>) -> Exit {
+    // The checks can wait for the network for several seconds.
+    let shows_progress = format == Format::Text && io::stderr().is_terminal();
+    if shows_progress {
+        let _ = write!(io::stderr(), "{PROGRESS}");
+    }
+    let findings = examine();
+    if shows_progress {
+        let _ = write!(io::stderr(), "\r{:1$}\r", "", PROGRESS.len());
+    }
+    let report = Report::new(clock::heading(name), findings);
+    let printed = match format {
+        Format::Json => print_json(&report),
+        Format::Text => print(&report.text(Screen::of_stdout())),
+    };
+    if printed == Exit::Done {
+        Exit::Found(report.result)
+    } else {
+        printed
+    }
+}
+
+const PROGRESS: &str = "Checking...";
+
+/// Output of `doctor --json`.
+#[derive(Debug, Clone, Serialize)]
+pub struct Report {
+    #[serde(flatten)]
+    heading: Heading,
+    /// Highest severity of all findings.
+    result: Severity,
+    findings: Vec<Finding>,
+}
+
+impl Report {
+    /// Sorts the findings by severity. Within one severity, they keep the order of the checks: causes before effects.
+    pub fn new(heading: Heading, mut findings: Vec<Finding>) -> Self {
+        findings.sort_by_key(|finding| Reverse(finding.severity));
+        Self {
+            heading,
+            result: checks::worst(&findings),
+            findings,
+        }
+    }
+
+    pub fn text(&self, screen: Screen) -> String {
+        let findings = self.findings.iter();
+        let text: String = findings.map(|finding| describe(finding, screen)).collect();
+        text + &screen.tint(self.result, &self.summary()) + "\n"
+    }
+
+    fn summary(&self) -> String {
+        let count = |severity, noun: &str| {
+            let findings = self.findings.iter();
+            match findings.filter(|one| one.severity == severity).count() {
+                0 => format!("no {noun}s"),
+                1 => format!("1 {noun}"),
+                many => format!("{many} {noun}s"),
+            }
+        };
+        format!(
+            "Summary: {}, {}, {} passed.",
+            count(Severity::Error, "error"),
+            count(Severity::Warning, "warning"),
+            count(Severity::Ok, "check")
+        )
+    }
+}
+
+/// Formats a finding with its fix and its code.
+pub fn describe(finding: &Finding, screen: Screen) -> String {
+    let plain = checks::text(std::slice::from_ref(finding), "Fix");
+    let (mark, rest) = plain.split_at(plain.find(' ').unwrap_or(0));
+    let text = screen.tint(finding.severity, mark) + rest;
+    if matches!(finding.code, Code::Passed | Code::Unknown) {
+        text
+    } else {
+        format!("{text}         Code: {}\n", finding.code.word())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::report::Moment;
+
+    #[test]
+    fn errors_come_first_and_the_summary_last() {
+        let findings = vec![
+            Finding::ok("Fine"),
+            Finding::warning(Code::Clock, "Late", "set it"),
+            Finding::error(Code::NoConf, "Cause", "write it"),
+            Finding::error(Code::Unknown, "Effect", "wait"),
+        ];
+        let report = Report::new(Heading::of("qnetd-doctor", Moment(0)), findings);
+        assert_eq!(
+            report.text(Screen::PLAIN),
+            "ERROR    Cause\n         Fix: write it\n         Code: no-conf\n\
+             ERROR    Effect\n         Fix: wait\n\
+             WARNING  Late\n         Fix: set it\n         Code: clock\n\
+             ok       Fine\n\
+             Summary: 2 errors, 1 warning, 1 check passed.\n"
+        );
+    }
+}

@@ -1,0 +1,54 @@
+//! Findings for checks that could not look at their subject.
+
+use crate::answer::Failed;
+use libqdevice::io::os_error::Plain;
+use libqdevice::report::Code;
+use libqdevice::report::checks::Finding;
+use std::fmt::Display;
+use std::io;
+
+/// Returns the finding for something that this user may not examine. `what` continues "Cannot check".
+pub fn no_permission(what: impl Display) -> Finding {
+    Finding::warning(
+        Code::NoPermission,
+        format!("Cannot check {what}: permission denied"),
+        "run this command as root",
+    )
+}
+
+pub fn is_denied(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::PermissionDenied
+}
+
+/// Whether a request failed because no daemon listens on the socket.
+pub fn is_stopped(fault: &Failed) -> bool {
+    let kinds = [io::ErrorKind::NotFound, io::ErrorKind::ConnectionRefused];
+    matches!(fault, Failed::Connect(error) if kinds.contains(&error.kind()))
+}
+
+/// Describes why the daemon with this name has sent no report.
+pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
+    if let Failed::NoJson = fault {
+        return Finding::ok(format!(
+            "{daemon} is running. It is the C program: see {daemon}-tool -s for its state"
+        ));
+    }
+    if let Failed::Connect(error) = fault {
+        if is_denied(error) {
+            return no_permission(daemon);
+        }
+        if is_stopped(fault) {
+            return Finding::error(
+                Code::DaemonStopped,
+                format!("Cannot connect to {daemon}: {}", Plain(error)),
+                format!("run systemctl start {daemon}"),
+            );
+        }
+    }
+    let reason = fault.to_string();
+    Finding::warning(
+        Code::CheckFailed,
+        format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
+        format!("run journalctl -u {daemon} to see whether the daemon hangs or has failed"),
+    )
+}
