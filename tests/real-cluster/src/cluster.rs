@@ -283,7 +283,7 @@ impl Cluster {
     }
 
     /// Records that a node has no quorum status from now on.
-    fn record_gone(&mut self, id: u32) {
+    pub fn record_gone(&mut self, id: u32) {
         let gone = Moment::now();
         self.votes.record(Entry {
             at: gone,

@@ -8,6 +8,7 @@
 //! scenario    the tests
 //! suite       which tests run in CI, and which nightly
 //! model_comparison  compares the model of votequorum with the real one
+//! replay      plays a world of the simulator on real nodes
 //! runner      runs the tests in parallel
 //! report      prints the results of the tests
 //! pacemaker   Pacemaker, fencing and a service on a cluster
@@ -61,6 +62,7 @@ pub mod pacemaker;
 pub mod process;
 pub mod program;
 pub mod quorum_status;
+pub mod replay;
 pub mod report;
 pub mod reports;
 pub mod run_folder;

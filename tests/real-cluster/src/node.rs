@@ -98,6 +98,11 @@ impl Node {
         self.side
     }
 
+    /// Chooses the qdevice for the next start.
+    pub fn set_side(&mut self, side: Side) {
+        self.side = side;
+    }
+
     /// Writes corosync.conf.
     pub fn configure(&self, conf: &Conf) -> Result<()> {
         self.host.write(PLACE, &conf.to_string())

@@ -60,7 +60,8 @@ pub fn server_settings(plan: &Plan) -> QnetdSettings {
 #[must_use]
 pub fn first_cmap(plan: &Plan) -> CmapSnapshot {
     let mut cmap = cmap_of(plan, &plan.file(), 0);
-    set_hosts(&mut cmap, plan, &Vec::from_iter(0..plan.servers));
+    let list: Vec<usize> = (0..plan.servers).collect();
+    set_hosts(&mut cmap, plan, &list);
     cmap
 }
 
@@ -79,7 +80,12 @@ pub(crate) fn set_hosts(cmap: &mut CmapSnapshot, plan: &Plan, list: &[usize]) {
 }
 
 /// Returns the cmap keys that corosync.conf of a node sets.
-pub(crate) fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
+///
+/// # Panics
+///
+/// A time has more than 32 bits.
+#[must_use]
+pub fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
     let id = id_of(node);
     let tie_breaker = match plan.tie_breaker {
         TieBreaker::Lowest => "lowest".to_owned(),

@@ -59,7 +59,8 @@ pub enum Key {
 }
 
 impl Key {
-    pub(crate) fn apply(self, file: &mut Conf) {
+    /// Changes a file.
+    pub fn apply(self, file: &mut Conf) {
         match self {
             Self::WaitForAll(is_on) => file.wait_for_all = Some(is_on),
             Self::DeviceVotes(votes) => file.device.get_or_insert_default().votes = votes,

@@ -257,10 +257,10 @@ fn world<const N: usize>(algorithm: Algorithm, nodes: usize, steps: [Step; N]) -
         .map(|(at, duration, kind)| Fault { at, duration, kind })
         .into();
     plan.faults.sort_by_key(|fault| fault.at);
-    let ends = plan
-        .faults
-        .iter()
-        .map(|fault| fault.at.checked_add(fault.duration).unwrap_or(fault.at));
+    let ends = plan.faults.iter().map(|fault| match fault.duration {
+        EVER => fault.at,
+        duration => fault.at + duration,
+    });
     plan.faults_end = ends.fold(0, u64::max) + 1;
     plan
 }

@@ -92,7 +92,7 @@ impl Plan {
             ),
             // A C qdevice would use a heartbeat that is too short for the timeout.
             3 if self.c_nodes == 0 => {
-                add(of_nodes, "net_heartbeat_interval_max", heartbeat * 2 / 3)
+                add(of_nodes, "net_heartbeat_interval_max", heartbeat * 2 / 3);
             }
             _ => {}
         }

@@ -69,7 +69,7 @@ const SIMPLIFICATIONS: [fn(&mut Plan, &Plan); 21] = [
     |plan, quiet| plan.local_rings = quiet.local_rings,
     |plan, _| {
         plan.keys
-            .retain(|(key, _)| *key != "net.connect_timeout" || plan.timeout < 5_000)
+            .retain(|(key, _)| *key != "net.connect_timeout" || plan.timeout < 5_000);
     },
     |plan, quiet| {
         plan.heuristics = quiet.heuristics;

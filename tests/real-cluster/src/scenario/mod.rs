@@ -29,6 +29,7 @@ mod random_changes;
 mod random_faults;
 mod reload;
 mod removed_device;
+mod replayed;
 mod restart;
 mod service;
 mod several_arbiters;
@@ -110,6 +111,7 @@ pub fn all() -> Vec<Scenario> {
     // Long scenarios start first, so that a parallel run ends sooner.
     let groups = [
         forecast::scenarios(),
+        replayed::scenarios(),
         qnetd_loss::scenarios(),
         several_arbiters::scenarios(),
         texts::scenarios(),

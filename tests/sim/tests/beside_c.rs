@@ -1,0 +1,55 @@
+//! Worlds in which only the C programs serve in the end.
+
+use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
+use sim::invariants::Rule;
+use sim::{Difference, Fault, FaultKind, Flaw, Plan, judge};
+
+/// Returns a world of two nodes in which node 2 dies, and another fault follows. Neither ends.
+fn last_node(algorithm: Algorithm, then: FaultKind) -> Plan {
+    let mut plan = Plan::quiet(0, algorithm, 2);
+    let duration = u64::MAX;
+    let faults = [(10_000, FaultKind::Crash(1)), (40_000, then)];
+    plan.faults = faults.map(|(at, kind)| Fault { at, duration, kind }).into();
+    plan.faults_end = 40_001;
+    plan
+}
+
+#[test]
+fn names_difference_by_which_only_c_serves() {
+    let outcome = judge(&last_node(TwoNodeLms, FaultKind::KillServer), Flaw::None);
+    assert_eq!(outcome.violation, None);
+    assert_eq!(
+        outcome.end.difference,
+        Some(Difference::TwoNodesWithoutServer)
+    );
+}
+
+#[test]
+fn names_no_difference_if_c_fails_too() {
+    let outcome = judge(&last_node(Lms, FaultKind::KillServer), Flaw::None);
+    assert_eq!(outcome.violation, None);
+    assert_eq!(
+        (outcome.end.is_served, outcome.end.difference),
+        (false, None)
+    );
+}
+
+/// No other rule judges a cluster with a lasting fault.
+#[test]
+fn detects_lost_vote_that_c_has() {
+    let plan = last_node(FfSplit, FaultKind::KillDevice(1));
+    assert_eq!(judge(&plan, Flaw::None).violation, None);
+    let is_detected = |seed| {
+        let outcome = judge(
+            &Plan {
+                seed,
+                ..plan.clone()
+            },
+            Flaw::LostVote,
+        );
+        outcome
+            .violation
+            .is_some_and(|(_, violation)| violation.rule == Rule::BesideC)
+    };
+    assert!((0..20).any(is_detected));
+}
