@@ -13,6 +13,7 @@ mod health_log;
 mod heuristics;
 mod hub;
 mod ipc;
+mod joining;
 mod keys;
 mod last_servers;
 mod last_vote;

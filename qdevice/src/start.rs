@@ -9,6 +9,7 @@ use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::Heuristics;
 use crate::hub::{Ended, Hub};
+use crate::joining;
 use crate::keys::{KeySource, Keys};
 use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
@@ -103,7 +104,18 @@ impl Start<'_> {
         snapshot: CmapSnapshot,
     ) -> Result<Ended, StartError> {
         let settings = &self.options.settings;
-        let snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
+        let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
+        let mut snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
+        let mut signals = None;
+        if joining::is_joining() {
+            let signals = signals.insert(Signals::install().map_err(failed)?);
+            report_ready(self.readiness);
+            let joined = joining::wait_for_nodes(corosync, settings, signals).await;
+            match joined.map_err(error)? {
+                Some(newer) => snapshot = newer,
+                None => return Ok(Ended::Requested),
+            }
+        }
         let registration = corosync
             .register(&settings.votequorum_device_name)
             .await
@@ -150,7 +162,6 @@ impl Start<'_> {
         let config = node.config();
         (self.log).set_identity(&config.cluster_name, config.node, &server);
 
-        let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
         let mut hub = Hub {
             corosync,
             node,
@@ -163,7 +174,7 @@ impl Start<'_> {
             event_publisher,
             requests,
             ipc,
-            signals: Signals::install().map_err(failed)?,
+            signals: signals.map_or_else(Signals::install, Ok).map_err(failed)?,
             decided_at: clock::now(),
             alarm: Alarm::new().map_err(failed)?,
             watchdog: Watchdog::start(),

@@ -472,6 +472,32 @@ impl QuorumView {
         voters.any(|voter| voter.device.iter().any(|flag| flag == "cast-vote"))
     }
 
+    /// Whether a node is in this partition.
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.member(node).is_some()
+    }
+
+    /// Whether a node of this partition has registered a device. Its corosync then runs with no setting that excludes one.
+    pub fn is_device_registered(&self, node: NodeId) -> bool {
+        self.has_device_flag(node, "registered")
+    }
+
+    /// Whether the device of a node of this partition polls, with or without a vote.
+    pub fn is_device_alive(&self, node: NodeId) -> bool {
+        self.has_device_flag(node, "alive")
+    }
+
+    fn has_device_flag(&self, node: NodeId, flag: &str) -> bool {
+        self.member(node)
+            .is_some_and(|voter| voter.device.iter().any(|found| found == flag))
+    }
+
+    fn member(&self, node: NodeId) -> Option<&VoterReport> {
+        self.nodes
+            .iter()
+            .find(|voter| voter.id == node && voter.state == NodeState::Member)
+    }
+
     /// Whether this partition has enough votes, but no quorum until it has seen all nodes.
     pub fn waits_for_all(&self) -> bool {
         let has_flag = self.flags.iter().any(|flag| flag == "wait-for-all");

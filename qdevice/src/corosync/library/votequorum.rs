@@ -210,7 +210,7 @@ impl VotequorumClient {
 ///
 /// That happens if a device was registered while the membership changed. votequorum would then reject every device until it
 /// restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
-fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
+pub(crate) fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
     match connection.register(name) {
         Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {
             connection.register(name)
