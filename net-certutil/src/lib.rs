@@ -12,7 +12,13 @@ mod node;
 mod server;
 mod shared;
 
+pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token};
+pub use node::conf_file::{NewFile, keep_copy};
+pub use server::certificates::{Revocation, ServerCertificates};
+pub use server::tokens::{Issued, TokenRequest};
 pub use shared::env::Env;
+pub use shared::failure::CommandError;
+pub use shared::option_values::token_values;
 pub use shared::options::{node_command, server_command};
 
 use chrono::Utc;

@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 /// Token that lets nodes join a cluster: `HOST[:PORT]/CODE`.
 ///
 /// CODE is base32 of a version, the start of the CA's fingerprint, a secret and a check byte.
+#[derive(Clone)]
 pub struct JoinToken {
     /// Host name or address of the server.
     pub host: String,

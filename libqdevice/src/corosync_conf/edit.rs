@@ -47,9 +47,7 @@ impl CorosyncConf {
         }
         self.set(NET, "algorithm", "ffsplit", Existing::Keep);
         self.set_servers(hosts);
-        if port != 5403 || self.key("quorum.device.net.port").is_some() {
-            self.set(NET, "port", &port.to_string(), Existing::Replace);
-        }
+        self.set_port(port);
         self.set(NET, "tls", "required", Existing::Replace);
         // A single node may need two changes of the votes, and only one is proposed at a time.
         for _ in 0..2 {
@@ -81,7 +79,7 @@ impl CorosyncConf {
     /// Sets the servers. `host` gets only the first, because pcs and crmsh connect to it when they add a node.
     ///
     /// Beside `more_hosts`, `force_ip_version` is a word. Daemons that would ignore `more_hosts` do not start with it.
-    fn set_servers(&mut self, hosts: &str) {
+    pub(super) fn set_servers(&mut self, hosts: &str) {
         let (host, more) = hosts.split_once(',').unzip();
         self.set(NET, "host", host.unwrap_or(hosts), Existing::Replace);
         match more {
@@ -98,6 +96,13 @@ impl CorosyncConf {
             (Some(_) | None, _) => return,
         };
         self.set(NET, "force_ip_version", version, Existing::Replace);
+    }
+
+    /// Sets the port. The default needs no line.
+    pub(super) fn set_port(&mut self, port: u16) {
+        if port != 5403 || self.key("quorum.device.net.port").is_some() {
+            self.set(NET, "port", &port.to_string(), Existing::Replace);
+        }
     }
 
     /// Makes one of the changes that [`conflicts`](Self::conflicts) proposes.
@@ -117,13 +122,13 @@ impl CorosyncConf {
     }
 
     /// Removes all lines with this key.
-    fn remove(&mut self, path: &str) {
+    pub(super) fn remove(&mut self, path: &str) {
         let sections = &self.sections;
         self.lines.retain(|line| !is_key(sections, line, path));
     }
 
     /// Sets a key in the last section with this path. Adds the section if there is none.
-    fn set(&mut self, section: &str, name: &str, value: &str, existing: Existing) {
+    pub(super) fn set(&mut self, section: &str, name: &str, value: &str, existing: Existing) {
         let path = format!("{section}.{name}");
         let sections = &self.sections;
         let found = self
@@ -241,7 +246,7 @@ pub fn device_section(host: &str, port: u16) -> Vec<String> {
 
 /// Treatment of an existing key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Existing {
+pub(super) enum Existing {
     Keep,
     Replace,
 }
@@ -266,7 +271,7 @@ fn blanks(line: &Line) -> String {
     blanks.map(|byte| char::from(*byte)).collect()
 }
 
-const DEVICE: &str = "quorum.device";
-const NET: &str = "quorum.device.net";
+pub(super) const DEVICE: &str = "quorum.device";
+pub(super) const NET: &str = "quorum.device.net";
 const MORE_HOSTS: &str = "quorum.device.net.more_hosts";
 const IP_VERSION: &str = "quorum.device.net.force_ip_version";

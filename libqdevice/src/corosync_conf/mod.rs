@@ -3,6 +3,7 @@
 //! The reader accepts what corosync accepts and finds the same keys and values. The editor keeps every byte that it does not
 //! change. Text in this file need not be UTF-8.
 
+mod device;
 mod edit;
 mod fault;
 mod proxmox;
@@ -11,6 +12,7 @@ mod reader;
 mod tests;
 mod votequorum;
 
+pub use device::KeyChange;
 pub use edit::{Refusal, device_section};
 pub use fault::{ConfFault, Reason};
 pub use reader::{ConfKey, CorosyncConf, ValueType};

@@ -167,7 +167,7 @@ impl CorosyncConf {
     }
 
     /// Returns the algorithm. An unknown one counts as `test`, which gives the vote to every partition.
-    fn algorithm(&self) -> Algorithm {
+    pub fn algorithm(&self) -> Algorithm {
         let Some(word) = self.text("quorum.device.net.algorithm") else {
             return Algorithm::FfSplit;
         };
@@ -342,7 +342,7 @@ impl Nodes {
 
 const PROVIDER: &str = "quorum.provider";
 const VOTEQUORUM: &str = "corosync_votequorum";
-const TWO_NODE: &str = "quorum.two_node";
+pub(super) const TWO_NODE: &str = "quorum.two_node";
 const ALLOW_DOWNSCALE: &str = "quorum.allow_downscale";
 const LAST_MAN_STANDING: &str = "quorum.last_man_standing";
 const AUTO_TIE_BREAKER: &str = "quorum.auto_tie_breaker";

@@ -52,6 +52,37 @@ pub fn test(conf: &[u8]) -> TestResult {
     }
 }
 
+/// Answer of `corosync -t` about a change of the file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChangeTest {
+    Accepted,
+    /// corosync does not start with the new file, because of the change.
+    Rejected(String),
+    /// corosync rejects both files for the same reason. For example, the node may have no address yet.
+    BothRejected(String),
+    /// See [`TestResult::Unknown`].
+    Unknown(String),
+}
+
+/// Finds out whether a change keeps corosync from starting.
+pub fn test_change(old: &[u8], new: &[u8]) -> ChangeTest {
+    let reason = match test(new) {
+        TestResult::Accepted => return ChangeTest::Accepted,
+        TestResult::Unknown(why) => return ChangeTest::Unknown(why),
+        TestResult::Rejected(reason) => reason,
+    };
+    // A line may have another number in the new file.
+    let text = |reason: &str| reason.split_once(": ").map(|(_, text)| text.to_owned());
+    match test(old) {
+        TestResult::Rejected(found) if found == reason || text(&found) == text(&reason) => {
+            ChangeTest::BothRejected(reason)
+        }
+        TestResult::Rejected(_) | TestResult::Accepted | TestResult::Unknown(_) => {
+            ChangeTest::Rejected(reason)
+        }
+    }
+}
+
 fn start(program: &str) -> io::Result<Child> {
     Command::new(program)
         .args(["-t", "-c", FILE])

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 ///
 /// Removes its files if it is dropped before.
 #[derive(Debug)]
-pub(crate) struct NewFile {
+pub struct NewFile {
     /// The file itself, not a link to it.
     target: PathBuf,
     old: Vec<u8>,
@@ -22,7 +22,7 @@ pub(crate) struct NewFile {
 
 impl NewFile {
     /// Writes a copy of the old file and the new file beside the old one, with its owner and mode.
-    pub(crate) fn write(file: &Path, old: &[u8], new: &[u8]) -> io::Result<Self> {
+    pub fn write(file: &Path, old: &[u8], new: &[u8]) -> io::Result<Self> {
         let target = fs::canonicalize(file)?;
         let owner = FileOwner::of(&target).map_err(io::Error::other)?;
         let kept = TempFile::copy(&target, owner, old)?;
@@ -39,7 +39,7 @@ impl NewFile {
     /// Replaces the old file, atomically if it is not a mount point. Returns the path of its copy.
     ///
     /// Fails if another program has changed the file since it was read.
-    pub(crate) fn replace(self) -> io::Result<PathBuf> {
+    pub fn replace(self) -> io::Result<PathBuf> {
         if read(&self.target)? != self.old {
             return Err(io::Error::other(
                 "another program has just changed it. Try again",
@@ -63,6 +63,12 @@ impl NewFile {
         }
         Ok(self.kept.keep())
     }
+}
+
+/// Writes a copy of a file beside it, with the current time in its name. Returns the path of the copy.
+pub fn keep_copy(file: &Path) -> io::Result<PathBuf> {
+    let owner = FileOwner::of(file).map_err(io::Error::other)?;
+    Ok(TempFile::copy(file, owner, &read(file)?)?.keep())
 }
 
 /// A file that is removed when it is dropped.

@@ -13,7 +13,7 @@ use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Identity, SERVER_NAME, Side, certified_names,
 };
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
-use libqdevice::io::corosync_conf::{self, TestResult};
+use libqdevice::io::corosync_conf::{self, ChangeTest};
 use libqdevice::tls::Connector;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -193,33 +193,21 @@ fn check_with_corosync(
     new: &[u8],
 ) -> Result<(), Failure> {
     let shown = file.display();
-    match corosync_conf::test(new) {
-        TestResult::Accepted => {}
-        TestResult::Unknown(why) => env.print_error(format_args!(
+    match corosync_conf::test_change(old, new) {
+        ChangeTest::Accepted => {}
+        ChangeTest::Unknown(why) => env.print_error(format_args!(
             "corosync could not check the new {shown}: {why}"
         )),
-        // For example, the node may have no address yet.
-        TestResult::Rejected(reason) if is_rejected_for(old, &reason) => {
-            env.print_error(format_args!(
-                "corosync does not start with {shown}, with and without the quorum device: {reason}"
-            ));
-        }
-        TestResult::Rejected(reason) => {
+        ChangeTest::BothRejected(reason) => env.print_error(format_args!(
+            "corosync does not start with {shown}, with and without the quorum device: {reason}"
+        )),
+        ChangeTest::Rejected(reason) => {
             return Err(Failure::failed(format!(
                 "corosync would not start with the quorum device in {shown}: {reason}. Nothing was changed"
             )));
         }
     }
     Ok(())
-}
-
-fn is_rejected_for(conf: &[u8], reason: &str) -> bool {
-    // A line may have another number in the new file.
-    let text = |reason: &str| reason.split_once(": ").map(|(_, text)| text.to_owned());
-    match corosync_conf::test(conf) {
-        TestResult::Rejected(found) => found == reason || text(&found) == text(reason),
-        TestResult::Accepted | TestResult::Unknown(_) => false,
-    }
 }
 
 /// Prints the device section, for a node that is configured by hand.

@@ -4,6 +4,7 @@ use crate::node::database::BUNDLE_FILE;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock};
+use crate::shared::inventory::newest;
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::certs::{
@@ -41,8 +42,8 @@ impl NewIdentity {
 
     /// Stores the certificates and the key in the node's database.
     ///
-    /// If the existing database trusts another server, it is replaced only if the new certificate
-    /// is for the cluster in `corosync.conf`.
+    /// An existing database for another server or another cluster name is replaced only if the new
+    /// certificate is for the cluster in `corosync.conf`.
     pub(crate) fn store(self, env: &mut Env<'_>, configured: Option<&str>) -> Result<(), Failure> {
         let dir = env.database(Side::Node);
         if Database::files(&dir).is_none() {
@@ -54,6 +55,12 @@ impl NewIdentity {
             let mut all = database.certificates()?.into_iter();
             all.any(|stored| certificate_der(&stored.certificate).is_ok_and(|der| der == authority))
         };
+        let is_configured = configured == Some(self.cluster.as_str());
+        let is_renamed = newest(&dir, CLUSTER_NICKNAME)
+            .is_ok_and(|old| certified_names(&old) != [self.cluster.as_bytes()]);
+        if is_configured && is_renamed {
+            return self.replace(env, &dir);
+        }
         if trusts_server {
             let bundle = self.bundle()?;
             let locked = lock(&dir)?;
@@ -65,7 +72,7 @@ impl NewIdentity {
             staging.write(BUNDLE_FILE, &bundle)?;
             return Ok(staging.publish(BUNDLE_FILE, Owner::caller().with_mode(0o600))?);
         }
-        if configured != Some(self.cluster.as_str()) {
+        if !is_configured {
             let dir = dir.display();
             return Err(Failure::failed(format!(
                 "This node has certificates of another server in {dir}. To replace them, run this first: \

@@ -23,7 +23,9 @@ use libqdevice::tls::Connector;
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
+use std::ffi::OsStr;
 use std::io::{self, BufRead, IsTerminal as _};
+use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -34,22 +36,7 @@ use tokio_openssl::SslStream;
 
 /// Enrols this node with the token from the command line.
 pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    let token = if call.token == "-" {
-        read_token(io::stdin().lock(), io::stdin().is_terminal())?
-    } else {
-        JoinToken::parse(&call.token.to_string_lossy())
-    };
-    let token = token.map_err(|fault| {
-        Failure::usage(match fault {
-            StoredFault::Damaged(_) => {
-                "This token is damaged: a character is wrong or missing. Copy the whole line."
-                    .to_owned()
-            }
-            StoredFault::Version { .. } => format!(
-                "This token cannot be used: {fault}. Update corosync-qdevice on this node first."
-            ),
-        })
-    })?;
+    let token = token_of(&call.token)?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).unwrap_or_default();
     let is_in_cluster = call.configures || !conf.is_alone;
     let configured = conf.cluster_text().filter(|_| is_in_cluster);
@@ -57,7 +44,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     let change = prepare_change(env, call, &conf, &token)?;
     let server = host_text(&token.host, token.port);
     let renews = call.certificate == Existing::Replace;
-    let accepted = accepted_cluster(env, &token, configured.as_deref());
+    let accepted = accepted_cluster(&env.database(Side::Node), &token, configured.as_deref());
     if let Some(cluster) = accepted.filter(|_| !renews) {
         env.print(format_args!(
             "This node is already enrolled in cluster \"{cluster}\", and {server} accepts it. The token was not used.\n\
@@ -65,18 +52,12 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         ));
         return configure_after_join(env, call, change);
     }
-    let joining = Joining {
-        token_key: token.key()?,
-        key: generate_key(KeyKind::P256)?,
+    let joining = Joining::new(
         token,
         configured,
-        server,
-    };
-    let identity = joining.enrol()?;
-    joining.check_accepted(&identity)?;
-    let cluster = identity.cluster.clone();
-    identity.store(env, joining.configured.as_deref())?;
-    let server = &joining.server;
+        "corosync-qnetd-certutil --token --add -n",
+    )?;
+    let cluster = joining.run(env)?;
     env.print(if renews {
         format!(
             "This node has a new certificate and key for cluster \"{cluster}\" and the server {server}.\n\
@@ -88,9 +69,36 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     let is_configured =
         conf.has_several_servers() || conf.host.as_ref() == Some(&joining.token.host);
     if !call.configures && !renews && !is_configured {
-        print_section(env, &joining.token.host, joining.token.port);
+        if let Some(host) = &conf.host {
+            env.print(format_args!(
+                "corosync.conf names the server {host}. To use this one instead, run on every node:\n  \
+                 corosync-qdevice-tool arbiters set {server}"
+            ));
+        } else {
+            print_section(env, &joining.token.host, joining.token.port);
+        }
     }
     configure_after_join(env, call, change)
+}
+
+/// Parses the token of a command line. `-` stands for the standard input.
+pub(crate) fn token_of(argument: &OsStr) -> Result<JoinToken, Failure> {
+    let token = if argument == "-" {
+        read_token(io::stdin().lock(), io::stdin().is_terminal())?
+    } else {
+        JoinToken::parse(&argument.to_string_lossy())
+    };
+    token.map_err(|fault| {
+        Failure::usage(match fault {
+            StoredFault::Damaged(_) => {
+                "This token is damaged: a character is wrong or missing. Copy the whole line."
+                    .to_owned()
+            }
+            StoredFault::Version { .. } => format!(
+                "This token cannot be used: {fault}. Update corosync-qdevice on this node first."
+            ),
+        })
+    })
 }
 
 /// Prepares the device in `corosync.conf` if the caller wants it.
@@ -150,9 +158,12 @@ fn configure_after_join(
 
 /// Returns the cluster name of this node if the server of the token already accepts the node's
 /// certificate.
-fn accepted_cluster(env: &Env<'_>, token: &JoinToken, configured: Option<&str>) -> Option<String> {
-    let dir = env.database(Side::Node);
-    let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
+pub(crate) fn accepted_cluster(
+    dir: &Path,
+    token: &JoinToken,
+    configured: Option<&str>,
+) -> Option<String> {
+    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
     let own = identity.own.ok()?;
     let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
     let name = certified_names(&own.certificate).into_iter().next()?;
@@ -175,7 +186,7 @@ fn target(token: &JoinToken, cluster: &str) -> Target {
 }
 
 /// An enrolment in progress.
-struct Joining {
+pub(crate) struct Joining {
     token: JoinToken,
     token_key: TokenKey,
     /// Key of the node. All attempts use the same key, so that the server returns the same
@@ -185,6 +196,8 @@ struct Joining {
     configured: Option<String>,
     /// Address of the server, for messages.
     server: String,
+    /// Command that creates another token, without the name of the cluster at its end.
+    new_token: &'static str,
 }
 
 /// Reason why an attempt to enrol failed.
@@ -223,6 +236,30 @@ impl From<Elapsed> for Attempt {
 }
 
 impl Joining {
+    pub(crate) fn new(
+        token: JoinToken,
+        configured: Option<String>,
+        new_token: &'static str,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            token_key: token.key()?,
+            key: generate_key(KeyKind::P256)?,
+            server: host_text(&token.host, token.port),
+            token,
+            configured,
+            new_token,
+        })
+    }
+
+    /// Gets a certificate, checks that the server accepts it, and stores it. Returns the name of the cluster.
+    pub(crate) fn run(&self, env: &mut Env<'_>) -> Result<String, Failure> {
+        let identity = self.enrol()?;
+        self.check_accepted(&identity)?;
+        let cluster = identity.cluster.clone();
+        identity.store(env, self.configured.as_deref())?;
+        Ok(cluster)
+    }
+
     /// Gets a certificate. Repeats the attempt while the server is busy.
     fn enrol(&self) -> Result<NewIdentity, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -429,8 +466,9 @@ impl Joining {
             Some(TokenFault::UsedUp) => "is used up: the maximum number of nodes has joined",
         };
         Failure::failed(format!(
-            "The token {fault}. Create a new one on {}: corosync-qnetd-certutil --token --add -n {}",
+            "The token {fault}. Create a new one on {}: {} {}",
             self.token.host,
+            self.new_token,
             self.cluster_word()
         ))
     }

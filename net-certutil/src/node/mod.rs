@@ -1,7 +1,8 @@
 //! `corosync-qdevice-net-certutil`: the certificates of a node, and its quorum device in `corosync.conf`.
 
+pub(crate) mod certificates;
 pub(crate) mod check;
-mod conf_file;
+pub(crate) mod conf_file;
 pub(crate) mod configure;
 pub(crate) mod database;
 mod identity;

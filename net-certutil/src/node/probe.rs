@@ -74,12 +74,28 @@ impl fmt::Display for Error {
 
 /// Checks that the server is reachable and accepts this node. Then disconnects.
 pub(crate) fn probe(target: &Target, connector: &Connector) -> Result<Outcome, Error> {
+    block_on(connect_with_tls(target, connector))
+}
+
+/// Checks that the server is reachable, and returns whether it offers or requires TLS.
+pub(crate) fn probe_without_tls(target: &Target) -> Result<TlsSupport, Error> {
+    block_on(async {
+        let stream = connect(target).await?;
+        let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
+        let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
+        reply
+            .tls
+            .ok_or_else(|| Error::NotQnetd("unexpected reply".to_owned()))
+    })
+}
+
+fn block_on<T>(steps: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let unreachable = |error: std::io::Error| Error::Unreachable(error.to_string());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(unreachable)?;
-    let outcome = runtime.block_on(connect_with_tls(target, connector));
+    let outcome = runtime.block_on(steps);
     // Does not wait for a thread that is blocked by an unresponsive name server.
     runtime.shutdown_background();
     outcome

@@ -5,6 +5,7 @@ mod archive;
 pub(crate) mod backup;
 pub(crate) mod bundle;
 pub(crate) mod ca;
+pub(crate) mod certificates;
 pub(crate) mod check;
 mod database_dir;
 mod joined;

@@ -16,8 +16,36 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
 
-/// Revokes certificates.
+/// Revokes certificates, and explains the consequences.
 pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    add_to_list(env, call)?;
+    if !call.node.is_empty() {
+        env.print(format_args!(
+            "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
+            call.node,
+            shell_word(&call.name.to_string_lossy())
+        ));
+    }
+    let file = env.database(Side::Server).join(DenyList::FILE);
+    env.print(format_args!(
+        "The list is in {}. A running corosync-qnetd disconnects these clients\n\
+         at once. Without the option -s req, it also admits nodes that show no certificate.\n\
+         The corosync-qnetd of the C package ignores the list.",
+        file.display()
+    ));
+    Ok(())
+}
+
+/// Describes each certificate that the call would revoke.
+pub(crate) fn describe_selected(env: &Env<'_>, call: &ServerCall) -> Result<Vec<String>, Failure> {
+    let (dir, now) = (env.existing_database(Side::Server)?, Utc::now());
+    let entries = inventory::certificates(&dir, Side::Server, now)?;
+    let selected = selected(call, &dir, &entries, now)?;
+    Ok(selected.into_iter().map(|one| one.what).collect())
+}
+
+/// Revokes certificates, and prints a line for each.
+pub(crate) fn add_to_list(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
     let Some([certificates, _]) = Database::files(&dir) else {
         return Err(CertError::NoDatabase { dir }.into());
@@ -81,20 +109,6 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     for line in lines {
         env.print(line);
     }
-    if !call.node.is_empty() {
-        env.print(format_args!(
-            "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
-            call.node,
-            shell_word(&call.name.to_string_lossy())
-        ));
-    }
-    let file = dir.join(DenyList::FILE);
-    env.print(format_args!(
-        "The list is in {}. A running corosync-qnetd disconnects these clients\n\
-         at once. Without the option -s req, it also admits nodes that show no certificate.\n\
-         The corosync-qnetd of the C package ignores the list.",
-        file.display()
-    ));
     warn_of_invalid_list(env, &dir);
     Ok(())
 }

@@ -6,15 +6,16 @@ use crate::shared::command_line::{Format, ServerCall, ServerOperation, cluster_n
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock};
-use crate::shared::inventory::{Entry, date, from_files};
+use crate::shared::inventory::{date, from_files};
 use crate::shared::listing::SCHEMA;
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     CertError, CertifiedName, JoinToken, LockedDir, OpenTokens, Side, host_text, shell_word,
 };
 use libqdevice::io::host_name;
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -37,31 +38,17 @@ pub(crate) fn create(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
         Some(host) => host.clone(),
         None => (own_host()?, 5403),
     };
-    let now = Utc::now();
     let locked = lock(&dir)?;
-    let known = from_files(&dir, now)?.into_iter();
-    let known: Vec<_> = known
-        .filter(|entry| entry.clusters == [name.as_str()])
-        .collect();
     let renews = call.operation == ServerOperation::Renew;
-    if !known.is_empty() && !call.adds && !renews {
-        return Err(already_known(&name, &known));
+    match nodes_of(&dir, &name)? {
+        Some(nodes) if !call.adds && !renews => return Err(already_known(&name, &nodes)),
+        Some(_) | None => {}
     }
-    let authority = existing_authority(&dir)?;
-    let token = JoinToken::new(host.clone(), port, authority.certificate())?;
-    let expires = now + call.ttl;
-    let joined = JoinedDir::create(&locked, Owner::of(&env.server_dir()))?;
     let old_tokens = OpenTokens::read(&dir)?;
-    let mut tokens = old_tokens.clone();
-    tokens.add(
-        &token.key()?,
-        &name,
-        expires.timestamp(),
-        call.uses,
-        now.timestamp(),
-    );
-    joined.write_tokens(&tokens)?;
-    let (expires, uses) = (date(expires), call.uses);
+    let (expires, uses) = (Utc::now() + call.ttl, call.uses);
+    let joined = JoinedDir::create(&locked, Owner::of(&env.server_dir()))?;
+    let token = add_token(&dir, &joined, &name, (host.clone(), port), expires, uses)?;
+    let expires = date(expires);
     if call.format == Format::Json {
         env.print_json(&Created {
             schema: SCHEMA,
@@ -94,6 +81,80 @@ pub(crate) fn create(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     })
 }
 
+/// Properties of a new token.
+#[derive(Debug, Clone)]
+pub struct TokenRequest {
+    pub cluster: String,
+    /// Host and port at which the nodes reach this server. `None` stands for its own name or address, with `own_port`.
+    pub address: Option<(String, u16)>,
+    pub own_port: u16,
+    pub lifetime: Duration,
+    /// Maximum number of nodes that can use the token.
+    pub uses: u32,
+}
+
+/// A new token.
+#[derive(Debug, Clone)]
+pub struct Issued {
+    pub token: String,
+    /// Address in the token.
+    pub address: String,
+    pub expires: String,
+}
+
+/// Creates a token without printing it.
+pub(crate) fn issue(env: &Env<'_>, request: &TokenRequest) -> Result<Issued, Failure> {
+    let name = cluster_name(request.cluster.as_ref())?;
+    let dir = env.existing_database(Side::Server)?;
+    let address = match &request.address {
+        Some(address) => address.clone(),
+        None => (own_host()?, request.own_port),
+    };
+    let locked = lock(&dir)?;
+    let expires = Utc::now() + request.lifetime;
+    let joined = JoinedDir::create(&locked, Owner::of(&env.server_dir()))?;
+    let token = add_token(&dir, &joined, &name, address, expires, request.uses)?;
+    Ok(Issued {
+        token: token.to_string(),
+        address: host_text(&token.host, token.port),
+        expires: date(expires),
+    })
+}
+
+/// Creates a token, and stores it among the open ones.
+fn add_token(
+    dir: &Path,
+    joined: &JoinedDir,
+    name: &CertifiedName,
+    (host, port): (String, u16),
+    expires: DateTime<Utc>,
+    uses: u32,
+) -> Result<JoinToken, Failure> {
+    let token = JoinToken::new(host, port, existing_authority(dir)?.certificate())?;
+    let mut tokens = OpenTokens::read(dir)?;
+    let now = Utc::now().timestamp();
+    tokens.add(&token.key()?, name, expires.timestamp(), uses, now);
+    joined.write_tokens(&tokens)?;
+    Ok(token)
+}
+
+/// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for it.
+pub(crate) fn enrolled_nodes(env: &Env<'_>, cluster: &str) -> Result<Option<Vec<String>>, Failure> {
+    let dir = env.existing_database(Side::Server)?;
+    Ok(nodes_of(&dir, &cluster_name(cluster.as_ref())?)?)
+}
+
+fn nodes_of(dir: &Path, name: &CertifiedName) -> Result<Option<Vec<String>>, CertError> {
+    let mut known = from_files(dir, Utc::now())?;
+    known.retain(|entry| entry.clusters == [name.as_str()]);
+    if known.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(
+        known.into_iter().filter_map(|entry| entry.node).collect(),
+    ))
+}
+
 /// Revokes all tokens of a cluster.
 pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let name = cluster_name(&call.name)?;
@@ -121,11 +182,7 @@ pub(crate) fn end_tokens(
 }
 
 /// Returns the error for a cluster name that already has certificates.
-fn already_known(name: &CertifiedName, known: &[Entry]) -> Failure {
-    let nodes: Vec<&str> = known
-        .iter()
-        .filter_map(|entry| entry.node.as_deref())
-        .collect();
+fn already_known(name: &CertifiedName, nodes: &[String]) -> Failure {
     let nodes = match nodes.len() {
         0 => String::new(),
         _ => format!(", with {}", nodes.join(", ")),

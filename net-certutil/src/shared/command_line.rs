@@ -253,28 +253,9 @@ fn read<Operation>(
         ignored = Some(text);
     }
     let mut call = Call {
-        operation,
-        file: PathBuf::new(),
-        name: OsString::new(),
-        group_writes: true,
-        shell: "ssh".into(),
-        copy: "scp".into(),
         hosts: operands,
         ignored,
-        format: Format::Text,
-        key_kind: None,
-        days: None,
-        fingerprint: None,
-        node: String::new(),
-        certificate: Existing::Keep,
-        existing: Existing::Keep,
-        database: None,
-        token: OsString::new(),
-        configures: false,
-        host: None,
-        ttl: DEFAULT_TTL,
-        uses: DEFAULT_USES,
-        adds: false,
+        ..Call::new(operation)
     };
     for option in given {
         call.store(option)?;
@@ -313,6 +294,34 @@ fn complete_token(given: &mut Given) {
 }
 
 impl<Operation> Call<Operation> {
+    /// Creates a call without options.
+    pub(crate) fn new(operation: Operation) -> Self {
+        Self {
+            operation,
+            file: PathBuf::new(),
+            name: OsString::new(),
+            group_writes: true,
+            shell: "ssh".into(),
+            copy: "scp".into(),
+            hosts: Vec::new(),
+            ignored: None,
+            format: Format::Text,
+            key_kind: None,
+            days: None,
+            fingerprint: None,
+            node: String::new(),
+            certificate: Existing::Keep,
+            existing: Existing::Keep,
+            database: None,
+            token: OsString::new(),
+            configures: false,
+            host: None,
+            ttl: DEFAULT_TTL,
+            uses: DEFAULT_USES,
+            adds: false,
+        }
+    }
+
     /// Stores an option.
     fn store(&mut self, given: Given) -> Result<(), Failure> {
         let Given {

@@ -34,6 +34,22 @@ impl<'a> Env<'a> {
         }
     }
 
+    /// Runs an operation on the database in `dir`. Returns its result, and the lines that it has printed.
+    pub(crate) fn capture<T>(
+        side: Side,
+        dir: &Path,
+        operation: impl FnOnce(&mut Env<'_>) -> T,
+    ) -> (T, Vec<String>) {
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut env = Env::real(Some(side.program().into()), &mut out, &mut err);
+        if env.database(side) != dir {
+            env.database = Some((side, dir.to_owned()));
+        }
+        let result = operation(&mut env);
+        let text = String::from_utf8_lossy(&[out, err].concat()).into_owned();
+        (result, text.lines().map(str::to_owned).collect())
+    }
+
     /// Returns the directory of the database.
     #[must_use]
     pub fn database(&self, side: Side) -> PathBuf {

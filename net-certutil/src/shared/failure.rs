@@ -73,3 +73,25 @@ impl From<CertError> for Failure {
         Self::Error { exit: 1, error }
     }
 }
+
+/// Reason why an operation has failed that a tool has asked for. `Display` includes the fix.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CommandError(String);
+
+impl CommandError {
+    /// Adds what the operation has printed before it failed.
+    pub(crate) fn with(self, lines: &[String]) -> Self {
+        Self([&[self.0], lines].concat().join("\n"))
+    }
+
+    pub(crate) fn new(failure: &Failure, side: Side) -> Self {
+        Self(match failure {
+            Failure::Message { text, .. } => text.clone(),
+            Failure::Error { error, .. } => match error.remedy(side) {
+                Some(command) => format!("{error}. Fix: run {command}"),
+                None => error.to_string(),
+            },
+        })
+    }
+}

@@ -126,3 +126,32 @@ pub(crate) fn fingerprint(value: &OsStr) -> Result<Fingerprint, Failure> {
         Failure::usage("The fingerprint must be the SHA-256 of a certificate, as --list shows it")
     })
 }
+
+/// The same parsers for the options of `corosync-qnetd-tool`.
+pub mod token_values {
+    use crate::shared::failure::{CommandError, Failure};
+    use libqdevice::base::Fingerprint;
+    use libqdevice::certs::Side;
+    use std::time::Duration;
+
+    pub fn host(text: &str) -> Result<(String, u16), CommandError> {
+        super::host(text.as_ref()).map_err(error)
+    }
+
+    pub fn lifetime(text: &str) -> Result<Duration, CommandError> {
+        let lifetime = super::ttl(text.as_ref()).map_err(error)?;
+        Ok(Duration::from_secs(lifetime.num_seconds().unsigned_abs()))
+    }
+
+    pub fn uses(text: &str) -> Result<u32, CommandError> {
+        super::uses(text.as_ref()).map_err(error)
+    }
+
+    pub fn fingerprint(text: &str) -> Result<Fingerprint, CommandError> {
+        super::fingerprint(text.as_ref()).map_err(error)
+    }
+
+    fn error(failure: Failure) -> CommandError {
+        CommandError::new(&failure, Side::Server)
+    }
+}

@@ -1,0 +1,141 @@
+//! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
+
+use crate::node::join::{Joining, accepted_cluster};
+use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
+use crate::shared::env::Env;
+use crate::shared::failure::{CommandError, Failure};
+use chrono::Utc;
+use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::certs::{
+    CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, SERVER_NAME, Side,
+};
+use libqdevice::tls::Connector;
+use std::ffi::OsStr;
+use std::path::PathBuf;
+
+/// The certificate database of a node. It need not exist.
+#[derive(Debug, Clone)]
+pub struct NodeCertificates {
+    dir: PathBuf,
+}
+
+/// Relation of a node to the server that has made a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Enrolment {
+    /// The server accepts the certificate of the node.
+    Accepted,
+    /// The node needs a certificate.
+    Missing,
+    /// The node trusts only another CA. To enrol, it must give up its certificates.
+    OtherAuthority,
+}
+
+/// Reason why a node cannot use a server.
+#[derive(Debug, thiserror::Error)]
+pub enum ServerFault {
+    #[error("it cannot be reached: {0}")]
+    Unreachable(String),
+    #[error("it does not accept this node: {0}")]
+    Rejected(String),
+    #[error("it does not use TLS, which corosync.conf requires")]
+    NoTls,
+    #[error("this node has no usable certificates: {0}")]
+    Certificates(#[from] CertError),
+}
+
+impl From<probe::Error> for ServerFault {
+    fn from(error: probe::Error) -> Self {
+        match error {
+            probe::Error::Unresolved(why)
+            | probe::Error::Unreachable(why)
+            | probe::Error::NotQnetd(why) => Self::Unreachable(why),
+            probe::Error::Handshake(fault) | probe::Error::Refused(fault) => {
+                Self::Rejected(fault.to_string())
+            }
+        }
+    }
+}
+
+/// Parses a token. `-` stands for the standard input.
+pub fn read_token(argument: &str) -> Result<JoinToken, CommandError> {
+    crate::node::join::token_of(OsStr::new(argument)).map_err(node_error)
+}
+
+impl NodeCertificates {
+    pub const fn at(dir: PathBuf) -> Self {
+        Self { dir }
+    }
+
+    pub fn exist(&self) -> bool {
+        Database::files(&self.dir).is_some()
+    }
+
+    /// Finds out whether the node needs the token. `cluster` is `None` if the node belongs to no cluster yet.
+    pub fn enrolment(&self, token: &JoinToken, cluster: Option<&str>) -> Enrolment {
+        if accepted_cluster(&self.dir, token, cluster).is_some() {
+            return Enrolment::Accepted;
+        }
+        match self.identity() {
+            Ok(identity) if !identity.anchors.iter().any(|anchor| token.is_of(anchor)) => {
+                Enrolment::OtherAuthority
+            }
+            // The enrolment reports a database that it cannot use.
+            Ok(_) | Err(_) => Enrolment::Missing,
+        }
+    }
+
+    /// Gets a certificate with the token, and stores it. Returns remarks for the administrator.
+    pub fn enrol(
+        &self,
+        token: &JoinToken,
+        cluster: Option<&str>,
+    ) -> Result<Vec<String>, CommandError> {
+        let (result, remarks) = Env::capture(Side::Node, &self.dir, |env| {
+            let new_token = "corosync-qnetd-tool token --add";
+            Joining::new(token.clone(), cluster.map(str::to_owned), new_token)?.run(env)
+        });
+        result.map_err(node_error)?;
+        Ok(remarks)
+    }
+
+    /// Connects to a server as the daemon would with this value of `tls`, but does not join the cluster.
+    pub fn check_server(
+        &self,
+        host: &str,
+        port: u16,
+        cluster: &ClusterName,
+        tls: TlsSupport,
+    ) -> Result<(), ServerFault> {
+        let target = Target {
+            host: host.to_owned(),
+            port,
+            cluster: cluster.clone(),
+        };
+        let of_server = probe_without_tls(&target)?;
+        match (tls, of_server) {
+            (TlsSupport::Unsupported, TlsSupport::Required) => {
+                let why = "it requires TLS, but corosync.conf has tls: off";
+                return Err(ServerFault::Rejected(why.to_owned()));
+            }
+            (TlsSupport::Required, TlsSupport::Unsupported) => return Err(ServerFault::NoTls),
+            (TlsSupport::Unsupported, _) | (_, TlsSupport::Unsupported) => return Ok(()),
+            (TlsSupport::Supported | TlsSupport::Required, _) => {}
+        }
+        let identity = self.identity()?;
+        // A server that asks for no certificate needs none.
+        let own = identity.own.as_ref().ok();
+        let connector = Connector::new(own, &identity.anchors, SERVER_NAME)?;
+        match probe(&target, &connector)? {
+            Outcome::Accepted { .. } => Ok(()),
+            Outcome::NoTls { .. } => Err(ServerFault::NoTls),
+        }
+    }
+
+    fn identity(&self) -> Result<Identity, CertError> {
+        Identity::load(&self.dir, CLUSTER_NICKNAME, Side::Node, Utc::now())
+    }
+}
+
+fn node_error(failure: Failure) -> CommandError {
+    CommandError::new(&failure, Side::Node)
+}
