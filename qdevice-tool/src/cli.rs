@@ -1,6 +1,8 @@
 //! The commands of the tool. The first paragraph of each doc comment is its line in `--help`.
 
 use crate::command_line::{self, Invocation, Task};
+use crate::setup::arbiters::ArbitersCommand;
+use crate::setup::join::JoinOptions;
 use clap::Subcommand;
 use libqdevice::ipc;
 use std::ffi::OsString;
@@ -38,6 +40,15 @@ pub(crate) enum Command {
         #[arg(default_value_t = 60)]
         seconds: u64,
     },
+    /// Set up the quorum device on this node. Run it on every node
+    Join(JoinOptions),
+    /// Show or change the arbiters
+    Arbiters {
+        #[command(subcommand)]
+        command: Option<ArbitersCommand>,
+    },
+    /// Remove the quorum device. Run it on every node
+    Remove(ChangeOptions),
     /// Count a new arbiter in place of one that no longer runs
     TakeOver(ChangeOptions),
     /// Shut the daemon down
@@ -61,6 +72,8 @@ impl Commands for Command {
     };
     const ABOUT: &str = "Shows and manages the quorum device corosync-qdevice on this node.";
     const EXAMPLES: &str = "\
+# Set up this node with the line that corosync-qnetd-tool token prints
+corosync-qdevice-tool join TOKEN
 # Is the cluster quorate, and does it survive the next failure?
 corosync-qdevice-tool status
 # What is wrong on this node, and how is it fixed?

@@ -10,6 +10,7 @@ mod forecast;
 mod metrics;
 mod quorum;
 mod reports;
+mod setup;
 mod status;
 mod table;
 mod take_over;
@@ -54,6 +55,9 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Watch => reports::watch(context),
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Wait { seconds } => wait::run(votequorum, Duration::from_secs(seconds), format),
+        Command::Join(options) => setup::join::run(context, votequorum, &options),
+        Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),
+        Command::Remove(options) => setup::remove::run(context, votequorum, options),
         Command::TakeOver(options) => take_over::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
         Command::Text(request) => tool.ask_for_text(daemon, &request),

@@ -1,5 +1,7 @@
 //! The commands of the tool. The first paragraph of each doc comment is its line in `--help`.
 
+use crate::backup::{BackupOptions, RestoreOptions};
+use crate::certs::{CertsCommand, TokenCommand};
 use crate::command_line::{self, Invocation, Task};
 use clap::{Args, Subcommand};
 use libqdevice::ipc;
@@ -87,6 +89,17 @@ pub(crate) enum Command {
     Watch,
     /// Print or serve metrics
     Metrics(MetricsOptions),
+    /// Print the line with which the nodes of a cluster join
+    Token(TokenCommand),
+    /// List, renew or revoke certificates
+    Certs {
+        #[command(subcommand)]
+        command: Option<CertsCommand>,
+    },
+    /// Write the keys and certificates of this server to a file
+    Backup(BackupOptions),
+    /// Take the keys and certificates from a backup
+    Restore(RestoreOptions),
     /// Replace a cluster's earlier server that no longer runs
     TakeOver {
         /// The cluster
@@ -116,6 +129,8 @@ impl Commands for Command {
     };
     const ABOUT: &str = "Shows and manages the arbiter corosync-qnetd on this machine.";
     const EXAMPLES: &str = "\
+# Add a cluster: prints the line to run on each of its nodes
+corosync-qnetd-tool token CLUSTER
 # Is every cluster quorate, and does it survive the next failure?
 corosync-qnetd-tool status
 # What is wrong on the server, and how is it fixed?

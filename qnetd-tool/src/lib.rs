@@ -1,5 +1,7 @@
 //! `corosync-qnetd-tool`: shows and manages the local arbiter. [C: corosync-qnetd-tool.c]
 
+mod backup;
+mod certs;
 mod cli;
 mod command_line;
 mod doctor;
@@ -7,6 +9,7 @@ mod explain;
 #[cfg(test)]
 mod fixture;
 mod history;
+mod installed;
 mod metrics;
 mod reports;
 mod status;
@@ -59,6 +62,10 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::Security => reports::security(context)?,
         Command::Watch => reports::watch(context)?,
         Command::Metrics(options) => reports::metrics(context, options),
+        Command::Token(command) => certs::token(context, &command),
+        Command::Certs { command } => certs::certs(context, command),
+        Command::Backup(options) => backup::backup(context, &options),
+        Command::Restore(options) => backup::restore(context, &options),
         Command::TakeOver { cluster, options } => {
             take_over::run(context, &reports::name_of(cluster), options)
         }

@@ -11,6 +11,7 @@ pub mod command_line;
 pub mod doctor;
 pub mod metrics;
 pub mod screen;
+pub mod service;
 pub mod shutdown;
 pub mod table;
 pub mod tool;

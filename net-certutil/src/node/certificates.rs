@@ -49,6 +49,7 @@ impl From<probe::Error> for ServerFault {
             probe::Error::Unresolved(why)
             | probe::Error::Unreachable(why)
             | probe::Error::NotQnetd(why) => Self::Unreachable(why),
+            probe::Error::Stalled => Self::Unreachable(error.to_string()),
             probe::Error::Handshake(fault) | probe::Error::Refused(fault) => {
                 Self::Rejected(fault.to_string())
             }

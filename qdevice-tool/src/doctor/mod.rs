@@ -299,7 +299,8 @@ pub(super) fn risky_settings(places: &Places) -> Vec<Finding> {
     combination.into_iter().chain(watchdog).collect()
 }
 
-fn watchdog(places: &Places, config: &ClientConfig) -> Option<Finding> {
+/// Compares the watchdog of SBD with the time for which corosync waits for the device. `None` without SBD.
+pub(super) fn watchdog(places: &Places, config: &ClientConfig) -> Option<Finding> {
     if !places.sbd_active.iter().any(|place| place.exists()) {
         return None;
     }

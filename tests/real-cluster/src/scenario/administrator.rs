@@ -51,9 +51,27 @@ pub(super) fn steps(section: &str) -> Result<Vec<Step>> {
 
 /// Runs a shell command that must succeed, with our programs first in `PATH`. Returns its output.
 pub(super) fn shell(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    host.succeed("sh", &["-c", &script(cluster, command)])
+}
+
+/// Returns a shell script that runs a command with our programs first in `PATH`.
+pub(super) fn script(cluster: &Cluster, command: &str) -> String {
     let ours = cluster.programs().ours.display();
-    let script = format!("PATH='{ours}':$PATH; cd /etc/corosync; {command}");
-    host.succeed("sh", &["-c", &script])
+    format!("PATH=/run/bin:'{ours}':$PATH; cd /etc/corosync; {command}")
+}
+
+/// Runs a shell command that must succeed, on a host that seems to have systemd. Returns its output.
+///
+/// A stand-in for `systemctl` starts and stops the daemons, so the cluster does not know those that the command starts.
+pub(super) fn run_tool(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    let stored = "/var/lib/corosync/systemctl";
+    if !host.outside(stored)?.exists() {
+        host.write(stored, include_str!("systemctl"))?;
+        let install =
+            format!("mkdir -p /run/systemd/system && install -D {stored} /run/bin/systemctl");
+        shell(cluster, host, &install)?;
+    }
+    shell(cluster, host, command)
 }
 
 /// Runs a command on a node.

@@ -8,6 +8,7 @@ mod back_to_c;
 mod bad_links;
 mod changed_arbiters;
 mod claims;
+mod commands;
 mod device_section;
 mod doctor;
 mod expected_votes;
@@ -112,6 +113,7 @@ pub fn all() -> Vec<Scenario> {
     let groups = [
         forecast::scenarios(),
         replayed::scenarios(),
+        commands::scenarios(),
         qnetd_loss::scenarios(),
         several_arbiters::scenarios(),
         texts::scenarios(),

@@ -1,0 +1,97 @@
+//! The commands `backup` and `restore`: the keys and certificates of this server in one file.
+
+use crate::installed::{Installed, QNETD, note_all};
+use anyhow::{Context as _, Result, ensure};
+use clap::{Args, ValueHint};
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::ServerReport;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use tool_common::change::{self, Change, ChangeOptions};
+use tool_common::cli::Context;
+use tool_common::tool::Exit;
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupOptions {
+    /// The new file
+    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+    file: PathBuf,
+    /// Stop this server for good, so that another machine can take its place
+    #[arg(long = "move")]
+    relocate: bool,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreOptions {
+    /// The backup, or - for standard input
+    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+    file: PathBuf,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
+    change::run(context, "backup", options.change, |change| {
+        let (certificates, file) = (Installed::find(context)?.certificates, &options.file);
+        ensure!(
+            file != Path::new("-"),
+            "The output of this command is its report. Fix: for a pipe, run corosync-qnetd-certutil --backup -"
+        );
+        let lines = if options.relocate {
+            change.confirm("This server stops for good. Its clusters have no vote until you restore the file elsewhere.")?;
+            let action = format!(
+                "Stop the server and move its identity to {}",
+                file.display()
+            );
+            change.step(&action, || Ok(certificates.relocate(file)?))?
+        } else {
+            let action = format!("Write the identity of this server to {}", file.display());
+            change.step(&action, || Ok(certificates.backup(file)?))?
+        };
+        note_all(change, lines);
+        Ok(())
+    })
+}
+
+pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
+    change::run(context, "restore", options.change, |change| {
+        restore_file(&Installed::find(context)?, change, &options.file)
+    })
+}
+
+fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
+    if file != Path::new("-") {
+        File::open(file).with_context(|| format!("Cannot read {}", file.display()))?;
+    }
+    let was_running = server.is_running();
+    if was_running {
+        let status: ServerReport = server.daemon().ask(&QnetdJson::Status)?;
+        ensure!(
+            status.clusters == 0,
+            "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them"
+        );
+    }
+    change.confirm(
+        "This server takes the identity in the file. If it also has the name or address of the server that wrote the file, \
+         that server must stay off: otherwise both halves of a cluster can get a vote.",
+    )?;
+    if was_running {
+        QNETD.stop(change)?;
+    }
+    let action = format!("Restore the identity in {}", file.display());
+    let restored = change.step(&action, || Ok(server.certificates.restore(file)?));
+    // A server that has run also runs after a failure.
+    if was_running || restored.is_ok() && QNETD.is_enabled()? {
+        server.start(change)?;
+    } else if restored.is_ok() {
+        change.note("corosync-qnetd does not start at boot on this machine, so start it yourself.");
+    }
+    note_all(change, restored?);
+    change.note(
+        "The file has no options, such as -s req, and no hooks. If the nodes do not know this server by its address yet, \
+         run corosync-qdevice-tool arbiters set with the addresses of all arbiters on every node.",
+    );
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! The server as it is installed on this machine, whether or not it runs.
+
+use anyhow::{Context as _, Result, ensure};
+use corosync_net_certutil::ServerCertificates;
+use libqdevice::server::QnetdSettings;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use tool_common::answer::Source;
+use tool_common::change::Change;
+use tool_common::cli::Context;
+use tool_common::doctor::{self, DaemonOptions};
+use tool_common::service::Service;
+
+pub(crate) const QNETD: Service = Service("corosync-qnetd");
+
+#[derive(Debug)]
+pub(crate) struct Installed {
+    socket: PathBuf,
+    pub(crate) certificates: ServerCertificates,
+    /// Port on which the server listens.
+    pub(crate) port: u16,
+}
+
+impl Installed {
+    /// Reads the options of the server. Fails if the caller may not read its certificates.
+    pub(crate) fn find(context: &Context) -> Result<Self> {
+        let socket = doctor::socket(&context.socket, QNETD.0, |settings: QnetdSettings| {
+            settings.local_socket_file
+        });
+        let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
+        let dir = PathBuf::from(options.settings::<QnetdSettings>().nss_db_dir);
+        ensure!(
+            !dir.read_dir()
+                .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied),
+            "Cannot read {}: permission denied. Fix: run this command as root",
+            dir.display()
+        );
+        let port = match options.value('p') {
+            Some(port) => port
+                .to_string_lossy()
+                .parse()
+                .context("The option -p of corosync-qnetd is not a port")?,
+            None => 5403,
+        };
+        Ok(Self {
+            socket,
+            certificates: ServerCertificates::at(dir),
+            port,
+        })
+    }
+
+    pub(crate) fn daemon(&self) -> Source<'_> {
+        Source::at(&self.socket)
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.daemon().process().is_some()
+    }
+
+    /// Starts the service, and checks that the server answers.
+    pub(crate) fn start(&self, change: &mut Change) -> Result<()> {
+        QNETD.start(change)?;
+        ensure!(
+            change.is_dry_run() || self.is_running(),
+            "corosync-qnetd does not answer on {}. Fix: run corosync-qnetd-tool doctor",
+            self.socket.display()
+        );
+        Ok(())
+    }
+}
+
+/// Shows the lines that a step has returned. A dry run has none.
+pub(crate) fn note_all(change: &mut Change, lines: Option<Vec<String>>) {
+    for line in lines.into_iter().flatten() {
+        change.note(&line);
+    }
+}

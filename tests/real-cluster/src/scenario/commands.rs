@@ -1,0 +1,410 @@
+//! Runs `join`, `arbiters set` and `remove` on one node after the other, and splits the cluster in between and afterwards.
+
+use super::administrator::{run_tool, script, shell};
+use super::{Outcome, Scenario, Stage, TOLERANCE, check_overlaps, only_ours};
+use crate::arbiters::addresses;
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
+use crate::conf::{CLUSTER, Conf, Device, PLACE, QNETD, address_of};
+use crate::host::Host;
+use crate::interrupt;
+use crate::keys::NODE_DB;
+use anyhow::{Context as _, Result, ensure};
+use libqdevice::base::NodeId;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "command-join",
+            "two nodes with two_node join and then remove the device, with a split after each command",
+            only_ours(join_and_remove),
+        ),
+        Scenario::new(
+            "command-arbiters",
+            "arbiters set replaces the arbiter; after the first node and after the last, each half reaches another one",
+            only_ours(replace_arbiter),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "command-lms",
+            "three nodes join with lms and remove it; the last node splits off inside its command, and the others reboot",
+            only_ours(last_man_standing),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "command-lost-arbiter",
+            "node 2 and the arbiter are lost; node 1 joins an arbiter with another CA and takes over; node 2 follows",
+            only_ours(lost_arbiter),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "command-rename",
+            "a stopped cluster gets another name, and its nodes join again with a token",
+            only_ours(rename),
+        )
+        .by_name_only(),
+    ]
+}
+
+fn join_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let original = start_without_device(cluster, " two_node: 1\n expected_votes: 2\n")?;
+        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let join = format!("join {token}");
+        let planned = on_node(cluster, 1, &format!("{join} --dry-run"))?;
+        ensure!(conf_of(cluster, 1)? == original && !has_certificates(cluster, 1)?);
+
+        let first = on_node(cluster, 1, &join)?;
+        ensure!(
+            first["steps"] == planned["steps"],
+            "{first} after {planned}"
+        );
+        expect_waiting(&first, &[2])?;
+        // Node 2 still has two_node. Node 1 would win the vote, also after a reboot.
+        split(cluster, &[1], &[2], &[2])?;
+        reboot(cluster, 1)?;
+        interrupt::pause(Duration::from_secs(3))?;
+        heal(cluster)?;
+
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        for id in [1, 2] {
+            let again = on_node(cluster, id, &join)?;
+            expect_state(&again, "voting")?;
+            ensure!(again["steps"] == json!([]), "{again}");
+        }
+        ensure!(conf_of(cluster, 1)? == conf_of(cluster, 2)?);
+        split(cluster, &[1], &[2], &[1])?;
+        expect_refusal(cluster, 1, "remove --yes", "All nodes must be up")?;
+        heal(cluster)?;
+
+        expect_refusal(cluster, 1, "remove", "needs your consent")?;
+        expect_waiting(&on_node(cluster, 1, "remove --yes")?, &[2])?;
+        split(cluster, &[1], &[2], &[2])?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")?;
+        for id in [1, 2] {
+            // Nothing proves that these nodes can fence each other.
+            let plain = original.replace(" two_node: 1\n expected_votes: 2\n", "");
+            ensure!(conf_of(cluster, id)? == plain && !has_certificates(cluster, id)?);
+            let again = on_node(cluster, id, "remove")?;
+            ensure!(again["steps"] == json!([]), "{again}");
+        }
+        split(cluster, &[1], &[2], &[])?;
+        reboot(cluster, 1)?;
+        reboot(cluster, 2)?;
+        heal(cluster)
+    })
+}
+
+fn replace_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_joined(cluster)?;
+        let (old, new) = (QNETD.to_string(), addresses(2)[1].to_string());
+        let second = cluster.add_host("second", addresses(2)[1])?;
+        let set = format!("arbiters set {new}");
+        expect_refusal(cluster, 1, &set, "cannot be reached")?;
+        token(cluster, &second, "other", &new)?;
+        expect_refusal(cluster, 1, &set, "does not accept this node")?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "corosync-qnetd-tool backup qnetd.tar",
+        )?;
+        let backup = cluster.qnetd_host().outside("/etc/corosync/qnetd.tar")?;
+        let restore = format!("corosync-qnetd-tool restore --yes '{}'", backup.display());
+        run_tool(cluster, &second, &restore)?;
+
+        let before = conf_of(cluster, 1)?;
+        expect_waiting(&on_node(cluster, 1, &set)?, &[2])?;
+        ensure!(conf_of(cluster, 1)? == before.replace(&old, &new));
+        // Node 1 has the new arbiter for itself, but that does not count yet.
+        cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
+        split(cluster, &[1], &[2], &[2])?;
+        heal(cluster)?;
+
+        expect_state(&on_node(cluster, 2, &set)?, "voting")?;
+        let again = on_node(cluster, 1, &set)?;
+        ensure!(again["steps"] == json!([]), "{again}");
+        let listed = shell(
+            cluster,
+            cluster.node(1)?.host(),
+            "corosync-qdevice-tool arbiters",
+        )?;
+        ensure!(
+            listed.contains(&format!("{new}  connected, gives this node its vote\n")),
+            "{listed}"
+        );
+        // Node 2 has the old arbiter for itself, but that no longer counts.
+        cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
+        shell(
+            cluster,
+            &second,
+            &format!("iptables -w -A INPUT -s {} -j DROP", address_of(NodeId(2))),
+        )?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(3, Device::default()), |cluster, _| {
+        let original = start_without_device(cluster, "")?;
+        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        expect_refusal(cluster, 3, &format!("join {token}"), "add --algorithm lms")?;
+        let join = format!("join {token} --algorithm lms");
+        expect_waiting(&on_node(cluster, 3, &join)?, &[1, 2])?;
+        expect_refusal(
+            cluster,
+            1,
+            &format!("join {token} --algorithm ffsplit"),
+            "the same --algorithm",
+        )?;
+        // The rebooted nodes know of no device. With the vote, node 3 would be quorate beside them.
+        cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
+        reboot_majority(cluster, &[1, 2])?;
+        heal(cluster)?;
+        expect_waiting(&on_node(cluster, 1, &join)?, &[2])?;
+        split_before_reload(cluster, 2, &[1, 3])?;
+        expect_waiting(&on_node(cluster, 2, &join)?, &[1, 3])?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        split(cluster, &[1, 2], &[3], &[1, 2])?;
+        heal(cluster)?;
+
+        expect_waiting(&on_node(cluster, 1, "remove --yes")?, &[2, 3])?;
+        expect_waiting(&on_node(cluster, 2, "remove --yes")?, &[3])?;
+        // Without the device in their files, the rebooted nodes would be quorate beside node 3.
+        cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
+        reboot_majority(cluster, &[3])?;
+        heal(cluster)?;
+        split_before_reload(cluster, 3, &[1, 2])?;
+        on_node(cluster, 3, "remove --yes")?;
+        heal(cluster)?;
+        on_node(cluster, 1, "remove --yes")?;
+        expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")?;
+        for id in cluster.ids() {
+            ensure!(conf_of(cluster, id)? == original && !has_certificates(cluster, id)?);
+        }
+        split(cluster, &[1, 2], &[3], &[1, 2])
+    })
+}
+
+/// Reboots nodes 1 and 2 while node 3 is cut off, and waits until exactly these nodes are quorate.
+fn reboot_majority(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
+    reboot(cluster, 1)?;
+    reboot(cluster, 2)?;
+    expect_partitions(cluster, &[1, 2], &[3], quorate)
+}
+
+fn lost_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_joined(cluster)?;
+        let new = addresses(2)[1].to_string();
+        let second = cluster.add_host("second", addresses(2)[1])?;
+        let join = format!("join {}", token(cluster, &second, CLUSTER, &new)?);
+        expect_refusal(cluster, 1, &join, "has another CA")?;
+        // Node 2 is not off, but only cut off. It has the vote of the old arbiter until that ends.
+        cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
+        split(cluster, &[1], &[2], &[2])?;
+        expect_refusal(cluster, 1, &join, "again with --take-over")?;
+        expect_partitions(cluster, &[1], &[2], &[2])?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "systemctl stop corosync-qnetd",
+        )?;
+        expect_state(
+            &on_node(cluster, 1, &format!("{join} --take-over"))?,
+            "voting",
+        )?;
+        expect_partitions(cluster, &[1], &[2], &[1])?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+fn rename(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_joined(cluster)?;
+        let token = token(cluster, cluster.qnetd_host(), "renamed", &QNETD.to_string())?;
+        let join = format!("join {token}");
+        for id in [1, 2] {
+            let renamed =
+                conf_of(cluster, id)?.replace("cluster_name: test", "cluster_name: renamed");
+            cluster.node(id)?.host().write(PLACE, &renamed)?;
+        }
+        expect_refusal(cluster, 1, &join, "stop the cluster on all nodes")?;
+        for id in [1, 2] {
+            run_tool(cluster, cluster.node(id)?.host(), STOP)?;
+        }
+        on_node(cluster, 1, &join)?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+/// Starts corosync with these lines in place of the device. Returns the file.
+fn start_without_device(cluster: &Cluster, instead: &str) -> Result<String> {
+    let conf = cluster.conf();
+    let text = conf.to_string().replace(&conf.device.to_string(), instead);
+    for id in cluster.ids() {
+        let host = cluster.node(id)?.host();
+        host.write(PLACE, &text)?;
+        run_tool(
+            cluster,
+            host,
+            &format!("hostname n{id} && systemctl start corosync"),
+        )?;
+    }
+    heal(cluster)?;
+    Ok(text)
+}
+
+/// Starts two nodes, and lets them join the arbiter.
+fn start_joined(cluster: &Cluster) -> Result<()> {
+    start_without_device(cluster, "")?;
+    let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+    on_node(cluster, 1, &format!("join {token}"))?;
+    expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
+}
+
+/// Returns a token. On a new server, the command also creates the CA and starts the daemon.
+fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<String> {
+    let command =
+        format!("mkdir -p qnetd && corosync-qnetd-tool token {name} --host {address} --json");
+    let report: Value = serde_json::from_str(&run_tool(cluster, server, &command)?)?;
+    let token = report["details"]["token"].as_str();
+    Ok(token
+        .with_context(|| format!("no token in {report}"))?
+        .to_owned())
+}
+
+/// Runs a command of `corosync-qdevice-tool` that must succeed, and returns its report.
+fn on_node(cluster: &Cluster, id: u32, arguments: &str) -> Result<Value> {
+    let command = format!("corosync-qdevice-tool {arguments} --json");
+    let output = run_tool(cluster, cluster.node(id)?.host(), &command)?;
+    Ok(serde_json::from_str(&output)?)
+}
+
+fn expect_refusal(cluster: &Cluster, id: u32, arguments: &str, reason: &str) -> Result<()> {
+    let command = script(cluster, &format!("corosync-qdevice-tool {arguments}"));
+    let ended = cluster.node(id)?.host().run("sh", &["-c", &command])?;
+    ensure!(
+        ended.code != Some(0) && ended.stderr.contains(reason),
+        "{arguments} does not fail with \"{reason}\": {ended:?}"
+    );
+    Ok(())
+}
+
+fn expect_state(report: &Value, state: &str) -> Result<()> {
+    ensure!(report["details"]["state"] == state, "not {state}: {report}");
+    Ok(())
+}
+
+fn expect_waiting(report: &Value, nodes: &[u32]) -> Result<()> {
+    expect_state(report, "waiting")?;
+    ensure!(
+        report["details"]["awaited"] == json!(nodes),
+        "not for {nodes:?}: {report}"
+    );
+    Ok(())
+}
+
+fn conf_of(cluster: &Cluster, id: u32) -> Result<String> {
+    cluster.node(id)?.host().read(PLACE)
+}
+
+fn has_certificates(cluster: &Cluster, id: u32) -> Result<bool> {
+    Ok(cluster.node(id)?.host().outside(NODE_DB)?.exists())
+}
+
+const STOP: &str = "systemctl stop corosync-qdevice && systemctl stop corosync";
+
+/// Stops the programs of a node, and starts those that are enabled.
+fn reboot(cluster: &Cluster, id: u32) -> Result<()> {
+    let start = "systemctl start corosync && if systemctl is-enabled corosync-qdevice; then systemctl start corosync-qdevice; fi";
+    run_tool(
+        cluster,
+        cluster.node(id)?.host(),
+        &format!("{STOP} && {start}"),
+    )
+    .map(drop)
+}
+
+fn places(nodes: &[u32]) -> Vec<Place> {
+    nodes.iter().copied().map(Place::Node).collect()
+}
+
+/// Splits the cluster, and waits until exactly these nodes are quorate.
+fn split(cluster: &Cluster, left: &[u32], right: &[u32], quorate: &[u32]) -> Result<()> {
+    cluster.cut(&places(left), &places(right))?;
+    expect_partitions(cluster, left, right, quorate)
+}
+
+fn expect_partitions(
+    cluster: &Cluster,
+    left: &[u32],
+    right: &[u32],
+    quorate: &[u32],
+) -> Result<()> {
+    let goal = format!("partitions {left:?} and {right:?}, with quorum on {quorate:?}");
+    let wait = || {
+        cluster.votes().settle(&goal, EVENT_TIMEOUT, |now| {
+            [left, right].iter().all(|side| {
+                side.iter().all(|id| {
+                    let node = now.node(*id);
+                    node.members.len() == side.len()
+                        && !node.syncing
+                        && node.in_service() == quorate.contains(id)
+                })
+            })
+        })
+    };
+    wait()?;
+    // A wrong vote may come a moment after the ring.
+    interrupt::pause(Duration::from_secs(2))?;
+    wait()?;
+    check_overlaps(cluster, TOLERANCE)
+}
+
+/// Lets a node lose the others when its next command has changed the file, and is about to reload corosync.
+fn split_before_reload(cluster: &Cluster, id: u32, others: &[u32]) -> Result<()> {
+    let others: Vec<String> = others
+        .iter()
+        .map(|other| address_of(NodeId(*other)).to_string())
+        .collect();
+    let others = others.join(",");
+    let wrapper = format!(
+        "#!/bin/sh\nrm /run/bin/corosync-cfgtool\niptables -w -A INPUT -s {others} -j DROP\niptables -w -A OUTPUT -d {others} -j DROP\n\
+         sleep 4\nexec corosync-cfgtool \"$@\"\n"
+    );
+    let host = cluster.node(id)?.host();
+    host.write("/var/lib/corosync/wrapper", &wrapper)?;
+    shell(
+        cluster,
+        host,
+        "install /var/lib/corosync/wrapper /run/bin/corosync-cfgtool",
+    )
+    .map(drop)
+}
+
+/// Ends all splits, and waits until all nodes are one quorate partition.
+fn heal(cluster: &Cluster) -> Result<()> {
+    let ids = cluster.ids();
+    for id in &ids {
+        cluster
+            .node(*id)?
+            .host()
+            .succeed("iptables", &["-w", "-F", "OUTPUT"])?;
+    }
+    cluster.heal()?;
+    cluster
+        .votes()
+        .settle("one quorate partition", EVENT_TIMEOUT, |now| {
+            now.all(&ids, |node| {
+                node.in_service() && node.members.len() == ids.len()
+            })
+        })?;
+    Ok(())
+}

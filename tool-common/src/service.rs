@@ -1,0 +1,136 @@
+//! Starts, stops and enables services: with systemd, or else with the init scripts of Debian.
+//!
+//! `stop`, `enable` and `disable` report a step only if they have something to do.
+
+use crate::change::Change;
+use anyhow::{Context as _, Result, bail};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+/// A service, by its name.
+#[derive(Debug, Clone, Copy)]
+pub struct Service(pub &'static str);
+
+impl Service {
+    pub fn is_active(self) -> Result<bool> {
+        let output = if has_systemd() {
+            run("systemctl", &["is-active", self.0])?
+        } else {
+            run("service", &[self.0, "status"])?
+        };
+        Ok(output.status.success())
+    }
+
+    /// Whether the service starts at boot.
+    pub fn is_enabled(self) -> Result<bool> {
+        if has_systemd() {
+            return Ok(run("systemctl", &["is-enabled", self.0])?.status.success());
+        }
+        let links = match fs::read_dir(RUNLEVEL) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+            links => links.with_context(|| format!("Cannot read {RUNLEVEL}"))?,
+        };
+        for link in links {
+            // Such as S02corosync.
+            let name = link?.file_name().to_string_lossy().into_owned();
+            if name.starts_with('S') && name.get(3..) == Some(self.0) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub fn start(self, change: &mut Change) -> Result<()> {
+        change.step(&format!("Start {}", self.0), || self.control("start"))?;
+        Ok(())
+    }
+
+    pub fn restart(self, change: &mut Change) -> Result<()> {
+        change.step(&format!("Restart {}", self.0), || self.control("restart"))?;
+        Ok(())
+    }
+
+    pub fn stop(self, change: &mut Change) -> Result<()> {
+        // A unit between two attempts to start is not active, but will be.
+        let is_starting = has_systemd()
+            && run("systemctl", &["is-active", self.0])?
+                .stdout
+                .trim_ascii()
+                == b"activating";
+        if is_starting || self.is_active()? {
+            change.step(&format!("Stop {}", self.0), || self.control("stop"))?;
+        }
+        Ok(())
+    }
+
+    pub fn enable(self, change: &mut Change) -> Result<()> {
+        if !self.is_enabled()? {
+            change.step(&format!("Enable {}", self.0), || self.set_at_boot("enable"))?;
+        }
+        Ok(())
+    }
+
+    pub fn disable(self, change: &mut Change) -> Result<()> {
+        if self.is_enabled()? {
+            change.step(&format!("Disable {}", self.0), || {
+                self.set_at_boot("disable")
+            })?;
+        }
+        Ok(())
+    }
+
+    fn control(self, verb: &str) -> Result<()> {
+        if !has_systemd() {
+            return output_of("service", &[self.0, verb]).map(drop);
+        }
+        // After too many failed starts, systemd refuses the next one. It also refuses to reset a unit that it has not loaded.
+        run("systemctl", &["reset-failed", self.0])?;
+        output_of("systemctl", &[verb, self.0]).map(drop)
+    }
+
+    fn set_at_boot(self, verb: &str) -> Result<()> {
+        if has_systemd() {
+            output_of("systemctl", &[verb, self.0]).map(drop)
+        } else {
+            output_of("update-rc.d", &[self.0, verb]).map(drop)
+        }
+    }
+}
+
+/// Whether systemd manages this machine. [`sd_booted(3)`]
+fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").is_dir()
+}
+
+/// Runs a program of the system that must succeed, and returns its output.
+pub fn output_of(program: &str, args: &[&str]) -> Result<String> {
+    let output = run(program, args)?;
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    if !output.status.success() {
+        let text = stdout + &String::from_utf8_lossy(&output.stderr);
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let command = [&[program], args].concat().join(" ");
+        bail!(
+            "{command} ended with {}: {}",
+            output.status,
+            words.join(" ")
+        );
+    }
+    Ok(stdout)
+}
+
+fn run(program: &str, args: &[&str]) -> Result<Output> {
+    // The shell of an administrator who has used `su` may not search /usr/sbin.
+    let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    path.push(":/usr/sbin:/sbin");
+    Command::new(program)
+        .args(args)
+        .env("PATH", path)
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("Cannot run {program}"))
+}
+
+const RUNLEVEL: &str = "/etc/rc2.d";
