@@ -1,6 +1,6 @@
 //! Measures normal load: connecting, heartbeats, partitions, listing all clusters, and a server restart.
 
-use crate::bus::Bus;
+use crate::bus;
 use crate::clock::{self, MILLISECOND, Micros, SECOND, number};
 use crate::figures::{Figures, percentile};
 use crate::fleet::{Fleet, OnLoss};
@@ -53,15 +53,16 @@ impl Load {
 
     /// Measures our server while it shows all clusters and signals all events on a bus.
     pub(crate) fn on_bus(self, program: &Program, figures: &mut Figures) -> Result<()> {
-        let bus = Bus::start()?;
+        let scratch = tempfile::tempdir()?;
+        let bus = bus::start(scratch.path())?;
         let server = Server::on_bus(program, BACKLOG, &bus)?;
-        bus.wait_for_server()?;
+        bus::wait_for_server(&bus)?;
         let mut note = |name: &str, value| figures.add(name, self.clients, program.name, value);
         let mut fleet = Fleet::new(server.address, self.clients / 2, OnLoss::Wait)?;
         storm(&mut fleet, &server, "D-Bus", &mut note)?;
         fleet.start_heartbeats(SECOND);
         fleet.run_for(SECOND)?;
-        list(&mut fleet, "D-Bus list", bus.listing(), &mut note)?;
+        list(&mut fleet, "D-Bus list", bus::listing(&bus), &mut note)?;
         let each = server.memory()? / number(self.clients as u64);
         note("D-Bus list: memory per client afterwards (KiB)", each);
         Ok(())

@@ -1,4 +1,3 @@
-use crate::bus::Bus;
 use crate::clock;
 use crate::keys::Keys;
 use anyhow::{Context as _, Result, bail};
@@ -7,9 +6,11 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
+use test_support::bus::Bus;
+use test_support::process::Process;
 use test_support::servers::write_clean_state;
 
 /// Server program to measure.
@@ -22,7 +23,7 @@ pub(crate) struct Program {
 
 /// A running server on the loopback interface. Dropping it kills the server.
 pub(crate) struct Server {
-    child: Child,
+    child: Process,
     socket: PathBuf,
     pub(crate) address: SocketAddr,
     _scratch: TempDir,
@@ -82,17 +83,17 @@ impl Server {
             all = format!("{all},{settings}");
         }
         // The kernel kills the server when the benchmark ends, even after SIGKILL.
-        let child = Command::new("setpriv")
+        let mut command = Command::new("setpriv");
+        command
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program.path)
             .args(["-f", "-l", "127.0.0.1", "-p", &port.to_string(), "-S", &all])
             .args(options)
             .env("NOTIFY_SOCKET", file("notify"))
-            .envs(bus.map(Bus::variable))
+            .envs(bus.map(|bus| ("DBUS_SYSTEM_BUS_ADDRESS", bus.address())))
             .stdin(Stdio::null())
-            .stderr(fs::File::create(file("log"))?)
-            .spawn()
-            .with_context(|| format!("setpriv (util-linux) {}", program.path.display()))?;
+            .stderr(fs::File::create(file("log"))?);
+        let child = Process::start(&mut command)?;
         let server = Self {
             child,
             socket: file("socket"),
@@ -136,13 +137,6 @@ impl Server {
 
     pub(crate) const fn port(&self) -> u16 {
         self.address.port()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

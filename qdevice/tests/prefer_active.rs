@@ -14,14 +14,16 @@ const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-activ
 fn active_nodes(resources: &[&str]) -> Vec<u32> {
     let dir = tempfile::tempdir().unwrap();
     let resources = resources.concat();
-    let mut constraints = String::new();
-    for (name, node) in [("address", 2), ("single", 2), ("remote", 1), ("web", 1)] {
-        if resources.contains(&format!("id='{name}'")) {
-            constraints += &format!(
+    let constraints = [("address", 2), ("single", 2), ("remote", 1), ("web", 1)]
+        .into_iter()
+        .filter(|(name, _)| resources.contains(&format!("id='{name}'")))
+        .map(|(name, node)| {
+            format!(
                 "<rsc_location id='{name}-place' rsc='{name}' node='n{node}' score='INFINITY'/>"
-            );
-        }
-    }
+            )
+        })
+        .collect::<Vec<_>>()
+        .concat();
     let node = |id| {
         format!(
             "<node id='{id}' uname='n{id}'><instance_attributes id='n{id}'>\

@@ -5,27 +5,24 @@ use crate::host::Host;
 use crate::interrupt;
 use crate::process::SHORT_TIMEOUT;
 use anyhow::{Context as _, Result};
-use std::fs;
+use std::fs::{self, File};
 use std::path::Path;
-use test_support::bus::{self, ACTIONS, Heard, Monitor, POLKITD, RULES, SOCKET};
+use test_support::bus::{self, ACTIONS, Bus, Heard, Monitor, POLKITD, RULES};
 
 /// A system bus, with polkit if it is installed. Dropping it stops both.
 #[derive(Debug)]
-pub struct Bus {
+pub struct BusWithPolkit {
     polkit: Option<Daemon>,
-    _bus: Daemon,
+    _bus: Bus,
 }
 
-impl Bus {
+impl BusWithPolkit {
     /// Starts the bus and polkit and waits until they are ready.
     pub fn start(host: &Host) -> Result<Self> {
         host.write(CONFIGURATION, &bus::configuration()?)?;
-        let config = format!("--config-file={CONFIGURATION}");
-        let args = [config.as_str(), "--nofork", "--nopidfile"];
-        let bus = Daemon::start(host, Path::new("dbus-daemon"), &args)?;
-        interrupt::until("socket of the system bus", SHORT_TIMEOUT, || {
-            exists(host, SOCKET)
-        })?;
+        let mut command = host.command("dbus-daemon");
+        command.stderr(File::create(host.output_of("dbus-daemon"))?);
+        let bus = Bus::start(command, Path::new(CONFIGURATION))?;
         let polkit = fs::exists(POLKITD)?.then(|| start_polkit(host));
         Ok(Self {
             polkit: polkit.transpose()?,
@@ -88,11 +85,6 @@ pub fn received(
     let lines: Vec<String> = seen.iter().map(|one| one.line(6)).collect();
     anyhow::ensure!(fulfilled, "no {goal} received, only {lines:#?}");
     Ok(seen)
-}
-
-fn exists(host: &Host, place: &str) -> Result<Option<()>> {
-    let shown = host.run("test", &["-e", place])?;
-    Ok((shown.code == Some(0)).then_some(()))
 }
 
 const CONFIGURATION: &str = "/var/lib/corosync/bus.conf";

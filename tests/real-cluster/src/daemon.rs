@@ -4,19 +4,20 @@ use crate::clock::Moment;
 use crate::host::Host;
 use crate::process;
 use anyhow::{Context as _, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
+use test_support::process::Process;
 
 /// A running daemon. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Daemon {
     name: String,
-    child: Child,
+    child: Process,
     handle: OwnedFd,
     output: PathBuf,
 }
@@ -40,9 +41,7 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output);
-        let child = command
-            .spawn()
-            .with_context(|| format!("cannot start {name}"))?;
+        let child = Process::start(&mut command).with_context(|| format!("cannot start {name}"))?;
         let handle = process::handle(&child)?;
         Ok(Self {
             name,
@@ -117,16 +116,9 @@ impl Daemon {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = Pid::from_child(&self.child);
         // The process id cannot have been reused: it stays reserved until the test program reaps the child.
-        kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
-    }
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // Both fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child
+            .signal(signal)
+            .with_context(|| format!("cannot signal {}", self.name))
     }
 }

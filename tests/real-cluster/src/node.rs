@@ -12,10 +12,11 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use test_support::process::Process;
 
 /// Usual polling interval of the watcher.
 const WATCH_PERIOD: Duration = Duration::from_millis(20);
@@ -185,7 +186,7 @@ impl Node {
 /// Runs `real-cluster watch` on a node and records its output.
 #[derive(Debug)]
 struct Watcher {
-    child: Child,
+    child: Process,
     reader: Option<JoinHandle<()>>,
 }
 
@@ -197,13 +198,12 @@ impl Watcher {
         votes: Arc<Votes>,
         period: Duration,
     ) -> Result<Self> {
-        let mut child = host
-            .command(helper)
+        let mut command = host.command(helper);
+        command
             .args(["watch", &period.as_millis().to_string()])
             .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .context("cannot start the watcher")?;
+            .stdout(Stdio::piped());
+        let mut child = Process::start(&mut command).context("cannot start the watcher")?;
         let lines = BufReader::new(child.stdout.take().context("no pipe")?).lines();
         let reader = std::thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
@@ -222,9 +222,7 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        // Both fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.kill_and_wait();
         // The thread ends when the pipe closes.
         let _ = self.reader.take().map(JoinHandle::join);
     }

@@ -11,10 +11,10 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
-use test_support::bus::{SOCKET, configuration};
+use test_support::bus::Bus;
 use test_support::namespaces::empty;
 use test_support::{script, skip};
 
@@ -55,7 +55,7 @@ pub fn print_names(program: &Path) -> Result<()> {
     fs::create_dir_all("/run/systemd/journal")?;
     let journal = UnixDatagram::bind("/run/systemd/journal/socket")?;
     let journal = thread::spawn(move || journal_fields(&journal));
-    let _bus = start_bus()?;
+    let _bus = Bus::system()?;
     install_hook()?;
     let mut testbed = start(program)?;
     let mut names = Names::new();
@@ -119,26 +119,6 @@ fn start(program: &Path) -> Result<Testbed> {
     }
     testbed.until_cast(&[1, 2], TOGETHER, true)?;
     Ok(testbed)
-}
-
-/// Bus that stops when this is dropped.
-struct Bus(Child);
-
-impl Drop for Bus {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn start_bus() -> Result<Bus> {
-    fs::create_dir("/run/dbus")?;
-    fs::write("/run/bus.conf", configuration()?)?;
-    let mut command = Command::new("dbus-daemon");
-    command.args(["--config-file=/run/bus.conf", "--nofork", "--nopidfile"]);
-    let bus = Bus(command.spawn().context("cannot start dbus-daemon")?);
-    wait("the bus", || Ok(fs::exists(SOCKET)?.then_some(())))?;
-    Ok(bus)
 }
 
 /// Returns the description of an object, once the daemon is on the bus.

@@ -1,10 +1,11 @@
 //! System bus with the distribution's rules and our policy files, and a monitor for its signals.
 
 use crate::follower::Follower;
+use crate::process::Process;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -17,6 +18,56 @@ pub const POLKITD: &str = "/usr/lib/polkit-1/polkitd";
 pub const ACTIONS: &str = "/usr/share/polkit-1/actions";
 /// Directory of polkit's rules.
 pub const RULES: &str = "/etc/polkit-1/rules.d";
+
+/// A running `dbus-daemon`. Dropping it stops the bus.
+#[derive(Debug)]
+pub struct Bus {
+    /// The process.
+    pub daemon: Process,
+    address: String,
+}
+
+impl Bus {
+    /// Starts a system bus with [`configuration`]. The caller must have a `/run` of its own.
+    ///
+    /// # Errors
+    ///
+    /// The bus does not start.
+    pub fn system() -> io::Result<Self> {
+        let file = Path::new("/run/bus.conf");
+        fs::write(file, configuration()?)?;
+        fs::create_dir_all("/run/dbus")?;
+        Self::start(Command::new("dbus-daemon"), file)
+    }
+
+    /// Starts a bus, and waits until it accepts connections. `command` runs `dbus-daemon`, and gets its options from here.
+    ///
+    /// # Errors
+    ///
+    /// The bus does not start.
+    pub fn start(mut command: Command, configuration: &Path) -> io::Result<Self> {
+        command
+            .arg(format!("--config-file={}", configuration.display()))
+            .args(["--nofork", "--nopidfile", "--print-address"])
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped());
+        let mut daemon = Process::start(&mut command)?;
+        let output = daemon.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        match BufReader::new(output).lines().next() {
+            Some(address) => Ok(Self {
+                daemon,
+                address: address?,
+            }),
+            None => Err(io::Error::other(format!("dbus-daemon: {}", daemon.wait()?))),
+        }
+    }
+
+    /// Returns the address of the bus, as `DBUS_SYSTEM_BUS_ADDRESS` takes it.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+}
 
 /// Returns the path of `name` in the top directory of the repository.
 #[must_use]

@@ -1,12 +1,13 @@
 //! Starts daemons for tests.
 
+use crate::process::Process;
 use crate::servers::free_address;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 #[derive(Debug)]
 pub struct Daemon {
     /// The process.
-    pub child: Child,
+    pub child: Process,
     log: PathBuf,
     /// Socket of the service manager. Open until the end, because the daemon also reports its shutdown.
     manager: UnixDatagram,
@@ -42,7 +43,7 @@ impl Daemon {
             .stdout(Stdio::null())
             .stderr(File::create(&log)?);
         let mut daemon = Self {
-            child: command.spawn()?,
+            child: Process::start(&mut command)?,
             log,
             manager,
         };
@@ -108,14 +109,6 @@ impl Daemon {
     pub fn wait(mut self) -> (Option<i32>, String) {
         let status = self.child.wait().expect("it is our child");
         (status.code(), self.log())
-    }
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // Both fail if the daemon has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,15 +1,16 @@
 //! Reads the output of a running program, line by line.
 
-use rustix::process::{Pid, Signal, kill_process};
+use crate::process::Process;
+use rustix::process::Signal;
 use std::io::{self, BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 /// A running program and its parsed output. Dropping it kills the program.
 #[derive(Debug)]
 pub struct Follower<T> {
-    child: Child,
+    child: Process,
     lines: Receiver<T>,
     seen: Vec<T>,
 }
@@ -24,10 +25,7 @@ impl<T: Send + 'static> Follower<T> {
         command: &mut Command,
         read: impl Fn(&str) -> Option<T> + Send + 'static,
     ) -> io::Result<Self> {
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()?;
+        let mut child = Process::start(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
         let out = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let (sender, lines) = channel();
         std::thread::spawn(move || {
@@ -59,7 +57,7 @@ impl<T: Send + 'static> Follower<T> {
     ///
     /// The program has ended.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
-        Ok(kill_process(Pid::from_child(&self.child), signal)?)
+        self.child.signal(signal)
     }
 
     /// Waits until the output fulfils a condition.
@@ -84,14 +82,6 @@ impl<T: Send + 'static> Follower<T> {
     /// Discards the output so far.
     pub fn forget(&mut self) {
         self.seen.clear();
-    }
-}
-
-impl<T> Drop for Follower<T> {
-    fn drop(&mut self) {
-        // Both fail if the program has already ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -9,6 +9,7 @@
 //! daemon_options  compares the options of a daemon with those of its C version
 //! follower        output of a running program, line by line
 //! namespaces      isolates a test from the machine
+//! process         child process that is killed when it is dropped
 //! script          executable scripts
 //! refusing        port that refuses connections
 //! servers         finds the C server and its release, and free addresses; builds our daemons
@@ -23,6 +24,7 @@ pub mod daemon_options;
 pub mod follower;
 pub mod namespaces;
 pub mod openmetrics;
+pub mod process;
 pub mod refusing;
 pub mod schema;
 pub mod script;

@@ -1,4 +1,4 @@
-use super::process::Process;
+use super::process::LoggedProcess;
 use super::{Signal, TIME_LIMIT, Testbed, ask, program};
 use anyhow::{Context, Result, anyhow};
 use std::fs;
@@ -43,7 +43,8 @@ impl Testbed {
             .env("NOTIFY_SOCKET", &notify)
             .stdin(Stdio::null())
             .stdout(Stdio::null());
-        let process = Process::start("arbiter", &mut command, &self.place.path("arbiter.log"))?;
+        let process =
+            LoggedProcess::start("arbiter", &mut command, &self.place.path("arbiter.log"))?;
         let process = self.arbiter.insert(process);
         let mut word = [0; 512];
         loop {

@@ -14,7 +14,7 @@ use libqdevice::base::{Millis, RingId, Time};
 use libqdevice::io::{clock, ipc_client};
 use libqdevice::ipc::Status;
 use place::Place;
-use process::Process;
+use process::LoggedProcess;
 pub use rustix::process::Signal;
 pub use standing::VoteState;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ pub struct Programs {
 #[derive(Debug)]
 pub struct Testbed {
     // Processes are dropped before `place`, because they use its directory.
-    arbiter: Option<Process>,
+    arbiter: Option<LoggedProcess>,
     nodes: BTreeMap<u32, Node>,
     programs: Programs,
     events: Receiver<TestEvent>,
@@ -52,7 +52,7 @@ pub struct Testbed {
 
 #[derive(Debug)]
 struct Node {
-    process: Process,
+    process: LoggedProcess,
     /// Stdin of the process, which exits when stdin is closed.
     cluster_events: ChildStdin,
     vote_state: VoteState,
@@ -109,7 +109,8 @@ impl Testbed {
         if let Some(timeout) = self.programs.timeout {
             command.args(["--timeout", &timeout.to_string()]);
         }
-        let mut process = Process::start(&format!("node {id}"), &mut command, &dir.join("log"))?;
+        let mut process =
+            LoggedProcess::start(&format!("node {id}"), &mut command, &dir.join("log"))?;
         let cluster_events = process.child.stdin.take().context("no stdin")?;
         let reports = BufReader::new(process.child.stdout.take().context("no stdout")?);
         let sender = self.sender.clone();
@@ -241,7 +242,11 @@ impl Testbed {
     #[must_use]
     pub fn logs(&self) -> String {
         let nodes = self.nodes.values().map(|node| &node.process);
-        self.arbiter.iter().chain(nodes).map(Process::log).collect()
+        self.arbiter
+            .iter()
+            .chain(nodes)
+            .map(LoggedProcess::log)
+            .collect()
     }
 
     fn node_mut(&mut self, id: u32) -> Result<&mut Node> {

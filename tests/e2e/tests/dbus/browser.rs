@@ -1,6 +1,5 @@
 //! Headless Chromium, controlled through a pipe. [Chrome `DevTools` Protocol]
 
-use crate::bus::Running;
 use libqdevice::base::Time;
 use libqdevice::io::clock;
 use serde_json::{Value, json};
@@ -9,6 +8,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
+use test_support::process::Process;
 
 /// A page in a browser.
 pub(crate) struct Browser {
@@ -17,7 +17,7 @@ pub(crate) struct Browser {
     session: Value,
     /// Script errors and blocked content.
     faults: Vec<String>,
-    _process: Running,
+    _process: Process,
 }
 
 impl Browser {
@@ -28,17 +28,14 @@ impl Browser {
             --remote-debugging-pipe about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1";
         let mut command = Command::new("sh");
         command.args(["-c", script]).env("HOME", "/run");
-        let mut process = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Process::start(&mut command).unwrap();
         let mut browser = Self {
             commands: process.stdin.take().unwrap(),
             answers: BufReader::new(process.stdout.take().unwrap()),
             session: Value::Null,
             faults: Vec::new(),
-            _process: Running(process),
+            _process: process,
         };
         let target = browser.call("Target.createTarget", json!({"url": "about:blank"}));
         let target = json!({"targetId": target["targetId"], "flatten": true});

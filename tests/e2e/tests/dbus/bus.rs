@@ -1,40 +1,25 @@
 //! A private system bus with the distribution's configuration and our policy files.
 
 use crate::audit::Audit;
-use rustix::process::{Pid, Signal, kill_process};
-use std::fs;
-use std::process::{Child, Command, Output, Stdio};
+use rustix::process::Signal;
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
-use test_support::bus;
-pub(crate) use test_support::bus::{Heard, SOCKET};
+pub(crate) use test_support::bus::Heard;
+use test_support::bus::{self, Bus};
+use test_support::process::Process;
 
-/// A child process. Dropping it kills the process.
-pub(crate) struct Running(pub(crate) Child);
-
-impl Running {
-    pub(crate) fn start(command: &mut Command) -> Self {
-        Self(command.stdin(Stdio::null()).spawn().unwrap())
-    }
-
-    pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a program without input.
+pub(crate) fn start(command: &mut Command) -> Process {
+    Process::start(command.stdin(Stdio::null())).unwrap()
 }
 
 /// The bus. Dropping it fails the test if a daemon has sent anything that differs from its introspection data.
-pub(crate) struct Bus {
+pub(crate) struct AuditedBus {
     pub(crate) audit: Audit,
-    pub(crate) daemon: Running,
+    pub(crate) daemon: Process,
 }
 
-impl Drop for Bus {
+impl Drop for AuditedBus {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             let faults = self.audit.faults();
@@ -44,19 +29,10 @@ impl Drop for Bus {
 }
 
 /// Starts the bus and waits until it accepts connections.
-pub(crate) fn start_bus() -> Bus {
-    let config = "/run/bus.conf";
-    fs::write(config, bus::configuration().unwrap()).unwrap();
-    fs::create_dir_all("/run/dbus").unwrap();
-    let _ = fs::remove_file(SOCKET);
-    let mut command = Command::new("dbus-daemon");
-    command
-        .arg(format!("--config-file={config}"))
-        .args(["--nofork", "--nopidfile"]);
-    let daemon = Running::start(&mut command);
-    wait_for("the bus", || busctl(&["status"]).status.success());
+pub(crate) fn start_bus() -> AuditedBus {
+    let daemon = Bus::system().unwrap().daemon;
     let audit = Audit::start();
-    Bus { audit, daemon }
+    AuditedBus { audit, daemon }
 }
 
 /// Waits up to 30 seconds until a condition is true.

@@ -1,7 +1,7 @@
 //! Tests the Cockpit pages in a browser, as a user without administrative access.
 
 use crate::browser::Browser;
-use crate::bus::{Bus, Running, has_owner, start_bus, wait_for};
+use crate::bus::{AuditedBus, has_owner, start, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::inside::is_inside_with;
 use crate::{QDEVICE, QNETD, boot, testbed};
@@ -13,6 +13,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use test_support::bus::top;
+use test_support::process::Process;
 
 /// Runs a test in namespaces with a network of its own. `name` starts with the module.
 pub(crate) fn is_inside(name: &str) -> bool {
@@ -29,7 +30,7 @@ pub(crate) fn is_inside(name: &str) -> bool {
 }
 
 /// Starts Cockpit with the pages of a package, and opens its page.
-pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Running) {
+pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Process) {
     let folder = format!("/run/share/cockpit/{package}");
     fs::create_dir_all(&folder).unwrap();
     for source in ["shared", package] {
@@ -57,14 +58,14 @@ pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Running) {
         .env("PATH", "/run:/usr/bin:/bin")
         .env("HOME", "/run/home")
         .env("XDG_DATA_HOME", "/run/share");
-    let cockpit = Running::start(&mut command);
+    let cockpit = start(&mut command);
     wait_for("Cockpit", || TcpStream::connect("127.0.0.1:9090").is_ok());
     let page = format!("http://127.0.0.1:9090/cockpit/@localhost/{package}/index.html#/{fragment}");
     (Browser::open(&page), cockpit)
 }
 
 /// Starts an arbiter with these clusters and their numbers of nodes.
-fn arbiter_with(clusters: &[(&str, u32)]) -> (Bus, Testbed, Clusters) {
+fn arbiter_with(clusters: &[(&str, u32)]) -> (AuditedBus, Testbed, Clusters) {
     let bus = start_bus();
     let mut testbed = testbed();
     testbed.start_arbiter().unwrap();

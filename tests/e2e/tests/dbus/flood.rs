@@ -38,10 +38,10 @@ fn unread_events_cost_no_time_or_memory() {
     monitor.signal(Signal::STOP);
     let unread = flooded(&mut testbed, &mut seq);
     let with_monitor = memory(&testbed);
-    bus.daemon.signal(Signal::STOP);
+    bus.daemon.signal(Signal::STOP).unwrap();
     let stuck = flooded(&mut testbed, &mut seq);
     let with_bus = memory(&testbed);
-    bus.daemon.signal(Signal::CONT);
+    bus.daemon.signal(Signal::CONT).unwrap();
     drop(monitor);
     println!(
         "milliseconds from a new ring to its vote: idle {quiet:.1}, monitor stopped {unread:.1}, bus \

@@ -16,7 +16,7 @@ mod pictures;
 mod polkit;
 mod signals;
 
-use bus::{Heard, Monitor, Running, has_owner, property, shown, start_bus, wait_for};
+use bus::{Heard, Monitor, has_owner, property, shown, start, start_bus, wait_for};
 use e2e::authority::create_database;
 use e2e::stage::{Programs, Testbed};
 use inside::{is_inside, is_inside_with};
@@ -283,7 +283,7 @@ fn reload_announces_new_certificates() {
     ] {
         command.args(["-S", setting]);
     }
-    let _arbiter = Running::start(command.args(["-S", "state_file=/run/state"]));
+    let _arbiter = start(command.args(["-S", "state_file=/run/state"]));
     wait_for("the name", || has_owner(QNETD));
 
     let manager = "org.corosync.Qnetd1.Manager";

@@ -1,12 +1,13 @@
 //! Tests which users may make changes: root, and users that polkit allows.
 
-use crate::bus::{Running, has_owner, shown, start_bus, wait_for};
+use crate::bus::{has_owner, shown, start, start_bus, wait_for};
 use crate::inside::is_inside;
 use crate::{QNETD, ROOT, boot, testbed};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Output};
 use test_support::bus::{self, POLKITD};
+use test_support::process::Process;
 
 const MANAGER: &str = "org.corosync.Qnetd1.Manager";
 
@@ -88,7 +89,7 @@ fn changes_need_root_or_polkit() {
 }
 
 /// Starts polkit with our actions and a rule that allows the user `daemon` to disconnect nodes.
-fn start_polkit() -> Running {
+fn start_polkit() -> Process {
     for (name, text) in bus::actions().unwrap() {
         let target = format!("{}/{name}", bus::ACTIONS);
         fs::write(&target, text).unwrap();
@@ -99,7 +100,7 @@ fn start_polkit() -> Running {
             return polkit.Result.YES;
     });";
     fs::write(format!("{}/50-test.rules", bus::RULES), rule).unwrap();
-    let running = Running::start(Command::new(POLKITD).arg("--no-debug"));
+    let running = start(Command::new(POLKITD).arg("--no-debug"));
     wait_for("polkit", || has_owner("org.freedesktop.PolicyKit1"));
     running
 }

@@ -5,15 +5,16 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use test_support::process::Process;
 
 /// Running tool with the `--watch` option, and its output.
-struct Watch(std::process::Child, BufReader<std::process::ChildStdout>);
+struct Watch(Process, BufReader<std::process::ChildStdout>);
 
 impl Watch {
     fn start(name: &str, socket: &Path, args: &[&str]) -> Self {
         let mut command = Command::new(ALL);
         command.arg(name).args(args).arg("-p").arg(socket);
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = Process::start(command.stdout(Stdio::piped())).unwrap();
         let out = BufReader::new(child.stdout.take().unwrap());
         let mut watch = Self(child, out);
         watch.until(&["watching"]);
@@ -35,13 +36,6 @@ impl Watch {
             }
         }
         line
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{ChildStdout, Stdio};
+use test_support::process::Process;
 use votequorum::{Call, Info, Notification, Shown};
 
 const NAME: &CStr = c"Qdevice";
@@ -36,7 +37,7 @@ pub(super) struct Reply {
 /// The running device, as the test program sees it. Dropping it kills the process.
 #[derive(Debug)]
 pub(super) struct Device {
-    child: Child,
+    child: Process,
     replies: BufReader<ChildStdout>,
 }
 
@@ -46,7 +47,7 @@ impl Device {
         let mut command = host.command(helper);
         command.arg("scripted-device");
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().context("cannot start the device")?;
+        let mut child = Process::start(&mut command).context("cannot start the device")?;
         let replies = BufReader::new(child.stdout.take().context("no pipe")?);
         Ok(Self { child, replies })
     }
@@ -78,14 +79,6 @@ impl Device {
         let mut reply = String::new();
         self.replies.read_line(&mut reply)?;
         serde_json::from_str(&reply).context("the device has exited")
-    }
-}
-
-impl Drop for Device {
-    fn drop(&mut self) {
-        // Both fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::isolation::wait_for_winner;
 use super::{Outcome, Scenario, Stage};
-use crate::bus::{Bus, busctl, monitor, received, wait_for_name};
+use crate::bus::{BusWithPolkit, busctl, monitor, received, wait_for_name};
 use crate::cluster::{Cluster, Place};
 use crate::conf::{Conf, Device};
 use crate::interrupt;
@@ -34,8 +34,12 @@ fn signals(stage: &Stage<'_>) -> Result<Outcome> {
         return Ok(Outcome::LEFT_OUT);
     }
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, outcome| {
-        let server = Bus::start(cluster.qnetd_host())?;
-        let _nodes = [1, 2].map(|id| cluster.node(id).and_then(|node| Bus::start(node.host())));
+        let server = BusWithPolkit::start(cluster.qnetd_host())?;
+        let _nodes = [1, 2].map(|id| {
+            cluster
+                .node(id)
+                .and_then(|node| BusWithPolkit::start(node.host()))
+        });
         cluster.boot()?;
         if cluster.pairing().qnetd == Side::Ours {
             check_server(cluster, &server, outcome)?;
@@ -56,7 +60,7 @@ fn split_and_heal(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-fn check_server(cluster: &mut Cluster, bus: &Bus, outcome: &mut Outcome) -> Result<()> {
+fn check_server(cluster: &mut Cluster, bus: &BusWithPolkit, outcome: &mut Outcome) -> Result<()> {
     let host = cluster.qnetd_host();
     wait_for_name(host, QNETD)?;
     let node = |id: u32| format!("{SERVER}/cluster/test/node/{id}");
@@ -200,7 +204,7 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
 /// Checks that only root can disconnect a node. The node then reconnects.
 fn check_authorization(
     cluster: &Cluster,
-    bus: &Bus,
+    bus: &BusWithPolkit,
     bus_monitor: &mut test_support::bus::Monitor,
 ) -> Result<()> {
     let host = cluster.qnetd_host();
