@@ -139,9 +139,16 @@ first_steps() {
     say "First steps of the README: a server and two nodes"
     deliver ours
     begin=$(date +%s)
-    documented server 'apt install ./corosync-qnetd_*.deb'
-    documented node1 'apt install ./corosync-qdevice_*.deb'
-    documented node2 'apt install ./corosync-qdevice_*.deb'
+    for name in $machines; do
+        # The folder is as the build writes it. The machines cannot reach Debian's mirror.
+        on $name 'cp -r /root/give /srv/corosync-qdevice && cd /srv/corosync-qdevice && apt-ftparchive packages . >Packages
+            : >/etc/apt/sources.list'
+        documented $name "echo 'deb [trusted=yes] file:/srv/corosync-qdevice ./' >/etc/apt/sources.list.d/corosync-qdevice.list"
+        documented $name 'apt update'
+    done
+    documented server 'apt install corosync-qnetd'
+    documented node1 'apt install corosync-qdevice'
+    documented node2 'apt install corosync-qdevice'
     documented server 'corosync-qnetd-certutil --token -n CLUSTER'
     token=$(grep -o -m 1 -- '--join .*' "$work/output" | cut -d ' ' -f 2)
     documented node1 'corosync-qdevice-net-certutil --join TOKEN --configure'
