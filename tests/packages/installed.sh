@@ -37,7 +37,7 @@ hung_node() {
     pid=$(inside systemctl show --value -p MainPID corosync-qdevice)
     sh_inside "kill -STOP $pid"
     soon "a daemon that hangs is replaced within 30 s" sh_inside \
-        "systemctl is-active corosync-qdevice && test \$(systemctl show --value -p MainPID corosync-qdevice) != $pid"
+        "test \$(systemctl show --value -p MainPID corosync-qdevice) != $pid && systemctl is-active corosync-qdevice"
     soon "the node has the vote" is_connected
 }
 

@@ -22,6 +22,8 @@ enum Thing {
     Library(&'static str),
     /// Python module in the directory that Debian uses.
     Module(&'static str),
+    /// Any other file, with its whole path.
+    File(&'static str),
 }
 
 const fn program(name: &'static str, package: &'static str) -> Need {
@@ -43,6 +45,12 @@ const fn module(name: &'static str, package: &'static str) -> Need {
     let thing = Thing::Module(name);
     Need { thing, package }
 }
+
+/// Configuration of the system bus, from which the tests derive their own. `dbus-daemon` does not depend on its package.
+const SYSTEM_BUS: Need = Need {
+    thing: Thing::File("/usr/share/dbus-1/system.conf"),
+    package: "dbus-system-bus-common",
+};
 
 /// Packages that the build needs.
 pub(crate) const BUILD: &[Need] = &[
@@ -68,6 +76,7 @@ pub(crate) const NEEDS: &[Need] = &[
     program("ps", "procps"),
     program("nft", "nftables"),
     program("dbus-daemon", "dbus-daemon"),
+    SYSTEM_BUS,
     program("dbus-send", "dbus-bin"),
     program("busctl", "systemd"),
     program("pkcheck", "polkitd"),
@@ -121,6 +130,7 @@ pub(crate) const RPM: &[Need] = &[
 pub(crate) const RUNNING: &[Need] = &[
     library("libsoftokn3.so", "libnss3"),
     program("dbus-daemon", "dbus-daemon"),
+    SYSTEM_BUS,
     program("busctl", "systemd"),
     program("ip", "iproute2"),
 ];
@@ -178,6 +188,7 @@ impl Thing {
             Self::Module(name) => Path::new("/usr/lib/python3/dist-packages")
                 .join(name)
                 .is_dir(),
+            Self::File(path) => Path::new(path).is_file(),
         }
     }
 }
