@@ -16,11 +16,16 @@ pub const MARK: &str = "COROSYNC_TEST";
 /// Returns their number.
 #[must_use]
 pub fn kill_all(folder: &Path) -> usize {
+    kill_all_but(folder, std::process::id())
+}
+
+/// Like [`kill_all`], but also spares the process `spared`.
+pub(crate) fn kill_all_but(folder: &Path, spared: u32) -> usize {
     let (mut ended, mut quiet) = (0, 0);
     // A process may start another during the search, and during exec it shows no environment. So only two
     // searches without a result mean that none is left.
     for _ in 0..MAX_SEARCHES {
-        let found = find(folder);
+        let found = find(folder, spared);
         quiet = if found.is_empty() { quiet + 1 } else { 0 };
         if quiet == 2 {
             break;
@@ -37,7 +42,7 @@ pub fn kill_all(folder: &Path) -> usize {
 /// Returns whether any process is marked with `folder` or a directory below it.
 #[must_use]
 pub fn any(folder: &Path) -> bool {
-    !find(folder).is_empty()
+    !find(folder, std::process::id()).is_empty()
 }
 
 const MAX_SEARCHES: usize = 20;
@@ -46,14 +51,16 @@ const MAX_SEARCHES: usize = 20;
 ///
 /// Opens each process before it reads the mark. Otherwise the process id could be reused in
 /// between, and another process would be killed.
-fn find(folder: &Path) -> Vec<OwnedFd> {
+fn find(folder: &Path, spared: u32) -> Vec<OwnedFd> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };
     entries
         .filter_map(Result::ok)
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .filter(|&pid: &i32| u32::try_from(pid) != Ok(std::process::id()))
+        .filter(|&pid: &i32| {
+            u32::try_from(pid).is_ok_and(|pid| pid != spared && pid != std::process::id())
+        })
         .filter_map(|pid| {
             let process = pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?;
             let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
@@ -102,7 +109,7 @@ mod tests {
         let mut other = sleeper(&format!("{folder}x"));
         let folder = Path::new(&folder);
         crate::interrupt::until("environment of the child", SHORT_TIMEOUT, || {
-            Ok((!find(folder).is_empty()).then_some(()))
+            Ok(any(folder).then_some(()))
         })
         .unwrap();
         assert_eq!(kill_all(folder), 1);

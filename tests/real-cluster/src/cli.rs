@@ -1,9 +1,11 @@
 //! Command line of the test program.
 
+mod outages;
+
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use real_cluster::model_comparison::{self, Sequence};
-use real_cluster::pacemaker::{self, campaign::Campaign, outage::Fault, writes};
+use real_cluster::pacemaker::writes;
 use real_cluster::program::{Pairing, Programs, missing_system};
 use real_cluster::report::Tally;
 use real_cluster::runner::{self, Plan};
@@ -102,7 +104,7 @@ fn command() -> Command {
         .subcommand(run)
         .subcommand(demo)
         .subcommand(idle)
-        .subcommand(outages_command().arg(programs))
+        .subcommand(outages::command().arg(programs))
         .subcommand(votequorum_command())
         .subcommand(Command::new("list").about("Lists the scenarios"))
         .subcommand(Command::new("clean").about("Removes leftovers of killed runs"))
@@ -144,36 +146,6 @@ fn host_commands() -> [Command; 5] {
                     .value_parser(value_parser!(PathBuf)),
             ),
     ]
-}
-
-fn outages_command() -> Command {
-    let list = |name: &'static str, default: &'static str, help: &'static str| {
-        let list = Arg::new(name).long(name).value_delimiter(',');
-        list.value_name("LIST").default_value(default).help(help)
-    };
-    let settings = |name: &'static str, help: &'static str| {
-        let settings = Arg::new(name).long(name).action(ArgAction::Append);
-        settings.value_name("NAME=VALUE").help(help)
-    };
-    let millis = |name, default, help| {
-        let millis = number(name, default, help).value_name("MS");
-        millis.value_parser(value_parser!(u32).range(100..))
-    };
-    let faults = "Outages: of everything; of the active or the passive node; stall: of the way to the arbiter while \
-                  the passive node dies; arbiter: of its machine while the passive node is off; \
-                  death: of the active node, for good";
-    Command::new("outages")
-        .about("Counts how often outages stop a service of Pacemaker or fence a node, with our programs and C's")
-        .arg(list("fault", "everything,active,stall", faults).value_parser(Fault::ALL.map(Fault::name)))
-        .arg(list("seconds", "1,3,5,7,9,11,13,15", "Lengths of the outages").value_parser(value_parser!(u32)))
-        .arg(list("pairing", "ours-ours,c-c", "Programs to combine: ours-ours, c-ours, ours-c, c-c"))
-        .arg(number("repeat", "10", "Number of runs of each outage"))
-        .arg(number("jobs", "16", "Number of clusters at a time; each needs 0.2 GB of memory"))
-        .arg(settings("setting", "Setting (-S) of our corosync-qdevice"))
-        .arg(settings("qnetd-setting", "Setting (-S) of our corosync-qnetd"))
-        .arg(millis("token", "3000", "totem.token"))
-        .arg(millis("sync-timeout", "30000", "quorum.device.sync_timeout"))
-        .arg(keep("Copies the files of runs that failed or stopped the service to this directory"))
 }
 
 fn suite() -> Arg {
@@ -235,7 +207,7 @@ fn number(name: &'static str, default: &'static str, help: &'static str) -> Arg 
 fn run(words: &ArgMatches) -> Result<ExitCode> {
     match words.subcommand() {
         Some(("run", words)) => return play(words),
-        Some(("outages", words)) => return run_outages(words),
+        Some(("outages", words)) => return outages::run(words),
         Some(("votequorum", words)) => return compare_model(words),
         Some(("scripted-device", _)) => model_comparison::device::serve()?,
         Some(("demo", words)) => show(words)?,
@@ -306,52 +278,6 @@ fn verdict(tally: Tally) -> Result<ExitCode> {
         "nothing has run, because no selected scenario applies to these programs"
     );
     Ok(if tally.failed == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
-}
-
-fn run_outages(words: &ArgMatches) -> Result<ExitCode> {
-    let texts =
-        |name| -> Vec<String> { words.get_many(name).unwrap_or_default().cloned().collect() };
-    let number = |name| {
-        words
-            .get_one::<u32>(name)
-            .copied()
-            .context("a number has a default")
-    };
-    let is_chosen = |fault: &Fault| texts("fault").iter().any(|name| name == fault.name());
-    let pairings: Result<Vec<_>> = texts("pairing").iter().map(|text| pairings(text)).collect();
-    let campaign = Campaign {
-        faults: Fault::ALL.into_iter().filter(is_chosen).collect(),
-        seconds: words
-            .get_many("seconds")
-            .unwrap_or_default()
-            .copied()
-            .collect(),
-        pairings: pairings?.concat(),
-        repeat: number("repeat")?,
-        jobs: number("jobs")?,
-        qdevice_settings: texts("setting"),
-        qnetd_settings: texts("qnetd-setting"),
-        token: Duration::from_millis(number("token")?.into()),
-        sync_timeout: Duration::from_millis(number("sync-timeout")?.into()),
-        keep: words.get_one("keep").cloned(),
-    };
-    let programs = programs(words)?;
-    let mut missing = [missing_system(), pacemaker::missing()].concat();
-    missing.extend(
-        campaign
-            .pairings
-            .iter()
-            .flat_map(|&one| programs.missing(one)),
-    );
-    ensure!(missing.is_empty(), "{}", missing.join("\n     "));
-    interrupt::listen()?;
-    let is_good = campaign.run(&programs)?;
-    interrupt::check()?;
-    Ok(if is_good {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

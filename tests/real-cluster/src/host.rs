@@ -89,6 +89,17 @@ impl Host {
         let _ = cleanup::kill_all(&self.folder);
     }
 
+    /// Kills all programs of the host, but keeps its namespaces.
+    pub fn kill_programs(&self) {
+        cleanup::kill_all_but(&self.folder, self.pid());
+    }
+
+    /// Discards all TCP connections of the host, as a new boot does. Its network must be down.
+    pub fn forget_connections(&self) -> Result<()> {
+        self.run("ss", &["--kill", "--tcp", "state", "all"])?;
+        Ok(())
+    }
+
     /// Returns a command that runs a program in the host.
     #[must_use]
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {

@@ -1,15 +1,18 @@
 //! Campaign that compares how often outages stop the service, with our programs and with the C programs.
 
-use super::outage::{Effect, Fault};
+use super::outage::{Effect, Fault, Outage};
+use super::record::Run;
 use crate::cluster::Cluster;
 use crate::conf::{Conf, Device};
 use crate::interrupt;
 use crate::program::{Pairing, Programs, Side};
 use crate::run_folder::RunFolder;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -18,8 +21,10 @@ use std::time::Duration;
 pub struct Campaign {
     /// Kinds of outages.
     pub faults: Vec<Fault>,
-    /// Lengths of the outages, in seconds.
-    pub seconds: Vec<u32>,
+    /// Lengths of the outages.
+    pub lengths: Vec<Length>,
+    /// Nodes that run the service.
+    pub active_nodes: Vec<u32>,
     /// Combinations of qdevice and qnetd.
     pub pairings: Vec<Pairing>,
     /// Number of runs of each outage with each pairing.
@@ -34,12 +39,51 @@ pub struct Campaign {
     pub token: Duration,
     /// `quorum.device.sync_timeout`.
     pub sync_timeout: Duration,
-    /// Directory for the files of runs that failed or stopped the service.
+    /// File to which the result of each run is appended.
+    pub record: Option<PathBuf>,
+    /// Directory for the files of runs that failed, stopped the service or fenced a node.
     pub keep: Option<PathBuf>,
 }
 
-/// An outage with its length in seconds, and the programs.
-type Case = (Fault, u32, Pairing);
+/// Length of an outage, or a range from which each run draws one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Length {
+    shortest: Duration,
+    longest: Duration,
+}
+
+impl FromStr for Length {
+    type Err = anyhow::Error;
+
+    /// Parses seconds: `7`, `8.5` or `5-10`.
+    fn from_str(text: &str) -> Result<Self> {
+        let (shortest, longest) = text.split_once('-').unwrap_or((text, text));
+        let shortest = Duration::try_from_secs_f64(shortest.parse()?)?;
+        let longest = Duration::try_from_secs_f64(longest.parse()?)?;
+        ensure!(shortest <= longest, "the range ends before it begins");
+        Ok(Self { shortest, longest })
+    }
+}
+
+impl fmt::Display for Length {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (shortest, longest) = (self.shortest.as_secs_f64(), self.longest.as_secs_f64());
+        if self.shortest == self.longest {
+            f.pad(&shortest.to_string())
+        } else {
+            f.pad(&format!("{shortest}-{longest}"))
+        }
+    }
+}
+
+/// Runs that share a line of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Case {
+    fault: Fault,
+    length: Length,
+    active: u32,
+    pairing: Pairing,
+}
 
 /// Time between the starts of two clusters. A start needs most of the processor time of a run.
 const STAGGER: Duration = Duration::from_secs(2);
@@ -98,15 +142,21 @@ impl Campaign {
     fn cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
         for &fault in &self.faults {
-            for &seconds in &self.seconds {
-                cases.extend(self.pairings.iter().map(|&one| (fault, seconds, one)));
+            for &length in &self.lengths {
+                for &active in &self.active_nodes {
+                    cases.extend(self.pairings.iter().map(|&pairing| Case {
+                        fault,
+                        length,
+                        active,
+                        pairing,
+                    }));
+                }
             }
         }
         (0..self.repeat).flat_map(|_| cases.clone()).collect()
     }
 
     fn run_one(&self, folder: &RunFolder, programs: &Programs, case: Case) -> Result<Effect> {
-        let (fault, seconds, pairing) = case;
         let device = Device {
             sync_timeout: self.sync_timeout,
             ..Device::with_default_times()
@@ -115,27 +165,44 @@ impl Campaign {
             token: self.token,
             ..Conf::of_nodes(2, device)
         };
-        let mut cluster = Cluster::new(folder, programs, pairing, conf)?;
-        let qdevice = options(pairing.qdevice, &self.qdevice_settings);
+        let mut cluster = Cluster::new(folder, programs, case.pairing, conf)?;
+        let qdevice = options(case.pairing.qdevice, &self.qdevice_settings);
         cluster.set_qdevice_options(&[&["-f", "-d"], &qdevice[..]].concat());
-        let qnetd = options(pairing.qnetd, &self.qnetd_settings);
-        let phase = u32::try_from(RandomState::new().hash_one(()) % 1000)?;
-        let delay = STAGGER + HEARTBEAT * phase / 1000;
-        let effect = fault.run(
-            &mut cluster,
-            &qnetd,
-            delay,
-            Duration::from_secs(seconds.into()),
-        );
-        let is_harmless = effect.as_ref().is_ok_and(|effect| effect.down.is_none());
+        let outage = Outage {
+            fault: case.fault,
+            active: case.active,
+            delay: random_between(STAGGER, STAGGER + HEARTBEAT),
+            length: random_between(case.length.shortest, case.length.longest),
+            qnetd_options: &options(case.pairing.qnetd, &self.qnetd_settings),
+        };
+        let effect = outage.run(&mut cluster);
+        let is_harmless = effect.as_ref().is_ok_and(|one| harms(&[*one]) == [0; 3]);
         if let (Some(keep), false) = (&self.keep, is_harmless) {
-            let keep = keep.join(format!("{}-{seconds}-{pairing}", fault.name()));
+            let (fault, seconds) = (case.fault.name(), outage.length.as_secs_f64());
+            let keep = keep.join(format!(
+                "{fault}-{seconds:.1}-n{}-{}",
+                case.active, case.pairing
+            ));
             std::fs::create_dir_all(&keep)?;
             std::fs::write(cluster.folder().join("steps"), cluster.logs())?;
             cluster.save(&keep)?;
         }
-        effect
+        let effect = effect?;
+        if let (Some(record), true) = (&self.record, effect.error <= MAX_ERROR) {
+            let settings = match case.pairing.qdevice {
+                Side::Ours => self.qdevice_settings.clone(),
+                Side::C => Vec::new(),
+            };
+            Run::new(outage, case.pairing, settings, effect).append_to(record)?;
+        }
+        Ok(effect)
     }
+}
+
+fn random_between(shortest: Duration, longest: Duration) -> Duration {
+    let [low, high, ..] = RandomState::new().hash_one(()).to_le_bytes();
+    let share = f64::from(u16::from_le_bytes([low, high])) / f64::from(u16::MAX);
+    shortest + longest.saturating_sub(shortest).mul_f64(share)
 }
 
 /// Returns the options for settings. The C programs get none.
@@ -147,12 +214,15 @@ fn options(side: Side, settings: &[String]) -> Vec<&str> {
 /// Prints a line for each case. Returns false if one is clearly worse than with the C programs.
 fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
     println!(
-        "{:<25} runs stopped n1-fenced n2-fenced n1-inquorate  seconds without service, and without quorum: median (worst)",
+        "{:<32} runs stopped active-fenced passive-fenced active-inquorate  seconds without service, and without quorum: median (worst)",
         "outage"
     );
     let mut is_good = true;
     for (&case, ours) in effects {
-        let control = effects.get(&(case.0, case.1, Pairing::CONTROL));
+        let control = effects.get(&Case {
+            pairing: Pairing::CONTROL,
+            ..case
+        });
         let is_worse = control.is_some_and(|control| is_clearly_worse(ours, control));
         let mark = if is_worse { "  WORSE THAN C" } else { "" };
         println!("{}{mark}", row(case, ours));
@@ -161,16 +231,19 @@ fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
     is_good
 }
 
-fn title((fault, seconds, pairing): Case) -> String {
-    let pairing = pairing.to_string();
-    format!("{:<10} {seconds:>2} s {pairing:<9}", fault.name())
+fn title(case: Case) -> String {
+    let (fault, pairing) = (case.fault.name(), case.pairing.to_string());
+    format!(
+        "{fault:<10} {:>6} s n{} {pairing:<9}",
+        case.length, case.active
+    )
 }
 
 fn row(case: Case, effects: &[Effect]) -> String {
     let [stopped, active, passive] = harms(effects);
     let inquorate: Vec<_> = effects.iter().filter_map(|one| one.inquorate).collect();
     format!(
-        "{} {:>4} {stopped:>7} {active:>9} {passive:>9} {:>12}  {:>11}  {:>11}",
+        "{} {:>4} {stopped:>7} {active:>13} {passive:>14} {:>16}  {:>11}  {:>11}",
         title(case),
         effects.len(),
         inquorate.len(),
@@ -200,12 +273,12 @@ fn harms(effects: &[Effect]) -> [usize; 3] {
     ]
 }
 
-/// Whether the share of runs that stop the service or fence its node exceeds C's by half of all runs or more.
+/// Whether the share of runs that stop the service or fence a node exceeds C's by half of all runs or more.
 ///
 /// With ten runs each, chance causes such a difference in at most 2 of 100 cases.
 fn is_clearly_worse(ours: &[Effect], control: &[Effect]) -> bool {
     let (runs, control_runs) = (ours.len(), control.len());
-    let mut counts = harms(ours).into_iter().zip(harms(control)).take(2);
+    let mut counts = harms(ours).into_iter().zip(harms(control));
     counts.any(|(ours, c)| 2 * ours * control_runs >= (2 * c + control_runs) * runs)
 }
 
@@ -222,6 +295,23 @@ mod tests {
             error: Duration::ZERO,
         };
         (0..runs).map(effect).collect()
+    }
+
+    #[test]
+    fn fencing_the_passive_node_is_worse() {
+        let mut ours = stopped(0, 10);
+        for effect in &mut ours[..5] {
+            effect.passive_fenced = true;
+        }
+        assert!(is_clearly_worse(&ours, &stopped(5, 10)));
+    }
+
+    #[test]
+    fn length_is_a_number_or_a_range() {
+        for text in ["7", "8.5", "5-10"] {
+            assert_eq!(text.parse::<Length>().unwrap().to_string(), text);
+        }
+        assert!("10-5".parse::<Length>().is_err());
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub mod campaign;
 pub mod outage;
+pub mod record;
 pub mod service;
 pub mod systemd;
 pub mod writes;

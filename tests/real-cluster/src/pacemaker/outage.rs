@@ -1,4 +1,4 @@
-//! One outage of a two-node cluster whose service runs on node 1, and its effect on the service.
+//! One outage of a two-node cluster, and its effect on the service.
 
 use super::service::{Resource, Service};
 use crate::clock::Moment;
@@ -23,6 +23,23 @@ pub enum Fault {
     Arbiter,
     /// The node with the service dies. The length does not matter.
     Death,
+    /// The node with the service crashes, and starts again after the outage.
+    Reboot,
+}
+
+/// One run of a fault.
+#[derive(Debug, Clone, Copy)]
+pub struct Outage<'a> {
+    /// Part of the cluster that fails.
+    pub fault: Fault,
+    /// Node that runs the service, 1 or 2.
+    pub active: u32,
+    /// Time between the start of the service and the fault.
+    pub delay: Duration,
+    /// Time for which the fault lasts.
+    pub length: Duration,
+    /// Options of the arbiter.
+    pub qnetd_options: &'a [&'a str],
 }
 
 /// Effect of an outage.
@@ -30,11 +47,11 @@ pub enum Fault {
 pub struct Effect {
     /// Time without service; `None` if it never stopped.
     pub down: Option<Duration>,
-    /// Time for which node 1 was without quorum; `None` if it never lost it.
+    /// Time for which the active node was without quorum; `None` if it never lost it.
     pub inquorate: Option<Duration>,
-    /// Whether node 1 was fenced.
+    /// Whether the active node was fenced.
     pub active_fenced: bool,
-    /// Whether node 2 was fenced while it ran.
+    /// Whether the passive node was fenced while it ran.
     pub passive_fenced: bool,
     /// Time by which the outage may have been longer or shorter than planned, because this machine was busy.
     pub error: Duration,
@@ -42,13 +59,14 @@ pub struct Effect {
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Everything,
         Self::Active,
         Self::Passive,
         Self::Stall,
         Self::Arbiter,
         Self::Death,
+        Self::Reboot,
     ];
 
     /// Returns the name on the command line.
@@ -61,102 +79,105 @@ impl Fault {
             Self::Stall => "stall",
             Self::Arbiter => "arbiter",
             Self::Death => "death",
+            Self::Reboot => "reboot",
         }
     }
+}
 
-    /// Starts the cluster and Pacemaker, lets the fault last for `length`, and waits until the service is stable.
-    ///
-    /// `delay` is the time between the start of the service and the fault. `qnetd_options` are those of the arbiter.
-    pub fn run(
-        self,
-        cluster: &mut Cluster,
-        qnetd_options: &[&str],
-        delay: Duration,
-        length: Duration,
-    ) -> Result<Effect> {
+impl Outage<'_> {
+    /// Starts the cluster and Pacemaker, causes the fault, and waits until the service is stable.
+    pub fn run(self, cluster: &mut Cluster) -> Result<Effect> {
         cluster.watch_rarely()?;
-        let mut service = Service::prepare(cluster, Resource::on(1))?;
-        service.cluster().start_qnetd(qnetd_options)?;
+        let mut service = Service::prepare(cluster, Resource::on(self.active))?;
+        service.cluster().start_qnetd(self.qnetd_options)?;
         service.cluster().start_cluster()?;
         service.cluster().wait_for_all_votes()?;
         service.start()?;
-        if self == Self::Arbiter {
-            service.switch_off(2)?;
+        if self.fault == Fault::Arbiter {
+            service.switch_off(self.passive())?;
             service.settle(STABLE)?;
         }
-        service.pause_until(Moment::now() + delay)?;
-        let logged = service.cluster().node(1)?.corosync_log()?.len();
+        service.pause_until(Moment::now() + self.delay)?;
+        let logged = service.cluster().node(self.active)?.corosync_log()?.len();
         let began = Moment::now();
-        service.cluster().note(format!("{self:?} for {length:?}"));
-        let error = self.cause(&mut service, qnetd_options, length)?;
+        service.cluster().note(format!("{self:?}"));
+        let error = self.cause(&mut service)?;
         service.cluster().note("the outage ends");
         service.settle(STABLE)?;
 
-        let gaps = service.writes()?.gaps(began);
+        let mut gaps = service.writes()?.gaps(began);
+        if self.fault == Fault::Reboot {
+            // A later gap is the planned move back to the rebooted node.
+            gaps.truncate(1);
+        }
         // The log has even the shortest loss of quorum, and Pacemaker reacts to it.
-        let log = service.cluster().node(1)?.corosync_log()?;
+        let log = service.cluster().node(self.active)?.corosync_log()?;
         let was_inquorate = log[logged..].contains("within the non-primary component");
         Ok(Effect {
             down: (!gaps.is_empty()).then(|| gaps.iter().sum()),
-            inquorate: was_inquorate.then(|| time_without_quorum(service.cluster(), began)),
-            active_fenced: service.fenced().contains(&1),
-            passive_fenced: service.fenced().contains(&2),
+            inquorate: was_inquorate
+                .then(|| time_without_quorum(service.cluster(), self.active, began)),
+            active_fenced: service.fenced().contains(&self.active),
+            passive_fenced: service.fenced().contains(&self.passive()),
             error,
         })
     }
 
+    const fn passive(self) -> u32 {
+        3 - self.active
+    }
+
     /// Returns the error of the length.
-    fn cause(
-        self,
-        service: &mut Service<'_>,
-        options: &[&str],
-        length: Duration,
-    ) -> Result<Duration> {
-        let places: &[Place] = match self {
-            Self::Everything => &[Place::Node(1), Place::Node(2), Place::Qnetd],
-            Self::Active => &[Place::Node(1)],
-            Self::Passive => &[Place::Node(2)],
-            Self::Stall => {
+    fn cause(self, service: &mut Service<'_>) -> Result<Duration> {
+        let mut places = match self.fault {
+            Fault::Everything => vec![Place::Node(1), Place::Node(2), Place::Qnetd],
+            Fault::Active | Fault::Reboot => vec![Place::Node(self.active)],
+            Fault::Passive => vec![Place::Node(self.passive())],
+            Fault::Stall => {
                 // The ring forms after token and consensus, which is 1.2 tokens.
                 let ring = service.cluster().conf().token * 22 / 10;
-                let start = Moment::now() + ring.saturating_sub(length / 2);
-                service.switch_off(2)?;
+                let start = Moment::now() + ring.saturating_sub(self.length / 2);
+                service.switch_off(self.passive())?;
                 service.pause_until(start)?;
-                &[Place::Qnetd]
+                vec![Place::Qnetd]
             }
-            Self::Arbiter => &[Place::Qnetd],
-            Self::Death => return service.switch_off(1).map(|()| Duration::ZERO),
+            Fault::Arbiter => vec![Place::Qnetd],
+            Fault::Death => return service.switch_off(self.active).map(|()| Duration::ZERO),
         };
         let start = Moment::now();
-        service.cluster().set_links(places, Link::Down)?;
-        let (late, end) = (Moment::now().since(start), start + length);
-        if self == Self::Arbiter {
+        service.cluster().set_links(&places, Link::Down)?;
+        let (late, end) = (Moment::now().since(start), start + self.length);
+        if self.fault == Fault::Arbiter {
             service.cluster().take_qnetd()?.kill()?;
-            // A new boot knows no connections.
-            let forget = ["--kill", "--tcp", "state", "all"];
-            service.cluster().qnetd_host().run("ss", &forget)?;
+            service.cluster().qnetd_host().forget_connections()?;
+        } else if self.fault == Fault::Reboot {
+            service.crash(self.active)?;
         }
         service.pause_until(end)?;
-        if self == Self::Arbiter {
-            service.cluster().start_qnetd(options)?;
+        if self.fault == Fault::Arbiter {
+            service.cluster().start_qnetd(self.qnetd_options)?;
         }
-        let (mut places, running) = (places.to_vec(), service.running());
+        let running = service.running();
         places.retain(|place| !matches!(place, Place::Node(id) if !running.contains(id)));
         service.cluster().set_links(&places, Link::Up)?;
         // A fenced node ends the outage, and the start of a server takes time.
-        let is_exact = service.fenced().is_empty() && self != Self::Arbiter;
-        Ok(late.max(if is_exact {
-            Moment::now().since(end)
+        let is_exact = service.fenced().is_empty() && self.fault != Fault::Arbiter;
+        let error = if is_exact {
+            late.max(Moment::now().since(end))
         } else {
-            Duration::ZERO
-        }))
+            late
+        };
+        if self.fault == Fault::Reboot && running.contains(&self.active) {
+            service.boot(self.active)?;
+        }
+        Ok(error)
     }
 }
 
-/// Returns for how long node 1 has run without quorum after `began`.
-fn time_without_quorum(cluster: &Cluster, began: Moment) -> Duration {
+/// Returns for how long a node has run without quorum after `began`.
+fn time_without_quorum(cluster: &Cluster, node: u32, began: Moment) -> Duration {
     let mut entries = cluster.votes().entries();
-    entries.retain(|entry| entry.node.0 == 1 && entry.at >= began);
+    entries.retain(|entry| entry.node.0 == node && entry.at >= began);
     let is_inquorate = |status: &QuorumStatus| !status.has(Flag::Quorate);
     let pairs = entries.iter().zip(entries.iter().skip(1));
     pairs

@@ -177,6 +177,23 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
+    /// Ends all programs and connections of a node whose network is down, as a crash does.
+    pub fn crash(&mut self, id: u32) -> Result<()> {
+        self.cluster.kill_node(id)?;
+        let host = self.cluster.node(id)?.host();
+        host.kill_programs();
+        host.forget_connections()?;
+        host.succeed("sh", &["-c", "rm -rf /run/writer.pid /dev/shm/*"])?;
+        Ok(())
+    }
+
+    /// Starts corosync, the qdevice and Pacemaker on a node that has crashed.
+    pub fn boot(&mut self, id: u32) -> Result<()> {
+        self.cluster.watch_rarely()?;
+        self.cluster.start_node(id)?;
+        self.start_pacemaker(id)
+    }
+
     /// Waits until a moment.
     pub fn pause_until(&mut self, end: Moment) -> Result<()> {
         while !end.left().is_zero() {
