@@ -86,6 +86,16 @@ pub fn echo(heartbeat: Millis) -> Millis {
     Millis(every.min(heartbeat.0 / 2).max(1))
 }
 
+/// Returns the time without a message after which a node with a lease counts as out of reach: it has missed an echo.
+pub fn missed_echo(heartbeat: Millis) -> Millis {
+    millis(times(echo(heartbeat), 2))
+}
+
+/// Returns how long the server waits for the rings to merge after a node was out of reach.
+pub fn merge(heartbeat: Millis) -> Millis {
+    Millis(heartbeat.0 / 2)
+}
+
 /// Limits for the interval between two echo requests, in milliseconds.
 ///
 /// Shorter intervals have no benefit, and a C server with thousands of nodes is slow to answer.

@@ -57,6 +57,9 @@ impl Server {
         let Some(cluster) = self.clusters.get_mut(id) else {
             return;
         };
+        if cluster.judge.deferred_until().is_some() {
+            return self.decide_after_merge_wait(now, id, out);
+        }
         let Some(blocking_grant) = cluster.blocking_grant else {
             return;
         };
@@ -128,8 +131,10 @@ impl Server {
             return;
         };
         let blocking_grant = cluster.judge.blocking_grant(now);
-        match blocking_grant {
-            Some(blocking_grant) => self.handover_deadlines.set(id, blocking_grant.until),
+        // A deferred decision has no winner yet, so at most one of the two exists.
+        let deferred_until = cluster.judge.deferred_until();
+        match deferred_until.or(blocking_grant.map(|grant| grant.until)) {
+            Some(deadline) => self.handover_deadlines.set(id, deadline),
             None => self.handover_deadlines.clear(id),
         }
         if cluster.blocking_grant == blocking_grant {

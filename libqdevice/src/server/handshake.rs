@@ -131,6 +131,8 @@ impl Server {
                 out.push(Action::Close { peer: old });
                 self.on_connection_end(now, old, ConnectionEnd::Broken, out);
                 admitted = self.admit(now, id, request);
+            } else if let Some(node) = request.node {
+                self.probe_connection_of(now, id, node, out);
             }
         }
         if let Some(client) = self.client(id) {
@@ -147,6 +149,7 @@ impl Server {
             message: Message::InitReply(reply),
         });
         if admitted.is_ok() {
+            self.expect_merge(now, id);
             self.introduce(id, out);
         }
     }

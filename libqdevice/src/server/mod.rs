@@ -15,6 +15,7 @@ mod handshake;
 mod history;
 mod memory;
 mod notice;
+mod outage;
 mod peer;
 mod protection;
 mod refusal;
@@ -146,7 +147,16 @@ impl Server {
                 self.on_disconnect_request(&cluster, node, out);
             }
             Event::TakeOver(cluster) => self.take_over(now, cluster, out),
-            Event::Gone { peer } => self.on_connection_end(now, peer, ConnectionEnd::Closed, out),
+            Event::Gone { peer } => {
+                // The reset that answers a probe ends the connection, but the node is not dead: it has just returned.
+                let is_probed = self.peers.get(&peer).is_some_and(|peer| peer.is_probed);
+                let end = if is_probed {
+                    ConnectionEnd::Broken
+                } else {
+                    ConnectionEnd::Closed
+                };
+                self.on_connection_end(now, peer, end, out);
+            }
             Event::Lost { peer } => self.on_connection_end(now, peer, ConnectionEnd::Broken, out),
             Event::Shutdown => self.shut_down(out),
         }
@@ -232,6 +242,7 @@ impl Server {
             heartbeat: FIRST_HEARTBEAT,
             timeout,
             last_heard: now,
+            is_probed: false,
             tls,
             stage,
             since: Diagnostic::new(now),
@@ -287,8 +298,12 @@ impl Server {
 
     /// Postpones the timeout of a client after a message.
     fn record_activity(&mut self, now: Time, id: PeerId) {
+        if self.is_out_of_reach(now, id) {
+            self.expect_merge(now, id);
+        }
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.last_heard = now;
+            peer.is_probed = false;
         }
     }
 

@@ -17,6 +17,8 @@ pub(super) struct Peer {
     /// Silence after which the client is disconnected.
     pub(super) timeout: Millis,
     pub(super) last_heard: Time,
+    /// Whether the connection was probed after the last message.
+    pub(super) is_probed: bool,
     pub(super) tls: Tls,
     pub(super) stage: Stage,
     /// Start of the connection.

@@ -1,5 +1,6 @@
 use super::handover::{BlockingGrant, Departure, Grant};
 use super::lms::{LastMan, Scope};
+use super::merge::ExpectedMerge;
 use super::verdict::{ReportFault, Verdict, VoteState};
 use super::{Announcement, Member, Members, View, Votes, test_algorithm};
 use crate::base::{Algorithm, NodeId, TieBreaker, Time, Trigger, Vote};
@@ -159,6 +160,37 @@ impl Judge {
     /// Ignore the reply in the verdict.
     pub fn leave(&mut self, now: Time, view: View<'_>, departure: Departure) -> Verdict {
         self.forget(view.subject(), departure);
+        self.decide(now, view)
+    }
+
+    /// Defers decisions until `until` while the ring in which `node` has the vote is split.
+    ///
+    /// Call this when the node returns after an outage. It does not prolong a wait that is running, so every wait ends with a
+    /// decision.
+    pub fn expect_merge(&mut self, now: Time, node: NodeId, until: Time) {
+        self.votes
+            .expected_merge
+            .take_if(|merge| merge.has_expired(now));
+        if self.votes.expected_merge.is_none() {
+            let own = self
+                .grants()
+                .into_iter()
+                .find(|(holder, _)| *holder == node);
+            self.votes.expected_merge =
+                own.map(|(_, grant)| Box::new(ExpectedMerge::new(grant, until)));
+        }
+        if let Some(merge) = &mut self.votes.expected_merge {
+            merge.on_return(node);
+        }
+    }
+
+    /// Returns when to call [`decide`](Self::decide), because a decision waits for a merge. `None` if none does.
+    pub fn deferred_until(&self) -> Option<Time> {
+        self.votes.expected_merge.as_ref()?.deadline()
+    }
+
+    /// Decides on the votes without a new report. Ignore the reply in the verdict.
+    pub fn decide(&mut self, now: Time, view: View<'_>) -> Verdict {
         let verdict = match &mut self.rules {
             Rules::FfSplit => self.votes.decide_ffsplit(now, view),
             Rules::LastMan(last_man) => last_man.decide(&mut self.votes, now, view),

@@ -9,6 +9,7 @@ mod ffsplit;
 mod handover;
 mod judge;
 mod lms;
+mod merge;
 mod partition;
 mod round;
 mod simulation;

@@ -1,6 +1,7 @@
 use super::candidates::WinnerLists;
-use super::{Round, VoteState};
-use crate::base::{NodeId, TieBreaker};
+use super::merge::ExpectedMerge;
+use super::{Partition, Round, View, VoteState, partitions};
+use crate::base::{NodeId, TieBreaker, Time};
 use std::collections::BTreeSet;
 
 /// Vote state of one cluster.
@@ -14,6 +15,8 @@ pub(super) struct Votes {
     pub(super) winner_lists: WinnerLists,
     /// Sends the votes. Stays empty with the algorithm `test`, which does not track them.
     pub(super) round: Round,
+    /// Boxed, because it is rare.
+    pub(super) expected_merge: Option<Box<ExpectedMerge>>,
 }
 
 impl Votes {
@@ -28,6 +31,25 @@ impl Votes {
                 before.unknown_until,
                 before.known,
             ),
+            expected_merge: None,
         }
+    }
+
+    /// Returns the partitions to choose from.
+    ///
+    /// `None` while the nodes disagree on their membership, or may be about to merge.
+    pub(super) fn settled_partitions<'v>(
+        &mut self,
+        now: Time,
+        view: View<'v>,
+    ) -> Option<Vec<Partition<'v>>> {
+        self.expected_merge
+            .take_if(|merge| merge.has_expired(now) || merge.is_overtaken(&self.round));
+        if let Some(merge) = &mut self.expected_merge {
+            if merge.defers(view) {
+                return None;
+            }
+        }
+        partitions(view)
     }
 }

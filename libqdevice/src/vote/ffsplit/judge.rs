@@ -1,6 +1,6 @@
 use super::claim::{Rules, choose};
 use crate::base::{KeepActivePartition, Time, Trigger, Vote};
-use crate::vote::{Finding, ReportFault, Verdict, View, Votes, configuration, partitions};
+use crate::vote::{Finding, ReportFault, Verdict, View, Votes, configuration};
 use std::collections::BTreeSet;
 
 /// Server half of ffsplit: decides which partition gets the vote. [C: qnetd-algo-ffsplit.c]
@@ -58,8 +58,8 @@ impl Votes {
             self.round.cancel();
             return Verdict::only(Vote::NoChange);
         }
-        let (Some(configuration), Some(partitions)) = (configuration(view), partitions(view))
-        else {
+        let partitions = self.settled_partitions(now, view);
+        let (Some(configuration), Some(partitions)) = (configuration(view), partitions) else {
             return self.wait_for_nodes();
         };
         let may_choose = self.round.has_all_nodes(view);

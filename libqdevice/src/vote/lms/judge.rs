@@ -1,6 +1,6 @@
 use super::rank::{History, choose};
 use crate::base::{NodeId, Time, Trigger, Vote};
-use crate::vote::{Departure, Finding, ReportFault, Verdict, View, Votes, partitions};
+use crate::vote::{Departure, Finding, ReportFault, Verdict, View, Votes};
 use std::collections::BTreeSet;
 
 /// Cluster size that the algorithm accepts.
@@ -139,7 +139,7 @@ impl LastMan {
         view: View<'_>,
     ) -> Verdict {
         self.forget_absent(votes, now, |id| view.member(id).is_some());
-        let mut found = partitions(view);
+        let mut found = votes.settled_partitions(now, view);
         if let (Some(all), Scope::AnySize) = (&mut found, self.scope) {
             // Sequence number 0: corosync has not formed this ring yet. [C: qnetd-algo-utils.c]
             all.retain(|partition| partition.ring.seq != 0);
