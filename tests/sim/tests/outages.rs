@@ -88,12 +88,12 @@ fn short_heartbeat_does_not_ride_out_7_s() {
     ));
 }
 
-/// The arbiter hears of the separate rings two seconds before they merge.
+/// The arbiter hears of the separate rings about three seconds before they merge.
 #[test]
 fn outage_ends_without_vote_against_any_node() {
     for nodes in 2..=4 {
         for (seed, millis) in (0..).zip([7_000, 8_000, 9_000]) {
-            let mut faults = vec![(millis + 2_000, Partition((0..nodes).collect()))];
+            let mut faults = vec![(millis, Partition((0..nodes).collect()))];
             faults.extend((0..usize::from(nodes)).map(|node| (millis, cut(node))));
             let has_victim = happens("casts false", nodes.into(), seed, "", &faults);
             assert!(!has_victim, "{nodes} nodes, {millis} ms");

@@ -31,7 +31,6 @@ fn random_settings_and_changes_keep_every_rule() {
     let findings = simulate_all(0..300, 2, |seed| {
         let mut plan = Plan::with_administration(seed);
         // The state machines do not master these cases yet.
-        plan.server_settings = plan.server_settings.replace("dpd_enabled=off", "");
         plan.faults
             .retain(|fault| !matches!(fault.kind, FaultKind::Congested { .. }));
         plan.latency = (1, 5);
