@@ -1,15 +1,12 @@
 //! Vote state and identity, which must survive a restart of the server.
 
-use super::clusters::{Cluster, Known};
-use super::peer::Stage;
-use super::{Action, Server};
+use super::config::{ServerConfig, WITHOUT_CERTIFICATES};
+use super::outstanding_votes::OutstandingVotes;
 use crate::base::{
-    ClusterName, Handover, Millis, NodeId, RingId, StoredFault, Time, parse_stored, vote_times,
+    ClusterName, Millis, NodeId, RingId, StoredFault, Time, parse_stored, vote_times,
 };
-use crate::vote::{Grant, Known as KnownVotes, OutstandingGrant, Until, VoteState};
-use crate::wire::{Message, Relay};
+use crate::vote::{Grant, Known, OutstandingGrant, Until, VoteState};
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
@@ -72,11 +69,38 @@ const UNDATED_VERSION: u64 = 1;
 const MAX_AGE: u64 = 60_000;
 
 impl Memory {
+    /// Creates the state of a server that stops at `now`, without its clusters.
+    pub(super) fn new(
+        now: Time,
+        boot_id: String,
+        config: &ServerConfig,
+        votes: &OutstandingVotes,
+    ) -> Self {
+        Self {
+            version: VERSION,
+            boot_id,
+            saved_at_ms: now.as_millis(),
+            identity: Some(config.identity_number()),
+            unknown_votes_age_ms: votes.unknown_votes().map(|at| now.since(at)),
+            clusters: Vec::new(),
+        }
+    }
+
+    /// Adds a cluster, unless all its votes have expired.
+    pub(super) fn add_cluster(&mut self, name: &ClusterName, vote_state: &VoteState) {
+        self.clusters
+            .extend(ClusterMemory::of(self.saved_at(), name, vote_state));
+    }
+
     /// Returns the contents of the state file.
+    ///
+    /// # Panics
+    ///
+    /// Never: the state consists of numbers, texts and lists, and a `Vec` takes all bytes.
     pub fn to_text(&self) -> Vec<u8> {
         let mut text = Vec::new();
-        // Writing to a `Vec` cannot fail.
-        let _ = self.write(&mut text);
+        self.write(&mut text)
+            .expect("plain data can be written to memory");
         text
     }
 
@@ -118,125 +142,50 @@ impl Memory {
     /// Whether the state names another server than the one with this identity.
     pub fn is_of_other_server(&self, identity: Option<u64>) -> bool {
         self.identity
-            .is_some_and(|saved| saved != identity.unwrap_or_default())
+            .is_some_and(|saved| saved != identity.unwrap_or(WITHOUT_CERTIFICATES))
     }
 }
 
-impl Server {
-    /// Returns the state to save at a clean stop. `boot_id` identifies the current boot of the machine.
-    pub fn memory(&self, now: Time, boot_id: String) -> Memory {
-        let clusters = self.clusters.iter_all().filter_map(|(name, known)| {
-            let vote_state = match known {
-                Known::Connected(cluster) => {
-                    Cow::Owned(self.vote_state_after_disconnect(now, cluster))
-                }
-                Known::Disconnected(vote_state) => Cow::Borrowed(vote_state),
-            };
-            ClusterMemory::of(now, name, &vote_state)
-        });
-        Memory {
-            version: VERSION,
-            boot_id,
-            saved_at_ms: now.as_millis(),
-            identity: Some(self.config.identity.unwrap_or_default()),
-            unknown_votes_age_ms: self.clusters.unknown_votes().map(|at| now.since(at)),
-            clusters: clusters.collect(),
-        }
-    }
-
-    /// Loads the vote state that the last server process saved, unless it is older than a minute or belongs to another
-    /// identity.
-    ///
-    /// Without saved state, this server does not know which nodes still have a vote. A node that
-    /// reports a kept vote keeps it. Other partitions get no vote until the unknown votes have
-    /// expired.
-    pub fn restore(&mut self, now: Time, saved: Option<Memory>) {
-        if self.config.settings.vote_handover == Handover::AtOnce {
-            return;
-        }
-        let is_usable = |memory: &Memory| {
-            now.since(memory.saved_at()) <= MAX_AGE
-                && !memory.is_of_other_server(self.config.identity)
-        };
-        let Some(memory) = saved.filter(is_usable) else {
-            self.clusters.expect_unknown_votes(now);
-            return;
-        };
-        if let Some(age) = memory.unknown_votes_age_ms {
-            let at = Time::from_millis(now.as_millis().saturating_sub(age));
-            self.clusters.expect_unknown_votes(at);
-        }
-        let longest = vote_times::silent_c(self.config.settings.heartbeat_interval_max);
-        for cluster in memory.clusters {
-            let name = cluster.cluster_name();
-            let vote_state = cluster.vote_state(now, longest);
-            self.clusters.keep(now, name, vote_state);
-        }
-    }
-
-    /// Returns the identity that new connections get.
-    pub const fn identity(&self) -> Option<u64> {
-        self.config.identity
-    }
-
-    /// Notes that the server has loaded the certificates of another identity.
-    ///
-    /// Another machine may have given votes under that identity until now. So clusters that connect later wait for them.
-    pub fn expect_votes_of_other_identity(&mut self, now: Time) {
-        if self.config.settings.vote_handover == Handover::Safe {
-            self.clusters.expect_unknown_votes(now);
-        }
-    }
-
-    /// Gives new connections the identity that a restart would give them. An id that was the old identity follows.
-    pub fn set_identity(&mut self, identity: Option<u64>) {
-        if self.config.id == self.config.identity {
-            self.config.id = identity;
-        }
-        self.config.identity = identity;
-    }
-
-    /// Sends the identity to the connected nodes of a cluster.
-    pub fn send_identity(&self, cluster: &ClusterName, out: &mut Vec<Action>) {
-        let cluster = self.clusters.named(cluster).into_iter();
-        for &peer in cluster.flat_map(|cluster| cluster.peers.values()) {
-            if self.supports_relay(peer) {
-                let message = Message::Relay(Relay {
-                    server: Some(self.config.identity.unwrap_or_default()),
-                    ..Relay::default()
-                });
-                out.push(Action::Send { peer, message });
+/// Loads the saved state into `votes` if it can be trusted. Otherwise any node may have a vote that this server does not know.
+pub(super) fn restore(
+    now: Time,
+    saved: Option<Memory>,
+    config: &ServerConfig,
+    votes: &mut OutstandingVotes,
+) {
+    let saved_by = saved.as_ref().and_then(|memory| memory.identity);
+    match saved {
+        Some(memory)
+            if now.since(memory.saved_at()) <= MAX_AGE
+                && !memory.is_of_other_server(config.identity) =>
+        {
+            if let Some(age) = memory.unknown_votes_age_ms {
+                votes.expect_unknown_votes(Time::from_millis(now.as_millis().saturating_sub(age)));
+            }
+            let longest = vote_times::silent_c(config.settings.heartbeat_interval_max);
+            for cluster in memory.clusters {
+                votes.keep(
+                    now,
+                    cluster.cluster_name(),
+                    cluster.vote_state(now, longest),
+                );
             }
         }
+        Some(_) | None => votes.expect_unknown_votes(now),
     }
-
-    /// Returns the vote state a cluster would have if all its connections were lost now.
-    fn vote_state_after_disconnect(&self, now: Time, cluster: &Cluster) -> VoteState {
-        let mut vote_state = cluster.judge.vote_state();
-        for (node, grant) in cluster.judge.grants() {
-            let peer = cluster
-                .peers
-                .get(&node)
-                .and_then(|peer| self.peers.get(peer));
-            let Some((peer, Stage::Admitted(session))) = peer.map(|peer| (peer, &peer.stage))
-            else {
-                continue;
-            };
-            if !vote_state.outstanding_grants.contains_key(&node) && !session.vote_expiry.goodbye {
-                let expiry = session.vote_expiry;
-                let until = expiry.latest(now, peer.last_heard, peer.heartbeat);
-                vote_state
-                    .outstanding_grants
-                    .insert(node, OutstandingGrant { grant, until });
-            }
-        }
-        vote_state
-    }
+    // Step 2 of the argument in ARCHITECTURE.md.
+    debug_assert!(
+        saved_by.is_none_or(|saver| saver == config.identity_number())
+            || votes.unknown_votes() == Some(now),
+        "the state of another identity does not shorten the wait for unknown votes"
+    );
 }
 
 impl ClusterMemory {
     fn of(now: Time, name: &ClusterName, vote_state: &VoteState) -> Option<Self> {
-        vote_state.ends().filter(|end| *end > now)?;
+        if vote_state.ends()? <= now {
+            return None;
+        }
         let millis = |end: Time| u32::try_from(end.since(now)).unwrap_or(u32::MAX);
         let (name, name_hex) = name.to_text();
         let votes = vote_state
@@ -279,7 +228,7 @@ impl ClusterMemory {
             active: self.active,
             outstanding_grants: outstanding_grants.collect(),
             unknown_until: None,
-            known: KnownVotes::default(),
+            known: Known::default(),
         }
     }
 }

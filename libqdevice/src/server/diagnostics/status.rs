@@ -127,8 +127,10 @@ fn write_node(out: &mut Vec<u8>, node: &NodeReport, verbosity: Verbosity) -> io:
         add("Configuration version:\t", &version)?;
     }
     if !node.configured.is_empty() {
-        let configured = node.configured.iter();
-        let configured = configured.map(|node| (node.id, node.data_center));
+        let configured = node
+            .configured
+            .iter()
+            .map(|node| (node.id, node.data_center));
         add("Configured node list:\t", &ids(configured))?;
     }
     if verbose {
@@ -178,11 +180,11 @@ fn ids(nodes: impl Iterator<Item = (NodeId, u32)>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{Bench, config, identity_of, membership, preinit};
-    use super::super::{Cursor, Event, PeerId, ServerConfig};
     use super::*;
     use crate::base::{AboutNode, KeepActivePartition, Millis, NodeInfo, NodeList, RingId};
     use crate::report::{Heading, Moment};
+    use crate::server::fixture::{Bench, config, identity_of, membership, preinit};
+    use crate::server::{Cursor, Event, PeerId, ServerConfig};
     use crate::wire::{
         HeuristicsReport, Init, Message, NodeListKind, NodeListReport, Options, Plain,
     };
@@ -269,7 +271,7 @@ mod tests {
         let init = Init {
             tie_breaker: Some(TieBreaker::Node(NodeId(26))),
             heartbeat: Some(Millis(10_000)),
-            ..super::super::fixture::init(26)
+            ..crate::server::fixture::init(26)
         };
         bench.send(1, Message::Init(init));
         let node = |id, data_center| NodeInfo {
@@ -376,7 +378,7 @@ mod tests {
             cluster: Some(name),
         };
         bench.send(1, Message::PreInit(preinit));
-        bench.send(1, Message::Init(super::super::fixture::init(1)));
+        bench.send(1, Message::Init(crate::server::fixture::init(1)));
         let text = list_bytes(&bench, Verbosity::Brief);
         assert!(text.starts_with(b"Cluster \"K\xf6ln\":\n"));
     }
@@ -400,7 +402,7 @@ mod tests {
                 peer: PeerId(1),
                 identity,
             });
-            bench.send(1, Message::Init(super::super::fixture::init(1)));
+            bench.send(1, Message::Init(crate::server::fixture::init(1)));
             let text = list(&bench, Verbosity::Verbose);
             assert!(text.contains(&format!("TLS active:\t\t{shown}")), "{text}");
         }
@@ -419,7 +421,7 @@ mod tests {
             peer: PeerId(1),
             identity: Some(identity_of(&[b"K"])),
         });
-        bench.send(1, Message::Init(super::super::fixture::init(1)));
+        bench.send(1, Message::Init(crate::server::fixture::init(1)));
         bench.admit(2, "L", 1);
         bench.connect(3);
         bench.send(3, preinit("M"));

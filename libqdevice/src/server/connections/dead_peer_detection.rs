@@ -1,5 +1,5 @@
-use super::{PeerId, QnetdSettings};
 use crate::base::{Deadlines, Millis, Time};
+use crate::server::{PeerId, QnetdSettings};
 use crate::settings::Coefficient;
 
 /// Dead peer detection: finds clients that have been silent for too long. [C: qnetd-client-dpd-timer.c]

@@ -1,21 +1,15 @@
-//! Log, history and reports of the server.
+//! Reports of the server for the tools and D-Bus. They only read its parts.
 
-use super::clusters::{Cluster, ClusterId};
-use super::decision_log::Entry;
-use super::peer::{Peer, Session, Stage};
 use super::status::security_text;
 use super::what_if::{WhatIfFault, what_if};
-use super::{Action, ClientInfo, Notice, PeerId, Server, VoteChange};
-use crate::base::{
-    Algorithm, ClusterName, NodeId, NodeNames, Quorate, Time, Trigger, Vote, VoteReason,
-};
+use crate::base::{Algorithm, ClusterName, KeepActivePartition, NodeId, Quorate, Time};
 use crate::report::{
     Clients, ClusterReport, ConfiguredNode, Heading, HeuristicsResults, History, Moment,
     NodeReport, Protection, ServerReport, WaitsFor, WhatIf,
 };
-use crate::vote::{Announcement, Finding, Member};
+use crate::server::Server;
+use crate::server::cluster::{Cluster, Session};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// Position in the cluster list, to read it page by page. The default is the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -52,15 +46,15 @@ impl Server {
             client_certificate_required: config.client_cert_required,
             clients: Clients {
                 maximum: config.max_clients,
-                ..Self::count_clients(self.peers.values().map(Box::as_ref))
+                ..self.count_all_clients()
             },
-            clusters: count(self.clusters.len()),
+            clusters: count(self.parts.clusters.len()),
             max_receive_bytes: config.settings.max_client_receive_size,
             max_send_bytes: config.settings.max_client_send_size,
             event_loop_lag_ms: 0,
             auth_failures: failures.map(|(&why, &n)| (why.to_owned(), n)).collect(),
             too_many_clients: history.too_many_clients,
-            revoked_certificates: count(self.revoked.len()),
+            revoked_certificates: count(self.parts.admission.revoked_count()),
             certificates: Vec::new(),
             failures: Vec::new(),
         }
@@ -68,19 +62,23 @@ impl Server {
 
     /// Returns the report of a cluster. `None` if none of its nodes is connected.
     pub fn cluster_report(&self, name: &ClusterName, wall: Wall<'_>) -> Option<ClusterReport> {
-        Some(self.report_cluster(self.clusters.named(name)?, wall))
+        Some(self.report_cluster(self.parts.clusters.named(name)?, wall))
     }
 
     /// Returns the names of the connected clusters.
     pub fn cluster_names(&self) -> Vec<ClusterName> {
-        let names = self.clusters.iter().map(|cluster| &cluster.name);
+        let names = self.parts.clusters.iter().map(Cluster::name);
         names.cloned().collect()
     }
 
     /// Returns the numbers of connected clusters and of their nodes.
     pub fn connected(&self) -> (usize, usize) {
-        let nodes = self.clusters.iter().map(|cluster| cluster.peers.len());
-        (self.clusters.len(), nodes.sum())
+        let nodes = self
+            .parts
+            .clusters
+            .iter()
+            .map(|cluster| cluster.sessions().count());
+        (self.parts.clusters.len(), nodes.sum())
     }
 
     /// Returns up to `most` clusters in order of creation, starting at `from`.
@@ -92,7 +90,7 @@ impl Server {
         most: usize,
         wall: Wall<'_>,
     ) -> (Vec<ClusterReport>, Option<Cursor>) {
-        let (page, next) = self.clusters.page(from.0, most);
+        let (page, next) = self.parts.clusters.page(from.0, most);
         let reports = page
             .into_iter()
             .map(|cluster| self.report_cluster(cluster, wall));
@@ -101,8 +99,8 @@ impl Server {
 
     /// Returns the decisions of a cluster. `None` if no history is kept.
     pub fn history(&self, name: &ClusterName, heading: Heading, wall: Wall<'_>) -> Option<History> {
-        let cluster = self.clusters.named(name);
-        let connected = cluster.map(|cluster| &*cluster.history);
+        let cluster = self.parts.clusters.named(name);
+        let connected = cluster.map(|cluster| cluster.summary().history);
         let history = connected.or_else(|| self.history.disconnected(name))?;
         Some(History {
             heading,
@@ -126,17 +124,20 @@ impl Server {
         unreachable: &BTreeSet<NodeId>,
         heading: Heading,
     ) -> Result<WhatIf, WhatIfFault> {
-        let cluster = self.clusters.named(name);
-        let cluster = cluster.ok_or_else(|| WhatIfFault::NotConnected(name.clone()))?;
+        let Some(cluster) = self.parts.clusters.named(name) else {
+            return Err(WhatIfFault::NotConnected(name.clone()));
+        };
         what_if(cluster, parts, unreachable, heading)
     }
 
     /// Returns the text of `corosync-qnetd-tool --security`.
     pub fn security(&self) -> Vec<u8> {
         let report = self.server_report(Heading::of("qnetd-status", Moment::default()));
-        let clusters = self.clusters.iter().map(|cluster| {
-            let peers = cluster.peers.values().filter_map(|id| self.peers.get(id));
-            (&cluster.name, Self::count_clients(peers.map(Box::as_ref)))
+        let clusters = self.parts.clusters.iter().map(|cluster| {
+            (
+                cluster.name(),
+                count_admitted(cluster.sessions().map(|(_, session)| session)),
+            )
         });
         security_text(&report, clusters)
     }
@@ -144,7 +145,7 @@ impl Server {
     /// Returns a one-line summary for the service manager.
     pub fn summary(&self) -> String {
         let plural = |count| if count == 1 { "" } else { "s" };
-        let (clusters, clients) = (self.clusters.len(), self.peers.len());
+        let (clusters, clients) = (self.parts.clusters.len(), self.parts.connections.len());
         format!(
             "{clusters} cluster{}, {clients} client{}",
             plural(clusters),
@@ -152,200 +153,111 @@ impl Server {
         )
     }
 
-    /// Returns the client's description for log and events.
-    pub(super) fn client(&self, id: PeerId) -> Option<ClientInfo> {
-        let peer = self.peers.get(&id)?;
-        let (cluster, node, names) = match &peer.stage {
-            Stage::New => Default::default(),
-            Stage::Named(name) => (Some(name.clone()), None, NodeNames::default()),
-            Stage::Admitted(session) => {
-                let cluster = self.clusters.get(session.cluster)?;
-                let (name, names) = (cluster.name.clone(), cluster.names.clone());
-                (Some(name), Some(session.node), names)
-            }
-        };
-        Some(ClientInfo {
-            address: Arc::clone(&peer.address),
-            cluster,
-            node,
-            names,
-        })
-    }
-
-    /// Logs the decision about a cluster.
-    pub(super) fn log_finding(
-        &mut self,
-        cluster: ClusterId,
-        finding: Finding,
-        out: &mut Vec<Action>,
-    ) {
-        let Some(cluster) = self.clusters.get_mut(cluster) else {
-            return;
-        };
-        *cluster.is_unsettled = finding == Finding::Unsettled;
-        let changed = match finding {
-            Finding::NotJudged => return,
-            Finding::Unsettled => false,
-            Finding::Nobody | Finding::Partition { .. } => cluster.finding != finding,
-        };
-        if changed {
-            cluster.finding = finding.clone();
+    fn count_all_clients(&self) -> Clients {
+        let sessions = self.parts.clusters.iter().flat_map(Cluster::sessions);
+        let admitted = count_admitted(sessions.map(|(_, session)| session));
+        let connected = count(self.parts.connections.len());
+        Clients {
+            connected,
+            not_admitted: connected - admitted.connected,
+            ..admitted
         }
-        out.push(Action::Tell(Notice::Judged {
-            cluster: cluster.name.clone(),
-            finding,
-            names: cluster.names.clone(),
-            changed,
-        }));
-    }
-
-    /// Records a vote sent to a node. Returns the change if its last vote was another one.
-    pub(super) fn record_vote(&mut self, id: PeerId, vote: Vote) -> Option<VoteChange> {
-        let session = self.session_mut(id)?;
-        let old = session.votes.current;
-        session.votes.record(vote);
-        if vote == Vote::NoChange || old == Some(vote) {
-            return None;
-        }
-        let cluster_id = session.cluster;
-        let cluster = self.clusters.get(cluster_id)?;
-        let finding = if *cluster.is_unsettled {
-            &Finding::Unsettled
-        } else {
-            &cluster.finding
-        };
-        let without_decision = match cluster.algorithm {
-            Algorithm::Test => VoteReason::Test,
-            Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => VoteReason::Unsettled,
-        };
-        Some(VoteChange {
-            old,
-            new: Some(vote),
-            reason: finding.vote_reason().unwrap_or(without_decision),
-            winners: finding.nodes(),
-        })
-    }
-
-    /// Records a decision and counts the vote in the reply.
-    ///
-    /// Skips events that led to no decision and no pushed vote.
-    pub(super) fn record_decision(
-        &mut self,
-        cluster_id: ClusterId,
-        trigger: (Trigger, NodeId),
-        finding: &Finding,
-        reply: Option<Vote>,
-        announced: &[Announcement],
-    ) {
-        let Some(cluster) = self.clusters.get_mut(cluster_id) else {
-            return;
-        };
-        if let Some(vote) = reply {
-            cluster.history.count_vote(vote);
-        }
-        if *finding == Finding::NotJudged && announced.is_empty() {
-            return;
-        }
-        let entry = Entry {
-            trigger,
-            members: &cluster.members,
-            finding,
-            reply,
-            announced,
-        };
-        self.history.record_decision(&mut cluster.history, &entry);
-    }
-
-    /// Counts the disconnect of an admitted client.
-    pub(super) fn count_disconnect(&mut self, id: PeerId, reason: &'static str) {
-        let cluster = self.session_mut(id).map(|session| session.cluster);
-        if let Some(cluster) = cluster.and_then(|cluster| self.clusters.get_mut(cluster)) {
-            cluster.history.count_disconnect(reason);
-        }
-    }
-
-    /// Counts connections by protection.
-    fn count_clients<'a>(peers: impl Iterator<Item = &'a Peer>) -> Clients {
-        let mut clients = Clients::default();
-        for peer in peers {
-            clients.connected += 1;
-            *match peer.session().map(|session| session.protection) {
-                None => &mut clients.not_admitted,
-                Some(Protection::Plain) => &mut clients.plain,
-                Some(Protection::Encrypted) => &mut clients.encrypted,
-                Some(Protection::Verified) => &mut clients.verified,
-            } += 1;
-        }
-        clients
     }
 
     fn report_cluster(&self, cluster: &Cluster, wall: Wall<'_>) -> ClusterReport {
-        let grants = cluster.judge.grants();
-        let may_cast: BTreeSet<NodeId> = grants.into_iter().map(|(node, _)| node).collect();
-        let (name, name_hex) = cluster.name.to_text();
-        let node = |(node, id)| {
-            let (peer, member) = (self.peers.get(id)?, cluster.members.get(node)?);
-            let Stage::Admitted(session) = &peer.stage else {
-                return None;
-            };
-            let mut report = Self::report_node(peer, session, member, wall);
-            report.may_cast = may_cast.contains(node);
-            report.name = cluster.names.get(*node).cloned();
-            for node in &mut report.configured {
-                node.name = cluster.names.get(node.id).cloned();
-            }
-            Some(report)
-        };
+        let summary = cluster.summary();
+        let (name, name_hex) = cluster.name().to_text();
+        let mut nodes: Vec<NodeReport> = cluster
+            .sessions()
+            .filter_map(|(node, session)| self.report_node(cluster, node, session, wall))
+            .collect();
+        let may_cast: BTreeSet<NodeId> = cluster
+            .judge()
+            .grants()
+            .into_iter()
+            .map(|(node, _)| node)
+            .collect();
+        for node in &mut nodes {
+            node.may_cast = may_cast.contains(&node.id);
+        }
+        // Only ffsplit has this setting.
+        let keep_active_partition = summary.algorithm == Algorithm::FfSplit
+            && summary
+                .members
+                .values()
+                .all(|member| member.keep_active_partition == KeepActivePartition::Enabled);
         ClusterReport {
             name,
             name_hex,
-            algorithm: cluster.algorithm,
-            tie_breaker: cluster.tie_breaker,
-            keep_active_partition: cluster.keeps_active_partition(),
-            finding: cluster.finding.clone(),
-            waits_for: cluster.blocking_grant.map(|blocking_grant| WaitsFor {
+            algorithm: summary.algorithm,
+            tie_breaker: summary.tie_breaker,
+            keep_active_partition,
+            finding: summary.finding.clone(),
+            waits_for: summary.blocking_grant.map(|blocking_grant| WaitsFor {
                 node: blocking_grant.holder,
                 until_ms: wall(blocking_grant.until),
             }),
-            awaits_nodes: cluster.judge.awaits_nodes() || self.awaits_agreement(cluster),
-            last_decision: cluster.history.decisions.last(),
-            counts: cluster.history.counts(),
-            nodes: cluster.peers.iter().filter_map(node).collect(),
+            awaits_nodes: cluster.awaits_nodes(),
+            last_decision: summary.history.decisions.last(),
+            counts: summary.history.counts(),
+            nodes,
         }
     }
 
-    fn report_node(peer: &Peer, session: &Session, member: &Member, wall: Wall<'_>) -> NodeReport {
-        let configured = member.config.list().0.iter();
-        NodeReport {
-            id: session.node,
-            name: None,
-            address: peer.address.to_string(),
-            protection: session.protection,
-            connected_at_ms: wall(*peer.since),
-            last_heard_at_ms: wall(peer.last_heard),
-            heartbeat_ms: peer.heartbeat.0.into(),
+    fn report_node(
+        &self,
+        cluster: &Cluster,
+        id: NodeId,
+        session: &Session,
+        wall: Wall<'_>,
+    ) -> Option<NodeReport> {
+        let summary = cluster.summary();
+        let member = summary.members.get(&id)?;
+        let connection = self.parts.connections.get(session.peer())?;
+        let (contact, shown) = (connection.contact(), session.shown());
+        let configured = member.config.list().0.iter().map(|node| ConfiguredNode {
+            id: node.id,
+            data_center: node.data_center,
+            name: summary.names.get(node.id).cloned(),
+        });
+        Some(NodeReport {
+            id,
+            name: summary.names.get(id).cloned(),
+            address: connection.address().to_string(),
+            protection: session.protection(),
+            connected_at_ms: wall(connection.since()),
+            last_heard_at_ms: wall(contact.last_heard),
+            heartbeat_ms: contact.heartbeat.0.into(),
             about: (*member.about).clone(),
-            configured: configured
-                .map(|node| ConfiguredNode {
-                    id: node.id,
-                    data_center: node.data_center,
-                    name: None,
-                })
-                .collect(),
+            configured: configured.collect(),
             ring: member.ring,
             membership: member.membership.list().ids().collect(),
             heuristics: HeuristicsResults {
                 latest: member.heuristics,
-                membership: session.membership_heuristics,
-                regular: session.regular_heuristics,
+                membership: shown.membership_heuristics,
+                regular: shown.regular_heuristics,
             },
             quorate: Some(*member.quorate == Quorate::Yes),
-            vote: session.votes.any,
-            ruling: session.votes.ruling,
-            current_vote: session.votes.current,
+            vote: shown.votes.any,
+            ruling: shown.votes.ruling,
+            current_vote: shown.votes.current,
             may_cast: false,
+        })
+    }
+}
+
+/// Counts admitted clients by protection.
+fn count_admitted<'a>(sessions: impl Iterator<Item = &'a Session>) -> Clients {
+    let mut clients = Clients::default();
+    for session in sessions {
+        clients.connected += 1;
+        match session.protection() {
+            Protection::Plain => clients.plain += 1,
+            Protection::Encrypted => clients.encrypted += 1,
+            Protection::Verified => clients.verified += 1,
         }
     }
+    clients
 }
 
 fn count(number: usize) -> u64 {
@@ -354,11 +266,13 @@ fn count(number: usize) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{Bench, config, confirmation, init, membership};
-    use super::super::{Event, ServerConfig};
     use super::*;
     use crate::base::{NodeName, RingId};
+    use crate::base::{Trigger, Vote, VoteReason};
     use crate::report::Decision;
+    use crate::server::fixture::{Bench, config, confirmation, init, membership};
+    use crate::server::{Event, Notice, PeerId, ServerConfig};
+    use crate::vote::Finding;
     use crate::wire::Init;
 
     fn bench() -> Bench {
@@ -414,7 +328,7 @@ mod tests {
     fn log_has_names_behind_the_words_of_c() {
         let mut bench = bench();
         bench.admit_with(1, "K", naming(1, &[(1, "a")]));
-        let client = bench.server.client(PeerId(1)).unwrap();
+        let client = bench.server.parts.client(PeerId(1)).unwrap();
         assert!(client.to_string().ends_with(" (cluster K, node_id 1)"));
         let notice = Notice::Tested(client);
         assert_eq!(notice.facts().1.node_name.unwrap().as_str(), "a");

@@ -1,7 +1,8 @@
 //! Log level and structured fields of the server's notices.
 
-use super::{Cause, ClientInfo, Notice};
+use super::{ClientInfo, Notice};
 use crate::base::{ClusterName, Facts, Level, RejectReason, Repeats, VoteReason};
+use crate::server::Cause;
 
 impl Notice {
     /// Returns the log level and the structured fields of the log line.

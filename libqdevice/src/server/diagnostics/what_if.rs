@@ -1,9 +1,9 @@
 //! Simulates a network split of a cluster. Works on a copy of the vote state, so no real vote
 //! changes.
 
-use super::clusters::Cluster;
 use crate::base::{ClusterName, NodeId, Vote};
 use crate::report::{Heading, Outcome, WhatIf};
+use crate::server::cluster::Cluster;
 use crate::vote::{Member, Simulation};
 use std::collections::BTreeSet;
 
@@ -33,12 +33,19 @@ pub(super) fn what_if(
     unreachable: &BTreeSet<NodeId>,
     heading: Heading,
 ) -> Result<WhatIf, WhatIfFault> {
-    let (judge, members) = (cluster.judge.clone(), cluster.members.clone());
-    let mut simulation = Simulation::new(judge, members, cluster.finding.clone());
-    let connected = |node: &&NodeId| cluster.members.contains_key(node);
-    let assumed = parts.iter().flatten().filter(|node| !connected(node));
-    let assumed: Vec<NodeId> = assumed.copied().collect();
-    let known: BTreeSet<NodeId> = cluster
+    let summary = cluster.summary();
+    let mut simulation = Simulation::new(
+        cluster.judge().clone(),
+        summary.members.clone(),
+        summary.finding.clone(),
+    );
+    let assumed: Vec<NodeId> = parts
+        .iter()
+        .flatten()
+        .copied()
+        .filter(|node| !summary.members.contains_key(node))
+        .collect();
+    let known: BTreeSet<NodeId> = summary
         .members
         .values()
         .flat_map(|member| configured(member))
@@ -46,15 +53,19 @@ pub(super) fn what_if(
     if let Some(unknown) = assumed.iter().find(|node| !known.contains(node)) {
         return Err(WhatIfFault::NotConfigured(*unknown));
     }
-    let present: BTreeSet<NodeId> = parts.iter().flatten().copied().collect();
-    let present: BTreeSet<NodeId> = present.difference(unreachable).copied().collect();
+    let present: BTreeSet<NodeId> = parts
+        .iter()
+        .flatten()
+        .copied()
+        .filter(|node| !unreachable.contains(node))
+        .collect();
     if present.is_empty() {
         return Err(WhatIfFault::NoNodeLeft);
     }
     simulation.split(parts, &present);
     Ok(WhatIf {
         heading,
-        cluster: cluster.name.to_text().0,
+        cluster: cluster.name().to_text().0,
         parts: parts
             .iter()
             .map(|part| part.iter().copied().collect())
@@ -92,11 +103,11 @@ fn configured(member: &Member) -> impl Iterator<Item = NodeId> + '_ {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{Bench, confirmation, membership};
-    use super::super::{Event, PeerId};
     use super::*;
     use crate::base::{RingId, VoteReason};
     use crate::report::Moment;
+    use crate::server::fixture::{Bench, confirmation, membership};
+    use crate::server::{Event, PeerId};
     use crate::vote::Finding;
 
     fn four() -> Bench {

@@ -1,10 +1,20 @@
 //! TLS and certificates of clients.
 
-use super::clusters::Clusters;
-use super::peer::Tls;
-use super::{Cause, Fault, Refusal, ServerConfig};
 use crate::base::{ClusterName, TlsSupport};
 use crate::report::Protection;
+use crate::server::clusters::Clusters;
+use crate::server::refusal::Fault;
+use crate::server::{Cause, ClientCertificate, Refusal, ServerConfig};
+
+/// TLS state of a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Tls {
+    Plain,
+    /// Handshake in progress. No message can arrive.
+    Starting,
+    /// TLS is active. Contains the identity from the client's certificate, if it sent one.
+    Up(Option<ClientCertificate>),
+}
 
 /// Checks TLS and certificate of a client. Almost every message needs this check first.
 ///
@@ -74,8 +84,8 @@ pub(super) const fn protection(config: &ServerConfig, tls: &Tls) -> Protection {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::identity_of;
     use super::*;
+    use crate::server::fixture::identity_of;
 
     fn config(tls: TlsSupport, client_cert_required: bool) -> ServerConfig {
         ServerConfig {

@@ -18,28 +18,30 @@ pub(super) struct DecisionLog {
 
 /// Inputs and result of a decision.
 #[derive(Debug)]
-pub(super) struct Entry<'a> {
+pub(in crate::server) struct Entry<'a> {
     /// Event that triggered the decision, and the node that caused it.
-    pub(super) trigger: (Trigger, NodeId),
+    pub(in crate::server) trigger: (Trigger, NodeId),
     /// Connected nodes and their reports.
-    pub(super) members: &'a Members,
-    pub(super) finding: &'a Finding,
+    pub(in crate::server) members: &'a Members,
+    pub(in crate::server) finding: &'a Finding,
     /// Vote in the reply to the node.
-    pub(super) reply: Option<Vote>,
+    pub(in crate::server) reply: Option<Vote>,
     /// Votes pushed to nodes, in this order.
-    pub(super) announced: &'a [Announcement],
+    pub(in crate::server) announced: &'a [Announcement],
 }
 
 impl DecisionLog {
     /// Adds a decision. Removes the oldest ones so that at most `depth` remain.
     pub(super) fn add(&mut self, depth: usize, sequence: u64, at: Time, entry: &Entry<'_>) {
+        let stored = Stored(entry.decision(sequence, at));
+        let (head, body) = match encode(&stored) {
+            Ok(encoded) => encoded,
+            // The history is only shown, so the server goes on without this entry.
+            Err(error) => return debug_assert!(false, "cannot encode a decision: {error}"),
+        };
         while self.len >= depth.max(1) {
             self.remove_oldest();
         }
-        let stored = Stored(entry.decision(sequence, at));
-        // Encoding into memory cannot fail.
-        let body = postcard::to_extend(&stored, Vec::new()).unwrap_or_default();
-        let head = postcard::to_extend(&body.len(), Vec::new()).unwrap_or_default();
         let len = self.bytes.len() + head.len() + body.len();
         // Reserves exactly: doubling the capacity would waste up to half of it.
         self.bytes
@@ -79,6 +81,12 @@ impl DecisionLog {
         self.bytes.drain(..self.bytes.len() - remaining);
         self.len -= 1;
     }
+}
+
+/// Returns the encoded length of a decision, and the encoded decision.
+fn encode(decision: &Stored) -> postcard::Result<(Vec<u8>, Vec<u8>)> {
+    let body = postcard::to_extend(decision, Vec::new())?;
+    Ok((postcard::to_extend(&body.len(), Vec::new())?, body))
 }
 
 impl Entry<'_> {

@@ -1,8 +1,8 @@
-use super::{Cause, Protection, Refusal};
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId, NodeName,
     NodeNames, Quorate, RingId, TieBreaker, Trigger, Vote, VoteReason, shell_word,
 };
+use crate::server::{Cause, Protection, Refusal};
 use crate::vote::Finding;
 use crate::wire::{DecodeFault, Malformed};
 use std::fmt;

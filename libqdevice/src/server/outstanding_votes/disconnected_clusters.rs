@@ -18,8 +18,9 @@ pub(super) struct Dropped;
 
 impl DisconnectedClusters {
     pub(super) fn iter(&self) -> impl Iterator<Item = (&ClusterName, &VoteState)> {
-        let clusters = self.by_name.iter();
-        clusters.map(|(name, (_, vote_state))| (name, vote_state))
+        self.by_name
+            .iter()
+            .map(|(name, (_, vote_state))| (name, vote_state))
     }
 
     /// Stores the votes of a cluster whose last node disconnected. Does nothing if all of them have

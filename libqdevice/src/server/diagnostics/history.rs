@@ -5,23 +5,23 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Histories of clusters without connected nodes, and counters, for diagnostics only. Memory use is bounded.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ServerHistory {
+pub(in crate::server) struct ServerHistory {
     /// Number of decisions kept per cluster.
     depth: usize,
     /// Time of the event being handled.
-    pub(super) now: Time,
+    pub(in crate::server) now: Time,
     /// Sequence number of the latest decision.
     sequence: u64,
     /// Longest disconnected first.
     disconnected: VecDeque<(ClusterName, ClusterHistory)>,
     /// Clients rejected because of TLS or their certificate, by reason.
     pub(super) auth_failures: BTreeMap<&'static str, u64>,
-    pub(super) too_many_clients: u64,
+    pub(in crate::server) too_many_clients: u64,
 }
 
 /// Decisions and counters of one cluster.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ClusterHistory {
+pub(in crate::server) struct ClusterHistory {
     pub(super) decisions: DecisionLog,
     votes_sent: VotesSent,
     /// Number of ended connections by reason, in order of first occurrence.
@@ -29,7 +29,7 @@ pub(super) struct ClusterHistory {
 }
 
 impl ClusterHistory {
-    pub(super) fn counts(&self) -> Counts {
+    pub(in crate::server) fn counts(&self) -> Counts {
         let disconnects = self.disconnects.iter();
         Counts {
             votes_sent: self.votes_sent,
@@ -38,7 +38,7 @@ impl ClusterHistory {
     }
 
     /// Counts an ACK or NACK sent to a node.
-    pub(super) const fn count_vote(&mut self, vote: Vote) {
+    pub(in crate::server) const fn count_vote(&mut self, vote: Vote) {
         match vote {
             Vote::Ack => self.votes_sent.ack += 1,
             Vote::Nack => self.votes_sent.nack += 1,
@@ -47,7 +47,7 @@ impl ClusterHistory {
     }
 
     /// Counts a disconnect of an admitted client.
-    pub(super) fn count_disconnect(&mut self, reason: &'static str) {
+    pub(in crate::server) fn count_disconnect(&mut self, reason: &'static str) {
         if let Some((_, count)) = self.disconnects.iter_mut().find(|end| end.0 == reason) {
             *count += 1;
         } else {
@@ -58,7 +58,7 @@ impl ClusterHistory {
 }
 
 impl ServerHistory {
-    pub(super) fn new(depth: usize) -> Self {
+    pub(in crate::server) fn new(depth: usize) -> Self {
         Self {
             depth,
             ..Self::default()
@@ -66,13 +66,13 @@ impl ServerHistory {
     }
 
     /// Returns the history of a cluster without connected nodes.
-    pub(super) fn disconnected(&self, cluster: &ClusterName) -> Option<&ClusterHistory> {
+    pub(in crate::server) fn disconnected(&self, cluster: &ClusterName) -> Option<&ClusterHistory> {
         let kept = self.disconnected.iter().find(|(name, _)| name == cluster);
         kept.map(|(_, history)| history)
     }
 
     /// Returns the history of a cluster whose first node connects.
-    pub(super) fn take(&mut self, cluster: &ClusterName) -> ClusterHistory {
+    pub(in crate::server) fn take(&mut self, cluster: &ClusterName) -> ClusterHistory {
         let position = self
             .disconnected
             .iter()
@@ -83,7 +83,7 @@ impl ServerHistory {
 
     /// Keeps the history of a cluster whose last node has disconnected. Removes the oldest one beyond
     /// [`DISCONNECTED_MAX`].
-    pub(super) fn keep(&mut self, cluster: ClusterName, history: ClusterHistory) {
+    pub(in crate::server) fn keep(&mut self, cluster: ClusterName, history: ClusterHistory) {
         if self.disconnected.len() == DISCONNECTED_MAX {
             self.disconnected.pop_front();
         }
@@ -91,7 +91,11 @@ impl ServerHistory {
     }
 
     /// Stores a decision. Removes the oldest one of the cluster if necessary.
-    pub(super) fn record_decision(&mut self, history: &mut ClusterHistory, entry: &Entry<'_>) {
+    pub(in crate::server) fn record_decision(
+        &mut self,
+        history: &mut ClusterHistory,
+        entry: &Entry<'_>,
+    ) {
         if self.depth > 0 {
             self.sequence += 1;
             let (sequence, now) = (self.sequence, self.now);
@@ -100,7 +104,7 @@ impl ServerHistory {
     }
 
     /// Counts a client rejected because of TLS or its certificate.
-    pub(super) fn count_auth_failure(&mut self, reason: &'static str) {
+    pub(in crate::server) fn count_auth_failure(&mut self, reason: &'static str) {
         *self.auth_failures.entry(reason).or_default() += 1;
     }
 }

@@ -1,0 +1,130 @@
+//! Checking INIT, and the reply to it.
+
+use crate::base::{Algorithm, ClusterName, Millis};
+use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
+use crate::server::connections::Connections;
+use crate::server::turn::Turn;
+use crate::server::{PeerId, Refusal, ServerConfig};
+use crate::wire::{Init, InitReply, MsgType, OptType, algorithm_number, algorithm_of};
+use std::sync::Arc;
+
+/// Checks INIT, in the same order as the C program. Returns the name of the cluster, and the client as a candidate for it.
+///
+/// A valid heartbeat takes effect even if the client is then rejected.
+///
+/// # Errors
+///
+/// The last invalid value or, if all values are valid, the first missing option.
+pub(in crate::server) fn check_init<'a>(
+    id: PeerId,
+    request: &'a Init,
+    connections: &mut Connections,
+    turn: &Turn<'_>,
+) -> Result<(ClusterName, Candidate<'a>), Refusal> {
+    let connection = connections.get(id).ok_or(BEFORE_PREINIT)?;
+    let is_admitted = connection.admitted_as().is_some();
+    let name = connection.requested_cluster().cloned();
+    let address = Arc::clone(connection.address());
+    let protection = connection.protection(turn.config);
+
+    let mut check = Check { error: None };
+    if connection.is_new() {
+        check.error = Some(BEFORE_PREINIT);
+    }
+    let node = check.require(request.node, "node id set");
+    let ring = check.require(request.ring, "ring id set");
+    let heartbeat = match request.heartbeat {
+        // After another error a missing heartbeat counts as 0, which is too short.
+        None if check.error.is_some() => Some(Millis(0)),
+        heartbeat => check.require(heartbeat, "heartbeat interval set"),
+    };
+    if let Some(heartbeat) = heartbeat {
+        let refusal = if is_admitted {
+            connections
+                .timeout_for(heartbeat, &turn.config.settings)
+                .err()
+        } else {
+            connections.set_heartbeat(id, heartbeat, turn).err()
+        };
+        check.error = refusal.or(check.error);
+    }
+    let tie_breaker = check.require(request.tie_breaker, "tie-breaker set");
+    let number = check.require(request.algorithm, "decision algorithm");
+    let algorithm = number.and_then(algorithm_of);
+    if let (Some(number), None) = (number, algorithm) {
+        check.error = Some(Refusal::Algorithm(number));
+    }
+
+    let (None, Some(node), Some(ring), Some(heartbeat), Some(tie_breaker), Some(algorithm)) =
+        (check.error, node, ring, heartbeat, tie_breaker, algorithm)
+    else {
+        return Err(check.error.unwrap_or(BEFORE_PREINIT));
+    };
+    // A second INIT counts as a duplicate of the first.
+    let name = name.ok_or(Refusal::DuplicateNodeId)?;
+    let candidate = Candidate {
+        peer: id,
+        address,
+        protection,
+        node,
+        ring,
+        heartbeat,
+        algorithm,
+        tie_breaker,
+        init: request,
+    };
+    Ok((name, candidate))
+}
+
+/// Returns the reply to an INIT. It has the capabilities of the server, even if the client is rejected.
+pub(in crate::server) fn init_reply(
+    request: &Init,
+    result: Result<(), Refusal>,
+    config: &ServerConfig,
+) -> InitReply {
+    let size = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
+    let mut reply = InitReply {
+        seq: request.seq,
+        error: Some(result.map_or_else(|refusal| refusal.code().number(), |()| 0)),
+        supported_messages: None,
+        supported_options: None,
+        max_request_size: Some(size(config.settings.max_client_receive_size)),
+        max_reply_size: Some(size(config.settings.max_client_send_size)),
+        supported_algorithms: Some(Algorithm::ALL.map(algorithm_number).to_vec()),
+        server_id: server_id_for(request, config),
+        run: None,
+    };
+    if request.supported_messages.is_some() {
+        let mut messages: Vec<_> = MsgType::upstream().map(MsgType::number).collect();
+        if lists_relay(request) {
+            messages.push(MsgType::Relay.number());
+            reply.run = config.run;
+        }
+        reply.supported_messages = Some(messages);
+    }
+    if request.supported_options.is_some() {
+        // Leases are only for clients that support them, and only if the server waits for a lease to end.
+        let offers_leases = lists_option(request, OptType::Lease) && config.waits_for_lost_nodes();
+        let options = OptType::offered()
+            .filter(|option| offers_leases || !matches!(option, OptType::Lease | OptType::ServerId))
+            .map(OptType::number);
+        reply.supported_options = Some(options.collect());
+    }
+    reply
+}
+
+const BEFORE_PREINIT: Refusal = Refusal::BeforePreinit(MsgType::Init);
+
+/// Error found so far while checking an INIT.
+struct Check {
+    error: Option<Refusal>,
+}
+
+impl Check {
+    fn require<T>(&mut self, option: Option<T>, name: &'static str) -> Option<T> {
+        if option.is_none() && self.error.is_none() {
+            self.error = Some(Refusal::Missing(MsgType::Init, name));
+        }
+        option
+    }
+}

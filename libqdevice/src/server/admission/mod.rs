@@ -1,0 +1,139 @@
+//! Who may connect, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C: qnetd-client-msg-received.c]
+
+mod init;
+
+pub(super) use init::{check_init, init_reply};
+
+use super::connections::Connection;
+use super::refusal::Fault;
+use super::turn::Turn;
+use super::{Cause, ClientInfo, Notice, PeerId, Protection, Refusal};
+use crate::base::{ClusterName, Fingerprint, TlsSupport};
+use crate::wire::{Message, MsgType, PreInit, PreInitReply};
+use std::collections::BTreeSet;
+
+/// Facts about admission that outlast a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(super) struct Admission {
+    revoked: BTreeSet<Fingerprint>,
+    /// Clusters for which an unprotected client has been logged.
+    logged_unprotected: BTreeSet<ClusterName>,
+    is_shutting_down: bool,
+}
+
+impl Admission {
+    /// Returns whether the server accepts a connection besides the `connected` ones. Logs that it is full.
+    pub(super) fn check_connection(
+        &self,
+        address: &str,
+        connected: usize,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        if self.is_shutting_down {
+            return false;
+        }
+        let connected = u64::try_from(connected).unwrap_or(u64::MAX);
+        if turn.config.max_clients.is_some_and(|max| connected >= max) {
+            turn.history.too_many_clients += 1;
+            turn.tell(Notice::TooManyClients {
+                address: address.into(),
+            });
+            return false;
+        }
+        true
+    }
+
+    /// Accepts no more connections.
+    pub(super) const fn shut_down(&mut self) {
+        self.is_shutting_down = true;
+    }
+
+    pub(super) fn set_revoked(&mut self, certificates: BTreeSet<Fingerprint>) {
+        self.revoked = certificates;
+    }
+
+    pub(super) fn revoked_count(&self) -> usize {
+        self.revoked.len()
+    }
+
+    pub(super) fn is_revoked(&self, connection: &Connection) -> bool {
+        connection
+            .certificate()
+            .is_some_and(|certificate| self.revoked.contains(certificate))
+    }
+
+    /// Warns about an admitted client without a verified certificate, once per cluster and only if the server supports TLS.
+    pub(super) fn warn_if_unprotected(
+        &mut self,
+        cluster: &ClusterName,
+        client: ClientInfo,
+        protection: Protection,
+        turn: &mut Turn<'_>,
+    ) {
+        if protection != Protection::Verified
+            && turn.config.tls != TlsSupport::Unsupported
+            && self.logged_unprotected.len() < LOGGED_MAX
+            && self.logged_unprotected.insert(cluster.clone())
+        {
+            turn.tell(Notice::Unprotected(client, protection));
+        }
+    }
+}
+
+/// Handles PREINIT: the client names its cluster. Allowed only once.
+pub(super) fn on_preinit(
+    id: PeerId,
+    connection: &mut Connection,
+    request: PreInit,
+    turn: &mut Turn<'_>,
+) -> Result<(), Refusal> {
+    if !connection.is_new() {
+        return Err(Refusal::RepeatedPreinit);
+    }
+    let Some(name) = request.cluster else {
+        return Err(Refusal::Missing(MsgType::PreInit, "cluster name"));
+    };
+    if !name.is_printable() {
+        return Err(Refusal::UnprintableName);
+    }
+    if name.as_bytes().len() > MAX_NAME {
+        return Err(Refusal::LongName);
+    }
+    connection.on_named(name);
+    let reply = PreInitReply {
+        seq: request.seq,
+        tls: Some(turn.config.tls),
+        client_cert_required: Some(turn.config.client_cert_required.into()),
+    };
+    turn.send(id, Message::PreInitReply(reply));
+    Ok(())
+}
+
+/// Handles STARTTLS. The reply is the TLS handshake itself.
+///
+/// Allowed only before the admission, which checks the certificate.
+pub(super) fn on_start_tls(
+    id: PeerId,
+    connection: &mut Connection,
+    turn: &mut Turn<'_>,
+) -> Result<(), Fault> {
+    if connection.is_new() {
+        return Err(Refusal::BeforePreinit(MsgType::StartTls).into());
+    }
+    if turn.config.tls == TlsSupport::Unsupported {
+        return Err(Cause::NoTls.into());
+    }
+    if !connection.is_plain() || connection.admitted_as().is_some() {
+        return Err(Refusal::Unexpected(MsgType::StartTls).into());
+    }
+    connection.on_tls_start();
+    turn.start_tls(id);
+    Ok(())
+}
+
+/// Maximum length of a cluster name in bytes. The server keeps the names of all connections.
+const MAX_NAME: usize = 255;
+
+/// Maximum number of clusters whose unprotected clients are logged. Anyone can invent cluster
+/// names, so the number must be limited.
+const LOGGED_MAX: usize = 1000;

@@ -1,0 +1,354 @@
+//! One cluster: the sessions and reports of its connected nodes, and the votes that they get. [C: qnetd-cluster.c]
+
+mod announce;
+mod candidate;
+mod relay;
+mod requests;
+mod session;
+mod vote_expiry;
+
+pub(super) use candidate::{Candidate, lists_option, lists_relay, server_id_for};
+pub use relay::NoTakeOver;
+pub(super) use requests::Request;
+pub(super) use session::Session;
+pub(super) use vote_expiry::{ConnectionEnd, Contact};
+
+use super::diagnostics::ClusterHistory;
+use super::turn::Turn;
+use super::{ClientInfo, Notice, PeerId, Protection, Refusal, VoteChange};
+use crate::base::{
+    Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, TieBreaker,
+    Time, Trigger, VoteReason, vote_times,
+};
+use crate::vote::{
+    BlockingGrant, Departure, Finding, Judge, Member, Members, OutstandingGrant, View, VoteState,
+};
+use crate::wire::Init;
+use relay::{ClusterRelay, Origin};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Connected nodes of one cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Cluster {
+    name: ClusterName,
+    algorithm: Algorithm,
+    tie_breaker: TieBreaker,
+    judge: Judge,
+    /// Latest reports, by node id.
+    members: Members,
+    /// Boxed to save memory: a `BTreeMap` reserves space for unused entries.
+    sessions: BTreeMap<NodeId, Box<Session>>,
+    relay: ClusterRelay,
+    /// Disconnected node that currently delays the handover of the vote.
+    blocking_grant: Option<BlockingGrant>,
+    /// Names of the nodes, connected or not.
+    names: NodeNames,
+    /// Last decision for a stable membership.
+    finding: Finding,
+    /// Whether the nodes have disagreed on their membership since that decision.
+    is_unsettled: Diagnostic<bool>,
+    history: Diagnostic<ClusterHistory>,
+}
+
+/// The fields of a [`Cluster`] that reports show.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Summary<'a> {
+    pub(super) algorithm: Algorithm,
+    pub(super) tie_breaker: TieBreaker,
+    pub(super) members: &'a Members,
+    pub(super) names: &'a NodeNames,
+    pub(super) finding: &'a Finding,
+    pub(super) blocking_grant: Option<BlockingGrant>,
+    pub(super) history: &'a ClusterHistory,
+}
+
+/// Maximum number of nodes in a cluster, and in a list that a client sends.
+///
+/// Corosync clusters are much smaller. The cost of a decision grows with the square of this number,
+/// and other clusters wait meanwhile.
+const MAX_NODES: usize = 128;
+
+/// Joining and leaving.
+impl Cluster {
+    /// Creates a cluster with the settings of its first node. The node itself is not added.
+    pub(super) fn new(
+        name: ClusterName,
+        first: &Candidate<'_>,
+        vote_state: VoteState,
+        history: ClusterHistory,
+    ) -> Self {
+        Self {
+            name,
+            algorithm: first.algorithm,
+            tie_breaker: first.tie_breaker,
+            judge: Judge::new(first.algorithm, first.tie_breaker, vote_state),
+            members: Members::new(),
+            sessions: BTreeMap::new(),
+            relay: ClusterRelay::default(),
+            blocking_grant: None,
+            names: NodeNames::default(),
+            finding: Finding::NotJudged,
+            is_unsettled: Diagnostic::default(),
+            history: Diagnostic::new(history),
+        }
+    }
+
+    /// Checks a new node, in the same order as the C program.
+    /// [C: qnetd-client-msg-received.c, `qnetd_client_msg_received_init_check_new_client`]
+    pub(super) fn check(&self, candidate: &Candidate<'_>) -> Result<(), Refusal> {
+        if candidate.tie_breaker != self.tie_breaker {
+            return Err(Refusal::TieBreakerDiffers);
+        }
+        if candidate.algorithm != self.algorithm {
+            return Err(Refusal::AlgorithmDiffers);
+        }
+        if self.members.contains_key(&candidate.node) {
+            return Err(Refusal::DuplicateNodeId);
+        }
+        if self.members.len() >= MAX_NODES {
+            return Err(Refusal::TooManyNodes);
+        }
+        Ok(())
+    }
+
+    /// Adds a node that has passed [`check`](Self::check).
+    pub(super) fn add(&mut self, candidate: &Candidate<'_>, turn: &mut Turn<'_>) {
+        let node = candidate.node;
+        let member = Member {
+            keep_active_partition: turn.config.settings.keep_active_partition_tie_breaker,
+            ring: candidate.ring,
+            ..Member::default()
+        };
+        let mut session = Session::new(candidate, turn.config);
+        if let Some(end) = self.judge.grant_expiry(node) {
+            session
+                .vote_expiry
+                .keep_until(end, turn.now, candidate.heartbeat);
+        }
+        self.members.insert(node, Box::new(member));
+        self.sessions.insert(node, Box::new(session));
+        self.relay.add(candidate);
+        self.learn_names(node, &candidate.init.node_names);
+        self.expect_merge(turn.now, node, candidate.heartbeat);
+
+        let Some(client) = self.client(node) else {
+            return;
+        };
+        if self.algorithm == Algorithm::Test {
+            turn.tell(Notice::TestAlgorithm(client.clone()));
+        }
+        turn.tell(Notice::Admitted {
+            client,
+            algorithm: self.algorithm,
+            tie_breaker: self.tie_breaker,
+            protection: candidate.protection,
+            is_first: self.sessions.len() == 1,
+        });
+    }
+
+    /// Stores the names that a node has sent. No other node can rename a connected one.
+    fn learn_names(&mut self, from: NodeId, names: &NodeNames) {
+        for (node, name) in names.iter() {
+            let may_name = node == from || !self.members.contains_key(&node);
+            let has_room = self.names.get(node).is_some() || self.names.len() < MAX_NODES;
+            if may_name && has_room {
+                self.names.set(node, name.clone());
+            }
+        }
+    }
+
+    /// Whether an INIT comes from the process of a connected node, on a connection that is protected at least as well.
+    ///
+    /// A firewall may have reset the old connection only for the node. The node then needs its vote back at once. The C server
+    /// takes it for a duplicate until the timeout. A C node would not keep its vote anyway.
+    pub(super) fn is_return_of_node(
+        &self,
+        node: NodeId,
+        init: &Init,
+        address: &str,
+        protection: Protection,
+    ) -> bool {
+        let (Some(session), Some(member)) = (self.sessions.get(&node), self.members.get(&node))
+        else {
+            return false;
+        };
+        let is_same_process = match self.relay.origin(node, init) {
+            // The address does not matter: two clusters of one name may be behind one NAT, and a node may have two networks.
+            Origin::SameProcess => true,
+            Origin::Unnumbered => {
+                host_of(&session.address) == host_of(address)
+                    && init.ring == Some(member.ring)
+                    && init.node_names.get(node) == self.names.get(node)
+            }
+            Origin::Other => false,
+        };
+        is_same_process && protection >= session.protection
+    }
+
+    /// Gives corosync time to merge the ring of a node that has just returned from an outage.
+    ///
+    /// Only a node with a lease speaks often enough, and keeps its vote long enough, to profit from that.
+    pub(super) fn expect_merge(&mut self, now: Time, node: NodeId, heartbeat: Millis) {
+        if self
+            .sessions
+            .get(&node)
+            .is_some_and(|session| session.vote_expiry.is_leased())
+        {
+            self.judge
+                .expect_merge(now, node, now.after(vote_times::merge(heartbeat)));
+        }
+    }
+
+    /// Ends the session of a node. Returns the state of its vote, for [`decide_without`](Self::decide_without).
+    pub(super) fn end_session(
+        &mut self,
+        node: NodeId,
+        end: ConnectionEnd,
+        contact: Contact,
+        reason: DisconnectReason,
+        turn: &mut Turn<'_>,
+    ) -> Option<Departure> {
+        let client = self.client(node)?;
+        let ring = self.members.get(&node)?.ring;
+        let session = self.sessions.remove(&node)?;
+        self.relay.remove(node, turn);
+        let change = session.shown.votes.current.map(|vote| VoteChange {
+            old: Some(vote),
+            new: None,
+            reason: VoteReason::Disconnected,
+            winners: Vec::new(),
+        });
+        turn.tell(Notice::Left {
+            client,
+            ring,
+            change,
+            reason,
+            is_last: self.sessions.is_empty(),
+        });
+        Some(if turn.config.waits_for_lost_nodes() {
+            session.vote_expiry.departure(turn.now, end, contact)
+        } else {
+            Departure::Withdrawn
+        })
+    }
+
+    /// Removes the reports of nodes whose sessions have ended. Then decides once on the votes of the remaining nodes.
+    pub(super) fn decide_without(
+        &mut self,
+        departures: &[(NodeId, Departure)],
+        turn: &mut Turn<'_>,
+    ) {
+        let Some((&(last, last_departure), others)) = departures.split_last() else {
+            return;
+        };
+        for &(node, departure) in others {
+            self.judge.forget(node, departure);
+            self.members.remove(&node);
+        }
+        let view = View::without(&self.members, last);
+        let verdict = self.judge.leave(turn.now, view, last_departure);
+        self.members.remove(&last);
+        if !self.members.is_empty() {
+            self.apply_verdict((Trigger::Left, last), None, verdict, turn);
+        }
+    }
+
+    /// Returns what is left of a cluster whose last node has gone.
+    pub(super) fn into_remains(mut self) -> (ClusterName, VoteState, ClusterHistory) {
+        let history = std::mem::take(&mut *self.history);
+        (self.name, self.judge.vote_state(), history)
+    }
+
+    /// Returns the vote state that the cluster would have if all its connections were lost now.
+    pub(super) fn vote_state_after_disconnect(
+        &self,
+        now: Time,
+        contact_of: impl Fn(PeerId) -> Option<Contact>,
+    ) -> VoteState {
+        let latest_expiry = |node| {
+            let session = self.sessions.get(&node)?;
+            session.vote_expiry.latest(now, contact_of(session.peer)?)
+        };
+        let mut vote_state = self.judge.vote_state();
+        for (node, grant) in self.judge.grants() {
+            if let Some(until) = latest_expiry(node) {
+                vote_state
+                    .outstanding_grants
+                    .entry(node)
+                    .or_insert(OutstandingGrant { grant, until });
+            }
+        }
+        vote_state
+    }
+}
+
+/// Returns the address without the port.
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// Questions of the other parts.
+impl Cluster {
+    pub(super) const fn name(&self) -> &ClusterName {
+        &self.name
+    }
+
+    pub(super) const fn judge(&self) -> &Judge {
+        &self.judge
+    }
+
+    pub(super) const fn relay(&self) -> &ClusterRelay {
+        &self.relay
+    }
+
+    pub(super) fn sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
+        self.sessions
+            .iter()
+            .map(|(&node, session)| (node, session.as_ref()))
+    }
+
+    pub(super) fn peer_of(&self, node: NodeId) -> Option<PeerId> {
+        Some(self.sessions.get(&node)?.peer)
+    }
+
+    /// Returns the description of a connected node for log and events.
+    pub(super) fn client(&self, node: NodeId) -> Option<ClientInfo> {
+        Some(ClientInfo {
+            address: Arc::clone(&self.sessions.get(&node)?.address),
+            cluster: Some(self.name.clone()),
+            node: Some(node),
+            names: self.names.clone(),
+        })
+    }
+
+    /// Checks whether an administrator may let this server arbitrate the cluster without its absent nodes.
+    pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
+        match self.relay.check_take_over() {
+            Err(NoTakeOver::Unnecessary) if self.judge.awaits_nodes() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Returns what reports show of the cluster.
+    pub(super) fn summary(&self) -> Summary<'_> {
+        Summary {
+            algorithm: self.algorithm,
+            tie_breaker: self.tie_breaker,
+            members: &self.members,
+            names: &self.names,
+            finding: &self.finding,
+            blocking_grant: self.blocking_grant,
+            history: &self.history,
+        }
+    }
+
+    /// Whether no partition gets the vote, because nodes count another server.
+    pub(super) fn awaits_nodes(&self) -> bool {
+        self.judge.awaits_nodes() || self.relay.awaits_agreement()
+    }
+
+    pub(super) fn count_disconnect(&mut self, reason: &'static str) {
+        self.history.count_disconnect(reason);
+    }
+}

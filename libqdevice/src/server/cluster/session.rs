@@ -1,0 +1,99 @@
+use super::candidate::{Candidate, server_id_for};
+use super::vote_expiry::VoteExpiry;
+use crate::base::{Heuristics, Vote};
+use crate::server::{PeerId, Protection, ServerConfig};
+use std::sync::Arc;
+
+/// State of an admitted client, besides the reports that the algorithm judges.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(in crate::server) struct Session {
+    pub(super) peer: PeerId,
+    /// `address:port`.
+    pub(super) address: Arc<str>,
+    /// Protection at the admission. It never changes.
+    pub(super) protection: Protection,
+    pub(super) vote_expiry: VoteExpiry,
+    /// Id of this server for pushed votes, if the client supports it.
+    pub(super) server_id: Option<u64>,
+    pub(super) shown: Shown,
+}
+
+/// Facts of a session that appear only in the log and in reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub(in crate::server) struct Shown {
+    /// Heuristics result that the client sent with its latest membership.
+    pub(in crate::server) membership_heuristics: Heuristics,
+    /// Latest heuristics result sent between membership changes.
+    pub(in crate::server) regular_heuristics: Heuristics,
+    pub(in crate::server) votes: LastVotes,
+}
+
+/// Latest votes sent to a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub(in crate::server) struct LastVotes {
+    /// Latest vote of any kind.
+    pub(in crate::server) any: Option<Vote>,
+    /// Latest ACK or NACK.
+    pub(in crate::server) ruling: Option<Vote>,
+    /// Latest vote other than [`Vote::NoChange`].
+    pub(in crate::server) current: Option<Vote>,
+}
+
+impl Session {
+    pub(super) fn new(candidate: &Candidate<'_>, config: &ServerConfig) -> Self {
+        Self {
+            peer: candidate.peer,
+            address: Arc::clone(&candidate.address),
+            protection: candidate.protection,
+            vote_expiry: VoteExpiry::new(candidate),
+            server_id: server_id_for(candidate.init, config),
+            shown: Shown::default(),
+        }
+    }
+
+    pub(in crate::server) const fn peer(&self) -> PeerId {
+        self.peer
+    }
+
+    pub(in crate::server) const fn protection(&self) -> Protection {
+        self.protection
+    }
+
+    pub(in crate::server) const fn shown(&self) -> Shown {
+        self.shown
+    }
+}
+
+impl LastVotes {
+    pub(super) fn record(&mut self, vote: Vote) {
+        self.any = Some(vote);
+        if vote != Vote::NoChange {
+            self.current = Some(vote);
+        }
+        match vote {
+            Vote::Ack | Vote::Nack => self.ruling = Some(vote),
+            Vote::AskLater | Vote::WaitForReply | Vote::NoChange => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_change_keeps_last_votes() {
+        let mut votes = LastVotes::default();
+        votes.record(Vote::Nack);
+        votes.record(Vote::WaitForReply);
+        votes.record(Vote::NoChange);
+        assert_eq!(
+            votes,
+            LastVotes {
+                any: Some(Vote::NoChange),
+                ruling: Some(Vote::Nack),
+                current: Some(Vote::WaitForReply),
+            }
+        );
+    }
+}

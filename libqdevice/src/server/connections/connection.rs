@@ -1,0 +1,174 @@
+use super::protection::{Tls, check_spelling, check_tls, protection};
+use crate::base::{ClusterName, Diagnostic, DisconnectReason, Fingerprint, Millis, NodeId, Time};
+use crate::server::cluster::{Cluster, Contact};
+use crate::server::clusters::{ClusterId, Clusters};
+use crate::server::refusal::Fault;
+use crate::server::{ClientCertificate, ClientInfo, Protection, ServerConfig};
+use std::sync::Arc;
+
+/// A connection and its progress towards admission.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(in crate::server) struct Connection {
+    /// `address:port`.
+    address: Arc<str>,
+    contact: Contact,
+    /// Whether the server has probed the connection after the client's last message.
+    is_probed: bool,
+    tls: Tls,
+    stage: Stage,
+    /// Start of the connection.
+    since: Diagnostic<Time>,
+    end: Diagnostic<DisconnectReason>,
+}
+
+/// Progress of a client towards admission.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Stage {
+    /// No PREINIT received yet.
+    New,
+    /// The client has named its cluster in PREINIT.
+    Named(ClusterName),
+    /// The cluster has the session of this node.
+    Admitted(ClusterId, NodeId),
+}
+
+impl Connection {
+    pub(super) fn new(now: Time, address: Arc<str>, heartbeat: Millis) -> Self {
+        Self {
+            address,
+            contact: Contact {
+                heartbeat,
+                last_heard: now,
+            },
+            is_probed: false,
+            tls: Tls::Plain,
+            stage: Stage::New,
+            since: Diagnostic::new(now),
+            end: Diagnostic::new(DisconnectReason::Closed),
+        }
+    }
+
+    pub(in crate::server) const fn address(&self) -> &Arc<str> {
+        &self.address
+    }
+
+    pub(in crate::server) fn since(&self) -> Time {
+        *self.since
+    }
+
+    /// Describes a client that has no session.
+    pub(in crate::server) fn client_before_admission(&self) -> ClientInfo {
+        ClientInfo {
+            address: Arc::clone(&self.address),
+            cluster: self.requested_cluster().cloned(),
+            ..ClientInfo::default()
+        }
+    }
+
+    /// Whether the client has yet to send PREINIT.
+    pub(in crate::server) fn is_new(&self) -> bool {
+        self.stage == Stage::New
+    }
+
+    /// Returns the cluster that the client has named. `None` before PREINIT and after the admission.
+    pub(in crate::server) const fn requested_cluster(&self) -> Option<&ClusterName> {
+        match &self.stage {
+            Stage::Named(name) => Some(name),
+            Stage::New | Stage::Admitted(..) => None,
+        }
+    }
+
+    /// Returns cluster and node id. `None` before the admission.
+    pub(in crate::server) const fn admitted_as(&self) -> Option<(ClusterId, NodeId)> {
+        match self.stage {
+            Stage::Admitted(cluster, node) => Some((cluster, node)),
+            Stage::New | Stage::Named(_) => None,
+        }
+    }
+
+    pub(in crate::server) fn on_named(&mut self, cluster: ClusterName) {
+        debug_assert!(self.is_new());
+        self.stage = Stage::Named(cluster);
+    }
+
+    pub(in crate::server) fn on_admitted(&mut self, cluster: ClusterId, node: NodeId) {
+        debug_assert!(self.requested_cluster().is_some());
+        self.stage = Stage::Admitted(cluster, node);
+    }
+
+    pub(in crate::server) fn is_plain(&self) -> bool {
+        self.tls == Tls::Plain
+    }
+
+    pub(in crate::server) fn on_tls_start(&mut self) {
+        self.tls = Tls::Starting;
+    }
+
+    pub(in crate::server) fn on_tls_up(&mut self, certificate: Option<ClientCertificate>) {
+        self.tls = Tls::Up(certificate);
+    }
+
+    /// Returns the fingerprint of the client's certificate, if it has sent one.
+    pub(in crate::server) const fn certificate(&self) -> Option<&Fingerprint> {
+        match &self.tls {
+            Tls::Up(Some(identity)) => Some(&identity.certificate),
+            Tls::Plain | Tls::Starting | Tls::Up(None) => None,
+        }
+    }
+
+    /// Checks TLS and certificate of the client.
+    ///
+    /// # Errors
+    ///
+    /// TLS is required and not active, or the certificate is missing or wrong.
+    pub(in crate::server) fn check_tls(
+        &self,
+        config: &ServerConfig,
+        clusters: &Clusters,
+    ) -> Result<(), Fault> {
+        match &self.stage {
+            Stage::New => check_tls(config, &self.tls, None),
+            Stage::Named(name) => {
+                check_tls(config, &self.tls, Some(name))?;
+                check_spelling(config, &self.tls, name, clusters)
+            }
+            Stage::Admitted(cluster, _) => {
+                check_tls(config, &self.tls, clusters.get(*cluster).map(Cluster::name))
+            }
+        }
+    }
+
+    pub(in crate::server) const fn protection(&self, config: &ServerConfig) -> Protection {
+        protection(config, &self.tls)
+    }
+
+    pub(in crate::server) const fn contact(&self) -> Contact {
+        self.contact
+    }
+
+    /// Postpones the timeout after a message.
+    pub(in crate::server) const fn on_heard(&mut self, now: Time) {
+        self.contact.last_heard = now;
+        self.is_probed = false;
+    }
+
+    pub(super) const fn replace_heartbeat(&mut self, heartbeat: Millis) -> Millis {
+        std::mem::replace(&mut self.contact.heartbeat, heartbeat)
+    }
+
+    pub(in crate::server) const fn is_probed(&self) -> bool {
+        self.is_probed
+    }
+
+    pub(in crate::server) const fn on_probed(&mut self) {
+        self.is_probed = true;
+    }
+
+    pub(in crate::server) fn disconnect_reason(&self) -> DisconnectReason {
+        *self.end
+    }
+
+    pub(super) fn set_disconnect_reason(&mut self, reason: DisconnectReason) {
+        *self.end = reason;
+    }
+}

@@ -1,0 +1,26 @@
+//! Tests that drive the whole server.
+
+mod admission;
+mod events;
+mod outage;
+mod relay;
+mod requests;
+mod vote_expiry;
+
+use super::fixture::{
+    Bench, announced, config, confirmation, error, error_of, goodbye, identity_of, init, leased,
+    membership, preinit,
+};
+use super::{Action, ClientCertificate, Event, NoTakeOver, Notice, PeerId, ServerConfig};
+use crate::base::{
+    Algorithm, Fingerprint, Heuristics, KeepActivePartition, Level, Millis, NodeId, NodeList,
+    Quorate, RingId, TieBreaker, Time, TlsSupport, Vote,
+};
+use crate::vote::Member;
+use crate::wire::{
+    Agreement, Announcement, Arbiter, DecodeError, DecodeFault, Echo, HeuristicsReply,
+    HeuristicsReport, Init, InitReply, LeaseUpdate, MAX_TEXT, Malformed, Message, MsgType,
+    NodeListKind, NodeListReply, NodeListReport, OptType, Options, Plain, PreInit, PreInitReply,
+    Relay, VoteReply, algorithm_number,
+};
+use std::collections::BTreeSet;
