@@ -148,7 +148,7 @@ pub(crate) fn read(
             'v' => return Ok(Invocation::ShowVersion),
             _ => cli
                 .take(letter, value, deprecated)
-                .map_err(CliError::Value)?,
+                .map_err(|error| CliError::Value(error.to_string()))?,
         }
     }
     Ok(Invocation::Serve(Box::new(cli)))
@@ -167,7 +167,7 @@ pub(crate) fn has_lost_required_tls(args: &[OsString]) -> bool {
     }
     let files = OptionFiles::read("/etc".as_ref(), NAME);
     last_mode(&[&[NAME.into()], files.replaced()].concat())
-        .is_some_and(|mode| tls(&mode.value.to_string_lossy()) == Ok(TlsSupport::Required))
+        .is_some_and(|mode| matches!(tls(&mode.value.to_string_lossy()), Ok(TlsSupport::Required)))
 }
 
 impl Default for Cli {
@@ -201,13 +201,10 @@ impl Cli {
         letter: char,
         value: OsString,
         deprecated: &mut Vec<Deprecated>,
-    ) -> Result<(), String> {
-        let text = value.into_string().map_err(|value| {
-            format!(
-                "value {} of option -{letter} is not UTF-8",
-                value.to_string_lossy()
-            )
-        })?;
+    ) -> Result<(), ValueError> {
+        let text = value
+            .into_string()
+            .map_err(|value| ValueError::NotUtf8 { letter, value })?;
         match letter {
             '4' => self.listen.family = Family::V4,
             '6' => self.listen.family = Family::V6,
@@ -215,7 +212,7 @@ impl Cli {
             'f' => self.place = Place::Foreground,
             'c' => {
                 self.client_cert_required =
-                    bool_word(&text).ok_or("client_cert_required should be on/yes/1, off/no/0")?;
+                    bool_word(&text).ok_or(ValueError::ClientCertificate)?;
             }
             'l' => self.listen.host = Some(text),
             'm' => self.max_clients = max_clients(&text)?,
@@ -223,8 +220,7 @@ impl Cli {
             's' => self.tls = tls(&text)?,
             _ => {
                 for (name, value) in split(&text) {
-                    let old = self.set(name, value);
-                    deprecated.extend(old.map_err(|error| error.to_string())?);
+                    deprecated.extend(self.set(name, value)?);
                 }
             }
         }
@@ -241,6 +237,23 @@ impl Cli {
     }
 }
 
+/// Why the value of an option is rejected. The texts are those of the C program.
+#[derive(Debug, thiserror::Error)]
+enum ValueError {
+    #[error("value {} of option -{letter} is not UTF-8", .value.to_string_lossy())]
+    NotUtf8 { letter: char, value: OsString },
+    #[error("client_cert_required should be on/yes/1, off/no/0")]
+    ClientCertificate,
+    #[error("max clients value {0} is invalid")]
+    MaxClients(String),
+    #[error("host port must be in range 1-65535")]
+    Port,
+    #[error("tls must be one of on, off, req")]
+    Tls,
+    #[error(transparent)]
+    Setting(#[from] SettingsError),
+}
+
 fn raise_debug(debug: Debug) -> Debug {
     match debug {
         Debug::Hidden => Debug::Shown,
@@ -248,28 +261,29 @@ fn raise_debug(debug: Debug) -> Debug {
     }
 }
 
-fn max_clients(text: &str) -> Result<Option<u64>, String> {
+fn max_clients(text: &str) -> Result<Option<u64>, ValueError> {
     match number(text, 10).map(u64::try_from) {
         Some(Ok(0)) => Ok(None),
         Some(Ok(max)) => Ok(Some(max)),
-        Some(Err(_)) | None => Err(format!("max clients value {text} is invalid")),
+        Some(Err(_)) | None => Err(ValueError::MaxClients(text.to_owned())),
     }
 }
 
-fn port(text: &str) -> Result<u16, String> {
-    let port = number(text, 10).and_then(|port| u16::try_from(port).ok());
-    port.filter(|&port| port > 0)
-        .ok_or_else(|| "host port must be in range 1-65535".to_owned())
+fn port(text: &str) -> Result<u16, ValueError> {
+    match number(text, 10).map(u16::try_from) {
+        Some(Ok(port @ 1..)) => Ok(port),
+        Some(Ok(0) | Err(_)) | None => Err(ValueError::Port),
+    }
 }
 
 /// Parses the value of `-s`. Accepts `required` too, because the manual page of the C program names
 /// it.
-fn tls(text: &str) -> Result<TlsSupport, String> {
+fn tls(text: &str) -> Result<TlsSupport, ValueError> {
     match text.to_ascii_lowercase().as_str() {
         "on" => Ok(TlsSupport::Supported),
         "off" => Ok(TlsSupport::Unsupported),
         "req" | "required" => Ok(TlsSupport::Required),
-        _ => Err("tls must be one of on, off, req".to_owned()),
+        _ => Err(ValueError::Tls),
     }
 }
 

@@ -226,7 +226,8 @@ impl Hub {
             client.slot = None;
         }
         let rate_key = || cluster.map_or(RateKey::Address(client.network), RateKey::Cluster);
-        (self.quota).charge(clock::now(), &mut client.token_bucket, rate_key, bytes)
+        self.quota
+            .charge(clock::now(), &mut client.token_bucket, rate_key, bytes)
     }
 
     /// Handles the end of a connection.
@@ -251,8 +252,10 @@ impl Hub {
         self.clients.insert(peer, client);
         let address = address_text(from);
         self.handle(Event::Accepted { peer, address });
-        let is_admitted = self.clients.contains_key(&peer);
-        is_admitted.then(|| Admitted {
+        if !self.clients.contains_key(&peer) {
+            return None;
+        }
+        Some(Admitted {
             peer,
             mailbox,
             limits: self.limits,
@@ -273,8 +276,7 @@ impl Hub {
     }
 
     fn next_alarm(&self) -> Option<Time> {
-        let deadline = self.server.next_deadline();
-        deadline.map(|deadline| self.grace.wake_at(deadline))
+        Some(self.grace.wake_at(self.server.next_deadline()?))
     }
 
     pub(crate) fn handle_timeout(&mut self) {

@@ -157,7 +157,7 @@ fn list_in_json(server: &Server, name: Option<&ClusterName>, from: Option<u64>) 
         ),
         None => server.cluster_page(Cursor::at(from.unwrap_or_default()), PAGE, &wall_moment),
     };
-    match list_piece(&clusters, from.is_none(), next.is_none()) {
+    match list_piece(&clusters, from, next) {
         Ok(text) => Answer::Piece(Piece {
             text,
             next: next.map(Cursor::number),
@@ -167,11 +167,13 @@ fn list_in_json(server: &Server, name: Option<&ClusterName>, from: Option<u64>) 
     }
 }
 
+/// Returns the JSON text of some clusters. `from` is `None` in the first piece, and `next` in the last.
 fn list_piece(
     clusters: &[ClusterReport],
-    first: bool,
-    last: bool,
+    from: Option<u64>,
+    next: Option<Cursor>,
 ) -> Result<Vec<u8>, serde_json::Error> {
+    let (first, last) = (from.is_none(), next.is_none());
     let mut text = Vec::new();
     if first {
         serde_json::to_writer(&mut text, &heading("qnetd-list"))?;

@@ -37,12 +37,15 @@ pub(crate) struct KeySource {
 impl KeySource {
     /// Returns the location of the keys, or `None` if TLS is disabled.
     pub(crate) fn of(cli: &Cli) -> Option<Self> {
+        if cli.tls == TlsSupport::Unsupported {
+            return None;
+        }
         let ask = if cli.client_cert_required {
             ClientCertificate::Required
         } else {
             ClientCertificate::NotAsked
         };
-        (cli.tls != TlsSupport::Unsupported).then(|| Self {
+        Some(Self {
             dir: cli.settings.nss_db_dir.clone().into(),
             nickname: cli.settings.cert_nickname.clone(),
             ask,
@@ -56,11 +59,15 @@ impl KeySource {
         let denied = self.deny_list()?;
         let own = identity.own?;
         warn_without_trust(identity.anchor_source, &self.dir);
-        let mut issuers = identity.anchors.iter();
-        let issuer = issuers.find(|anchor| issued_by(&own.certificate, anchor));
+        let issuer = identity
+            .anchors
+            .iter()
+            .find(|anchor| issued_by(&own.certificate, anchor));
         let server_identity = issuer.and_then(|issuer| key_number(issuer).ok());
-        let anchors = identity.anchors.iter();
-        let anchors = anchors.map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Server));
+        let anchors = identity
+            .anchors
+            .iter()
+            .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Server));
         let lifetime = Lifetime::of(&own.certificate, Role::Server, Side::Server);
         let lifetimes: Vec<_> = anchors.chain([lifetime]).collect();
         let certificates = lifetimes.iter().filter_map(Lifetime::report).collect();

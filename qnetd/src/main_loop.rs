@@ -92,15 +92,18 @@ impl MainLoop {
                 () = listener.accept(&mut accepted) => {
                     // Handle disconnects first: they free slots for the new clients.
                     yield_now().await;
-                    accepted.drain(..).for_each(|(stream, address)| accept(&hub, stream, address));
+                    for (stream, address) in accepted.drain(..) {
+                        accept(&hub, stream, address);
+                    }
                 }
             }
         };
         drop(ipc);
         let mut hub = hub.lock();
         // Save before the server disconnects the clients: until then they still hold their votes.
-        if let Some(file) = state_file {
-            file.save(&hub.server().memory(clock::now(), state::boot_id()));
+        // Without the id of this boot, the next start could not trust the file.
+        if let (Some(file), Some(boot_id)) = (state_file, state::boot_id()) {
+            file.save(&hub.server().memory(clock::now(), boot_id));
         }
         hub.handle(Event::Shutdown);
         Ok(())

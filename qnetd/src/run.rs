@@ -54,9 +54,10 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         for name in &deprecated {
             print_error(name);
         }
-        let is_accepted = matches!(request, Ok(cli::Invocation::Serve(_)));
-        if let Some(text) = options::ignored(&cli::command(), &args).filter(|_| is_accepted) {
-            print_error(&text);
+        if let Ok(cli::Invocation::Serve(_)) = request {
+            if let Some(text) = options::ignored(&cli::command(), &args) {
+                print_error(&text);
+            }
         }
     }
     match request {
@@ -116,7 +117,9 @@ fn start(cli: &Cli) -> Result<(), Failed> {
 fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let settings = &cli.settings;
     let source = KeySource::of(cli);
-    source.as_ref().map_or(Ok(()), check_directory)?;
+    if let Some(source) = &source {
+        check_directory(source)?;
+    }
     let database = source.as_ref().map(|source| source.dir.clone());
     let state_file = StateFile::new(settings, database.clone());
     let _lock = LockFile::acquire(Path::new(&settings.lock_file)).map_err(|error| Fatal {
@@ -141,18 +144,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
                 &error,
             )
         })?;
-    let ipc = IpcSocket::bind(&ipc_options(cli)).map_err(|error| {
-        let Fatal { level, text } = fatal(Level::Error, &"Can't create unix socket", &error);
-        let fix = match (cli.group, error.raw_os_error()) {
-            (Some(group), Some(NOT_PERMITTED)) => format!(
-                ". The user of corosync-qnetd does not belong to the group of the socket. Fix: usermod -a -G {group} \
-                 coroqnetd"
-            ),
-            _ => String::new(),
-        };
-        let text = format!("{text}: {}{fix}", settings.local_socket_file);
-        Fatal { level, text }
-    })?;
+    let ipc = bind_ipc(cli)?;
     let descriptors = raise_descriptor_limit();
     let crit = |what: &'static str| move |error| fatal(Level::Crit, &what, &error);
     // One thread runs the hub and all connections. Passing messages between threads would cost more than
@@ -172,10 +164,10 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         publish_events(cli, &event_publisher, hub_requests);
         let (join_results, join_notices) = mpsc::channel(JOIN_NOTICES);
         let (mut tls, mut joins, mut renewed_keys) = (None, None, None);
-        if let Some(((keys, follower), handshakes)) = keys.zip(handshakes) {
+        if let (Some((keys, follower)), Some(handshakes), Some(dir)) = (keys, handshakes, database)
+        {
             let follower = follower.follow(certificate_events);
             renewed_keys = Some(follower.map_err(crit("Can't handle signals"))?);
-            let dir = database.unwrap_or_default();
             joins = Some(Joins::new(dir, handshakes.clone(), join_results));
             tls = Some(Tls { keys, handshakes });
         }
@@ -185,8 +177,11 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         let hub = Hub::new(server, settings, tls, joins, event_publisher, descriptors);
         let main_loop = MainLoop {
             hub: hub.shared(),
-            // With `Handover::AtOnce` the server never waits for a vote to expire, so it need not remember any.
-            state_file: state_file.filter(|_| settings.vote_handover == Handover::Safe),
+            state_file: match settings.vote_handover {
+                Handover::Safe => state_file,
+                // The server never waits for a vote to expire, so it need not remember any.
+                Handover::AtOnce => None,
+            },
             // Opened now, because clients may use up the file descriptors later.
             alarm: Alarm::new().map_err(crit("Can't create timer"))?,
             renewed_keys,
@@ -209,6 +204,22 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         threads.shutdown_background();
     }
     result
+}
+
+/// Creates the socket for the tools.
+fn bind_ipc(cli: &Cli) -> Result<IpcSocket, Fatal> {
+    IpcSocket::bind(&ipc_options(cli)).map_err(|error| {
+        let Fatal { level, text } = fatal(Level::Error, &"Can't create unix socket", &error);
+        let fix = match (cli.group, error.raw_os_error()) {
+            (Some(group), Some(NOT_PERMITTED)) => format!(
+                ". The user of corosync-qnetd does not belong to the group of the socket. Fix: usermod -a -G {group} \
+                 coroqnetd"
+            ),
+            _ => String::new(),
+        };
+        let text = format!("{text}: {}{fix}", cli.settings.local_socket_file);
+        Fatal { level, text }
+    })
 }
 
 /// Starts the event hooks and the D-Bus service. Their errors never affect votes.

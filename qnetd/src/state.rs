@@ -27,6 +27,20 @@ pub(crate) struct StateFile {
     database: Option<PathBuf>,
 }
 
+/// Why the state file or the file with the id cannot be used.
+#[derive(Debug, thiserror::Error)]
+enum StateError {
+    /// The text names the file and says what became of it.
+    #[error("{0}")]
+    Unusable(String),
+    #[error("Can't delete {}: {}", .0.display(), Numbered(.1))]
+    NotDeleted(PathBuf, io::Error),
+    #[error("{}", Numbered(.0))]
+    Unreadable(io::Error),
+    #[error("{0}")]
+    Content(StoredFault),
+}
+
 impl StateFile {
     /// Returns the state file of the settings. `None` if it is disabled.
     ///
@@ -76,24 +90,28 @@ impl StateFile {
         !memory.is_of_other_server(identity) && self.database.as_deref().is_none_or(is_in_place)
     }
 
-    fn read_and_delete(&self) -> Result<Option<Memory>, String> {
+    fn read_and_delete(&self) -> Result<Option<Memory>, StateError> {
         let path = &self.path;
         // The C server stops in the same way, but does not write the file.
         let is_writer = |(start, _): &_| changed(path).is_some_and(|written| written >= *start);
         let last_run = self.last_run.filter(is_writer);
-        let Some(memory) = stored_file::read(path, Memory::from_text)? else {
+        let Some(memory) =
+            stored_file::read(path, Memory::from_text).map_err(StateError::Unusable)?
+        else {
             return Ok(None);
         };
-        fs::remove_file(path).map_err(|error| {
-            let (path, error) = (path.display(), Numbered(&error));
-            format!("Can't delete {path}: {error}")
-        })?;
-        let boot_id = boot_id();
+        fs::remove_file(path).map_err(|error| StateError::NotDeleted(path.clone(), error))?;
+        let Some(boot_id) = boot_id() else {
+            return Ok(None);
+        };
         let memory = match last_run {
             Some((_, at)) => memory.or_saved(&boot_id, at),
             None => memory,
         };
-        Ok(Some(memory).filter(|memory| !boot_id.is_empty() && memory.boot_id() == boot_id))
+        if memory.boot_id() != boot_id {
+            return Ok(None);
+        }
+        Ok(Some(memory))
     }
 
     /// Waits until the disk responds, so that [`save`](Self::save) will not block. `None` if it does not.
@@ -119,7 +137,10 @@ impl StateFile {
             self.path.display(),
             STOP_TIMEOUT.as_secs()
         );
-        timeout(STOP_TIMEOUT, done).await.is_ok().then_some(self)
+        match timeout(STOP_TIMEOUT, done).await {
+            Ok(_) => Some(self),
+            Err(_) => None,
+        }
     }
 
     /// Writes the file at a clean stop. Errors are only logged, because the next start can do without
@@ -239,25 +260,27 @@ fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
 }
 
 /// Returns the id in a file. `None` if the file is missing or empty.
-fn read_id(path: &Path) -> Result<Option<u64>, String> {
+fn read_id(path: &Path) -> Result<Option<u64>, StateError> {
     let text = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        text => text.map_err(|error| Numbered(&error).to_string())?,
+        text => text.map_err(StateError::Unreadable)?,
     };
-    check_version(text_version(&text), &[1]).map_err(|fault| fault.to_string())?;
+    check_version(text_version(&text), &[1]).map_err(StateError::Content)?;
     let text = String::from_utf8_lossy(&text);
     let text = text.trim();
     if text.is_empty() {
         return Ok(None);
     }
-    let id = text.parse::<u64>().map(Some);
-    id.map_err(|error| StoredFault::Damaged(error.to_string()).to_string())
+    match text.parse::<u64>() {
+        Ok(id) => Ok(Some(id)),
+        Err(error) => Err(StateError::Content(StoredFault::Damaged(error.to_string()))),
+    }
 }
 
-/// Returns an id of the current boot of this machine. Empty if unknown.
-pub(crate) fn boot_id() -> String {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id");
-    id.unwrap_or_default().trim().to_owned()
+/// Returns an id of the current boot of this machine. `None` if it is unknown.
+pub(crate) fn boot_id() -> Option<String> {
+    let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(text.trim().to_owned()).filter(|id| !id.is_empty())
 }
 
 #[cfg(test)]
@@ -315,7 +338,7 @@ mod tests {
     fn saved_state_is_used_once() {
         let dir = Dir::new();
         let file = dir.state_file();
-        file.save(&memory(boot_id()));
+        file.save(&memory(boot_id().unwrap()));
         assert!(file.take(None).is_some());
         assert!(file.take(None).is_none());
         assert_eq!(fs::read_dir(dir.0.path()).unwrap().count(), 1);
@@ -367,13 +390,13 @@ mod tests {
             (r#"{"version": 3, "clus"#, "it is damaged"),
         ] {
             dir.write("state.json", text);
-            let fault = dir.state_file().read_and_delete().unwrap_err();
+            let fault = dir.state_file().read_and_delete().unwrap_err().to_string();
             let path = dir.0.path().join("state.json");
             let start = format!("Can't use {}: {reason}", path.display());
             assert!(fault.starts_with(&start), "{fault}");
             let kept = fault.rsplit('/').next().unwrap();
             assert_eq!(dir.read(kept), text);
-            dir.state_file().save(&memory(boot_id()));
+            dir.state_file().save(&memory(boot_id().unwrap()));
             assert_eq!(dir.read(kept), text);
             assert!(dir.state_file().take(None).is_some());
         }
@@ -415,7 +438,9 @@ mod tests {
             assert_eq!(dir.read("state.id"), text);
         }
         dir.write("state.id", "version 2\n7\n");
-        let fault = read_id(&dir.0.path().join("state.id")).unwrap_err();
+        let fault = read_id(&dir.0.path().join("state.id"))
+            .unwrap_err()
+            .to_string();
         assert_eq!(
             fault,
             "it has version 2, but this program supports version 1"

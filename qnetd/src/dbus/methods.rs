@@ -45,9 +45,10 @@ impl Qnetd {
     /// Returns the cluster with this displayed name.
     async fn find(&self, name: &str) -> fdo::Result<ClusterName> {
         let names = self.read(|server, _, _| server.cluster_names()).await?;
-        let mut names = names.into_iter();
-        let found = names.find(|cluster| cluster.to_string() == name);
-        found.ok_or_else(|| invalid(format_args!("no node of cluster {name} is connected")))
+        names
+            .into_iter()
+            .find(|cluster| cluster.to_string() == name)
+            .ok_or_else(|| invalid(format_args!("no node of cluster {name} is connected")))
     }
 
     async fn history(&self, cluster: &str) -> fdo::Result<String> {
@@ -87,8 +88,11 @@ impl Qnetd {
             let report = server.cluster_report(&cluster, &|_| Moment::default());
             let is_connected =
                 report.is_some_and(|report| report.nodes.iter().any(|one| one.id == node));
-            let event = Event::DisconnectRequested { cluster, node };
-            (is_connected, is_connected.then_some(event))
+            if is_connected {
+                (true, Some(Event::DisconnectRequested { cluster, node }))
+            } else {
+                (false, None)
+            }
         });
         if request.await? {
             Ok(())

@@ -73,8 +73,7 @@ impl BusService for Qnetd {
     ) -> fdo::Result<()> {
         let mut unread = match events {
             Some(events) => {
-                let names = events.iter();
-                Unread::named(names.filter_map(|one| one.event.cluster.clone()))
+                Unread::named(events.iter().filter_map(|one| one.event.cluster.clone()))
             }
             None => Unread::all(&*listeners.lock().await),
         };
@@ -90,7 +89,9 @@ impl BusService for Qnetd {
         if events.is_some_and(|events| events.iter().any(is_reload)) {
             let invalidated = ["Certificates"];
             let changed = BTreeMap::new();
-            (listeners.emit_properties(ROOT, MANAGER, changed, &invalidated)).await?;
+            listeners
+                .emit_properties(ROOT, MANAGER, changed, &invalidated)
+                .await?;
         }
         Ok(())
     }
@@ -159,9 +160,12 @@ impl Qnetd {
         let mut connected = Clusters::new();
         for (name, report) in part {
             unread.names.remove(&name);
-            let objects = report.as_ref().map(|report| of_cluster(&name, report));
+            let objects = match &report {
+                Some(report) => of_cluster(&name, report),
+                None => Objects::new(),
+            };
             let path = path::cluster(ROOT, &name);
-            (listeners.announce(&path, &objects.unwrap_or_default())).await?;
+            listeners.announce(&path, &objects).await?;
             connected.extend(report.map(|report| (name, report)));
         }
         Ok(connected)
@@ -268,8 +272,8 @@ impl Unread {
         if let Some(from) = self.next {
             let (reports, next) = server.cluster_page(from, PART, &wall_moment);
             self.next = next;
-            let reports = reports.into_iter();
             return reports
+                .into_iter()
                 .map(|report| (report.cluster_name(), Some(report)))
                 .collect();
         }
