@@ -33,6 +33,25 @@ pub fn lease(heartbeat: Millis) -> Millis {
     millis(length.max(times(heartbeat, 5) / 4 + 1))
 }
 
+/// Returns how long after it has sent an answered request a node may poll, so that the vote ends with the lease.
+///
+/// The reply must arrive within that time, so this is also the longest round trip with which the node casts the vote.
+pub fn poll_window(heartbeat: Millis, timeout: Millis) -> Millis {
+    Millis(lease(heartbeat).0.saturating_sub(timeout.0))
+}
+
+/// Returns the heartbeat on a link whose round trip does not fit into the [`poll_window`] of the usual `heartbeat`.
+///
+/// It has a fixed length, because a restarted server must know the longest lease that it may have given: see [`after_restart`].
+pub fn slow_heartbeat(heartbeat: Millis) -> Millis {
+    millis(times(heartbeat, 5) / 4).min(LONGEST).max(heartbeat)
+}
+
+/// Returns how long a restarted server waits for the leases that it may have given to nodes with this usual `heartbeat`.
+pub fn after_restart(heartbeat: Millis) -> Millis {
+    silent(slow_heartbeat(heartbeat))
+}
+
 /// Minimum time between the end of a lease and the server's timeout, in milliseconds. It is shorter
 /// for heartbeats below 1 s.
 const MARGIN: u64 = 250;
@@ -135,6 +154,9 @@ mod tests {
             // The last poll may be at the start of the lease at least, and its vote ends with the lease.
             prop_assert!(lease(heartbeat) >= Millis(timeout));
             prop_assert!(slow(lease(heartbeat)) <= u64::from(silent(heartbeat).0));
+            let longest_lease = lease(slow_heartbeat(heartbeat));
+            prop_assert!(slow(longest_lease) <= u64::from(after_restart(heartbeat).0));
+            prop_assert!(after_restart(heartbeat) <= running_c(heartbeat));
             prop_assert!(slow(Millis(timeout)) <= u64::from(killed(heartbeat).0) + 1);
             let c_node = 2 * u64::from(heartbeat.0) + u64::from(timeout);
             prop_assert!(c_node * 101 / 100 <= u64::from(silent_c(heartbeat).0) + 1);
@@ -162,6 +184,10 @@ mod tests {
         assert_eq!(lease(heartbeat), Millis(11_200));
         assert_eq!(lease(Millis(2_000)), Millis(2_750));
         assert_eq!(silent(heartbeat), Millis(12_000));
+        assert_eq!(poll_window(heartbeat, Millis(10_000)), Millis(1_200));
+        let slow = slow_heartbeat(heartbeat);
+        assert_eq!(poll_window(slow, Millis(10_000)), Millis(4_000));
+        assert_eq!(after_restart(heartbeat), Millis(15_000));
         assert_eq!(silent_c(heartbeat), Millis(26_400));
         assert_eq!(killed(heartbeat), Millis(10_400));
         assert_eq!(membership(heartbeat), Millis(32_000));

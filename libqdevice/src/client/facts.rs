@@ -55,10 +55,13 @@ impl Notice {
             | Self::BadExecName { .. }
             | Self::BadDebugSwitch(_)
             | Self::NotEncrypted
+            | Self::SlowHeartbeatRefused
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
             | Self::HeartbeatTooBig { .. } => (Level::Warning, none),
-            Self::Connected { .. } | Self::ServersBack { .. } => (Level::Notice, none),
+            Self::Connected { .. } | Self::ServersBack { .. } | Self::SlowLink { .. } => {
+                (Level::Notice, none)
+            }
             Self::NoHeuristicsExecs
             | Self::HeartbeatRefused
             | Self::OldRingPolled

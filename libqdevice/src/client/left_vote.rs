@@ -6,7 +6,7 @@
 use super::arbiters::{Quorum, Servers};
 use super::link::Lease;
 use super::turn::Turn;
-use crate::base::{Millis, RingId, StoredFault, Time, parse_stored};
+use crate::base::{Millis, RingId, StoredFault, Time, parse_stored, vote_times};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -67,8 +67,10 @@ impl LeftVote {
         let &(heartbeat, renewed_at) = self.leases.get(host)?;
         let lease = Lease::new(heartbeat, renewed_at);
         // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
-        let is_valid = heartbeat == turn.local.config.heartbeat && lease.end() > turn.now;
-        (is_valid && turn.local.membership.ring == Some(self.ring)).then_some(lease)
+        let usual = turn.local.config.heartbeat;
+        let has_same_timeout = [usual, vote_times::slow_heartbeat(usual)].contains(&heartbeat);
+        let is_same_ring = turn.local.membership.ring == Some(self.ring);
+        (has_same_timeout && is_same_ring && lease.end() > turn.now).then_some(lease)
     }
 
     /// Parses the text that the last daemon has stored.
@@ -78,7 +80,6 @@ impl LeftVote {
 
     /// Returns the text to store.
     pub fn to_text(&self) -> String {
-        // Texts and numbers can always be written.
-        serde_json::to_string(self).unwrap_or_default()
+        serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
     }
 }

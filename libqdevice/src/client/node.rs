@@ -14,7 +14,7 @@ use super::observer::{Observer, View};
 use super::reason::Reason;
 use super::running_votes::RunningVotes;
 use super::turn::{Actions, Local, Turn};
-use super::voter::Voter;
+use super::voter::{Backers, Voter};
 use crate::base::{Diagnostic, NodeList, Quorate, RingId, Time, Vote};
 use crate::vote::{StrategyFault, VoteFacts};
 
@@ -299,7 +299,11 @@ impl Node {
             .collect();
         // A revoked vote may have been the reason why a link stood for its arbiter.
         let quorum = self.quorum();
-        self.voter.settle(&quorum, &backings, next_echo, turn);
+        let backers = Backers {
+            quorum: &quorum,
+            servers: &backings,
+        };
+        self.voter.settle(&backers, next_echo, turn);
         let has_withdrawn = !self.voter.is_due() && self.voter.cast_at().is_none();
         (self.return_plan).update(has_withdrawn, &quorum, &mut self.servers, turn);
         self.update_local(&quorum);
@@ -404,7 +408,7 @@ impl Node {
         let membership = &mut self.local.membership;
         let is_first = membership.ring.replace(ring).is_none();
         (membership.forming, membership.nodes) = (true, nodes);
-        self.voter.on_membership();
+        self.voter.on_membership(now, &self.local);
         self.return_plan.restart(now);
         let turn = &mut Turn::new(now, &self.local, actions);
         if is_first {

@@ -92,6 +92,16 @@ pub enum Notice {
          heartbeat_interval_min is above this node's net_adaptive_heartbeat_interval"
     )]
     HeartbeatRefused,
+    #[error(
+        "The server needs {round_trip} ms to reply. Using a heartbeat of {} ms until it is faster, which also delays a failover",
+        .heartbeat.0
+    )]
+    SlowLink { round_trip: u64, heartbeat: Millis },
+    #[error(
+        "The server rejected the heartbeat for a slow link, so its replies may come too late for the vote. \
+         Fix: raise the setting heartbeat_interval_max of corosync-qnetd"
+    )]
+    SlowHeartbeatRefused,
     #[error("qdevice_votequorum_poll called with old ring id")]
     OldRingPolled,
     #[error("Heuristics result changed from {} to {}", .from.as_str(), .to.as_str())]
@@ -116,6 +126,8 @@ impl Notice {
                 | Self::VoteChanged { .. }
                 | Self::VoteForOldRing { .. }
                 | Self::HeartbeatRefused
+                | Self::SlowLink { .. }
+                | Self::SlowHeartbeatRefused
         )
     }
 }

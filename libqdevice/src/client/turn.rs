@@ -91,14 +91,18 @@ impl Local {
         self.membership.needs_device(&self.votes)
     }
 
+    /// Whether all configured nodes are members, and have enough votes without the device.
+    ///
+    /// Other rings wait for the servers even if they need no vote, until the lost nodes must have given up their old quorum.
+    pub(super) fn needs_no_decision(&self) -> bool {
+        let mut configured = self.config.nodes.ids();
+        !self.needs_device() && configured.all(|node| self.membership.nodes.contains(node))
+    }
+
     /// Whether all configured nodes are members, and the partition is quorate without the device's vote.
     pub(super) fn is_quorate_without_device(&self) -> bool {
         let membership = &self.membership;
-        let mut configured = self.config.nodes.ids();
-        !membership.forming
-            && membership.quorate == Quorate::Yes
-            && !self.needs_device()
-            && configured.all(|node| membership.nodes.contains(node))
+        !membership.forming && membership.quorate == Quorate::Yes && self.needs_no_decision()
     }
 }
 
@@ -130,6 +134,11 @@ impl<'a> Turn<'a> {
             server,
             ..*self
         }
+    }
+
+    /// Whether an action of this call tells a server that the node has given up its grant.
+    pub(super) fn tells_withdrawal(&self) -> bool {
+        self.actions.iter().any(|(_, one)| one.tells_withdrawal())
     }
 
     pub(super) fn act(&mut self, action: Action) {

@@ -12,7 +12,7 @@
 use super::arbiters::Quorum;
 use super::event::Action;
 use super::link::Backing;
-use super::turn::Turn;
+use super::turn::{Local, Turn};
 use crate::base::{Millis, Time};
 use crate::wire::Message;
 use std::collections::BTreeSet;
@@ -29,10 +29,63 @@ pub(super) struct Voter {
     cover: BTreeSet<usize>,
     /// Time of the next poll. `None` while the node waits for a server.
     next_at: Option<Time>,
+    /// When the ring stops waiting for the servers. `None` if only the leases limit the wait, and once the vote is cast.
+    wait_ends_at: Option<Time>,
+    /// Whether a ring has formed without the decision of the servers and without their grants. They may not know of its
+    /// quorum, and so may not wait until this node has given it up.
+    has_unannounced_quorum: bool,
     /// Messages of [`Action::Confirm`] that wait for a poll.
     held: Vec<(usize, Message)>,
     /// Messages of [`Action::Confirm`] in the last call. The driver skips them if the poll fails.
     released: Vec<(usize, Message)>,
+}
+
+/// Everything that can back the vote during one call.
+pub(super) struct Backers<'a> {
+    pub(super) quorum: &'a Quorum,
+    /// Backing of each server.
+    pub(super) servers: &'a [Backing],
+}
+
+impl Backers<'_> {
+    /// Whether the vote of a poll at this time is backed for as long as votequorum keeps it.
+    fn allow_poll(&self, at: Time) -> bool {
+        self.quorum
+            .suffice(|server| self.servers[server].allows_poll(at))
+    }
+
+    /// Returns the latest time for a poll in favour. `None` if too few servers have sent an ACK.
+    fn limit(&self) -> Option<Time> {
+        self.limits().filter(|at| self.allow_poll(*at)).max()
+    }
+
+    fn limits(&self) -> impl Iterator<Item = Time> {
+        self.servers.iter().filter_map(|backing| backing.limit())
+    }
+
+    /// Whether a majority of the servers waits for this node before it gives the vote to others.
+    fn wait_for_node(&self) -> bool {
+        self.quorum
+            .suffice(|server| self.servers[server].has_grant())
+    }
+
+    /// Whether so many servers are against that the undecided ones cannot give the vote.
+    fn are_against(&self) -> bool {
+        !self
+            .quorum
+            .suffice(|server| self.servers[server] != Backing::Against)
+    }
+}
+
+/// What the voter wants votequorum to count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    Cast,
+    Withdraw,
+    /// Polls against before the servers have decided, because corosync delivers nothing until the node polls.
+    StopWaiting,
+    /// The last poll stays in force, or corosync keeps waiting for the first one in its ring.
+    Wait,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -78,10 +131,20 @@ impl Voter {
         self.next_at
     }
 
-    /// Forgets the vote of the old ring.
-    pub(super) fn on_membership(&mut self) {
+    /// Forgets the vote of the old ring. `local` has the new one.
+    pub(super) fn on_membership(&mut self, now: Time, local: &Local) {
         self.result = PollResult::Outdated;
         self.cover.clear();
+        self.wait_ends_at = if self.last.is_none() {
+            // corosync does not wait for a daemon that has never polled.
+            None
+        } else if local.needs_no_decision() {
+            Some(now.after(COMPLETE_RING_WAIT))
+        } else if self.has_unannounced_quorum && local.needs_device() {
+            Some(now)
+        } else {
+            None
+        };
     }
 
     /// Continues the vote that the last process has cast in this ring.
@@ -138,106 +201,165 @@ impl Voter {
 
     /// Decides on the poll at the end of a call, and puts it before all other actions.
     ///
-    /// `backings` has an entry for each server. `next_echo` is the time of the next echo request.
+    /// `next_echo` is the time of the next echo request.
     pub(super) fn settle(
         &mut self,
-        quorum: &Quorum,
-        backings: &[Backing],
+        backers: &Backers<'_>,
         next_echo: Option<Time>,
         turn: &mut Turn<'_>,
     ) {
-        let (now, config) = (turn.now, &turn.local.config);
-        self.update_cover(backings);
+        self.update_cover(backers);
         // A reload may have shortened the interval.
         if let Some(last) = &mut self.last {
-            last.again_at = last.again_at.min(now.after(config.cast_interval));
+            let interval = turn.local.config.cast_interval;
+            last.again_at = last.again_at.min(turn.now.after(interval));
         }
-        let withdraws = turn.actions.iter().any(|(_, one)| one.tells_withdrawal());
-        let wanted = self.choose(quorum, backings, withdraws, turn);
-        let limits = backings.iter().filter_map(|backing| backing.limit());
-        let is_backed = |at: &Time| quorum.suffice(|server| backings[server].allows_poll(*at));
-        let limit = limits.filter(is_backed).max();
-
-        let is_forced = withdraws || self.next_at.is_some_and(|at| at <= now);
-        let vote = wanted.or((is_forced && self.is_withdrawn()).then_some(false));
-        let limit_of_vote = limit.filter(|_| vote == Some(true));
-        // A poll that only repeats the last one does not move the regular one.
-        let is_same = |last: &Poll| {
-            Some(last.vote) == vote && last.limit == limit_of_vote && now < last.again_at
-        };
-        let same = self.last.filter(|last| is_same(last) && !self.is_due());
-        if let Some((vote, ring)) = vote
-            .zip(turn.local.membership.ring)
-            .filter(|_| is_forced || same.is_none())
-        {
-            let again_at = same.map_or(now.after(config.cast_interval), |same| same.again_at);
-            self.last = Some(Poll {
-                at: now,
-                vote,
-                limit: limit_of_vote,
-                again_at,
-            });
-            self.result = PollResult::Accepted;
-            self.has_missed_withdrawal = false;
-            self.cover.clear();
-            self.update_cover(backings);
-            turn.actions.insert(0, (0, Action::Cast { ring, vote }));
+        let choice = self.choose(backers, turn);
+        match choice {
+            Choice::Cast => self.poll_if_needed(backers.limit(), backers, turn),
+            Choice::Withdraw => self.poll_if_needed(None, backers, turn),
+            Choice::StopWaiting => {
+                self.has_unannounced_quorum |= self.is_due() && !backers.wait_for_node();
+                self.poll_if_needed(None, backers, turn);
+            }
+            Choice::Wait if self.is_withdrawn() && self.must_poll(turn) => {
+                self.poll_if_needed(None, backers, turn);
+            }
+            Choice::Wait => {}
         }
-        debug_assert!(self.cast_at().is_none() || quorum.suffice(|one| self.cover.contains(&one)));
-        self.next_at = if wanted == Some(false) || limit == Some(Backing::UNLIMITED) {
-            self.next_regular_poll(next_echo, turn)
-        } else {
-            limit.and_then(|limit| self.next_leased_poll(backings, limit, now))
-        };
-        if wanted.is_none() && self.next_at.is_none() {
-            // After the wait for a server, the node polls at once.
-            self.poll_again_at(now);
-        }
+        debug_assert!(
+            self.cast_at().is_none() || self.is_covered(backers),
+            "step 7: a majority of the grants covers the cast vote"
+        );
+        self.plan_next_poll(choice, backers, next_echo, turn);
         self.release_confirmations(turn);
     }
 
-    /// Returns the vote for a poll at this time. `None` if it is better not to poll.
+    /// Applies the first rule that fits.
+    fn choose(&self, backers: &Backers<'_>, turn: &Turn<'_>) -> Choice {
+        if backers.allow_poll(turn.now) && !self.is_last_poll_better(backers, turn) {
+            Choice::Cast
+        } else if self.is_covered(backers) {
+            // The leases outlast the last poll, but not a new one. The next echo reply renews them.
+            Choice::Wait
+        } else if self.may_count_old_vote(turn) || backers.are_against() {
+            Choice::Withdraw
+        } else if self.wait_ends_at.is_some_and(|at| at <= turn.now) {
+            Choice::StopWaiting
+        } else {
+            // More servers may still decide in favour.
+            Choice::Wait
+        }
+    }
+
+    /// Whether a recent poll is covered by a server whose lease would not cover a new one.
     ///
-    /// `withdraws`: whether a server is about to hear that this node has given up its grant.
-    fn choose(
-        &self,
-        quorum: &Quorum,
-        backings: &[Backing],
-        withdraws: bool,
-        turn: &Turn<'_>,
-    ) -> Option<bool> {
-        let is_fresh = |server: usize| backings[server].allows_poll(turn.now);
-        let keeps_cover = self.cover.iter().copied().all(is_fresh);
-        // The reply of a server may only be late. Until it arrives, the last poll is better: it still counts if another server
-        // withdraws its vote, or if the nodes begin to count this one.
+    /// The reply of that server may only be late. Until it arrives, the last poll is better: it still counts if another
+    /// server withdraws its vote, or if the nodes begin to count this one.
+    fn is_last_poll_better(&self, backers: &Backers<'_>, turn: &Turn<'_>) -> bool {
         let quarter = Millis(turn.local.config.timeout.0 / 4);
         let is_recent = self
             .cast_at()
             .is_some_and(|at| turn.now < at.after(quarter));
-        if quorum.suffice(is_fresh)
-            && (keeps_cover || !is_recent || self.result == PollResult::Failed)
-        {
-            return Some(true);
+        let is_late = |server: &usize| !backers.servers[*server].allows_poll(turn.now);
+        is_recent && self.result != PollResult::Failed && self.cover.iter().any(is_late)
+    }
+
+    /// Whether a majority of the grants covers the last poll.
+    fn is_covered(&self, backers: &Backers<'_>) -> bool {
+        backers
+            .quorum
+            .suffice(|server| self.cover.contains(&server))
+    }
+
+    /// Whether votequorum may count a vote that only a poll against can end.
+    fn may_count_old_vote(&self, turn: &Turn<'_>) -> bool {
+        if self.last.is_none() {
+            // The vote of a killed process may stay until a server hears that it is withdrawn.
+            turn.tells_withdrawal()
+        } else if self.is_due() {
+            self.has_missed_withdrawal
+        } else {
+            !self.is_withdrawn()
         }
-        if quorum.suffice(|server| self.cover.contains(&server)) {
-            return None;
-        }
-        let may_count = match self.last {
-            None => withdraws,
-            Some(_) if self.is_due() => self.has_missed_withdrawal,
-            Some(_) => !self.is_withdrawn(),
+    }
+
+    /// Whether this call must poll even if nothing has changed: the time has come, or a confirmation depends on the result.
+    fn must_poll(&self, turn: &Turn<'_>) -> bool {
+        turn.tells_withdrawal() || self.next_at.is_some_and(|at| at <= turn.now)
+    }
+
+    /// Polls in favour if there is a `limit` for that, and against otherwise. Skips a needless repetition.
+    fn poll_if_needed(&mut self, limit: Option<Time>, backers: &Backers<'_>, turn: &mut Turn<'_>) {
+        let (now, vote) = (turn.now, limit.is_some());
+        let Some(ring) = turn.local.membership.ring else {
+            return;
         };
-        // Otherwise corosync waits: more servers may still decide in favour.
-        let is_hopeless = !quorum.suffice(|server| backings[server] != Backing::Against);
-        (may_count || is_hopeless).then_some(false)
+        let again_at = match self.last {
+            Some(last)
+                if !self.is_due()
+                    && (last.vote, last.limit) == (vote, limit)
+                    && now < last.again_at =>
+            {
+                if !self.must_poll(turn) {
+                    return;
+                }
+                // A poll that only repeats the last one does not move the regular one.
+                last.again_at
+            }
+            Some(_) | None => now.after(turn.local.config.cast_interval),
+        };
+        self.last = Some(Poll {
+            at: now,
+            vote,
+            limit,
+            again_at,
+        });
+        self.result = PollResult::Accepted;
+        self.has_missed_withdrawal = false;
+        if vote {
+            self.wait_ends_at = None;
+            self.has_unannounced_quorum = false;
+        }
+        self.cover.clear();
+        self.update_cover(backers);
+        turn.actions.insert(0, (0, Action::Cast { ring, vote }));
     }
 
     /// Adds the servers whose leases outlast the last poll, and removes those whose grants have ended.
-    fn update_cover(&mut self, backings: &[Backing]) {
-        self.cover.retain(|server| backings[*server].has_grant());
-        if let Some(at) = self.cast_at() {
-            let servers = 0..backings.len();
-            (self.cover).extend(servers.filter(|server| backings[*server].allows_poll(at)));
+    fn update_cover(&mut self, backers: &Backers<'_>) {
+        self.cover
+            .retain(|server| backers.servers[*server].has_grant());
+        let Some(at) = self.cast_at() else {
+            return;
+        };
+        for (server, backing) in backers.servers.iter().enumerate() {
+            if backing.allows_poll(at) {
+                self.cover.insert(server);
+            }
+        }
+    }
+
+    fn plan_next_poll(
+        &mut self,
+        choice: Choice,
+        backers: &Backers<'_>,
+        next_echo: Option<Time>,
+        turn: &Turn<'_>,
+    ) {
+        self.next_at = match (choice, backers.limit()) {
+            (Choice::Withdraw | Choice::StopWaiting, _) | (_, Some(Backing::UNLIMITED)) => {
+                self.next_regular_poll(next_echo, turn)
+            }
+            (Choice::Cast | Choice::Wait, Some(limit)) => {
+                self.next_leased_poll(backers, limit, turn.now)
+            }
+            (Choice::Cast | Choice::Wait, None) => None,
+        };
+        if choice == Choice::Wait && self.next_at.is_none() {
+            // After the wait for a server, the node polls at once.
+            self.poll_again_at(turn.now);
+            self.next_at = self.wait_ends_at;
         }
     }
 
@@ -255,19 +377,21 @@ impl Voter {
     /// Returns the time of the next poll up to `limit`. `None` if the node must wait for an echo reply.
     ///
     /// The node polls when a lease allows it for the last time. It also polls just before, because a late poll would be skipped.
-    fn next_leased_poll(&self, backings: &[Backing], limit: Time, now: Time) -> Option<Time> {
+    fn next_leased_poll(&self, backers: &Backers<'_>, limit: Time, now: Time) -> Option<Time> {
         let early = |at: Time| Time::from_millis(at.as_millis().saturating_sub(POLL_MARGIN));
-        let limits = backings.iter().filter_map(|backing| backing.limit());
-        let times = limits
+        backers
+            .limits()
             .flat_map(|at| [early(at), at])
-            .chain([self.last?.again_at]);
-        times.filter(|at| now < *at && *at <= limit).min()
+            .chain([self.last?.again_at])
+            .filter(|at| now < *at && *at <= limit)
+            .min()
     }
 
     /// Passes the confirmations to the driver, unless it is unknown which vote votequorum counts.
     fn release_confirmations(&mut self, turn: &mut Turn<'_>) {
         turn.actions.retain(|(server, action)| {
-            (self.held).retain(|(other, held)| other != server || !action.replaces(held));
+            self.held
+                .retain(|(other, held)| other != server || !action.replaces(held));
             let Action::Confirm(message) = action else {
                 return true;
             };
@@ -288,6 +412,9 @@ impl Voter {
         self.result == PollResult::Accepted && self.cast_at().is_none()
     }
 }
+
+/// Time for which a ring of all nodes waits for the servers. It is quorate without them.
+const COMPLETE_RING_WAIT: Millis = Millis(1_000);
 
 /// Delay before a poll is repeated, if corosync was busy.
 const RETRY_DELAY: Millis = Millis(100);

@@ -92,6 +92,8 @@ impl DeviceEventBuilder {
             | Notice::VoteKept(_)
             | Notice::VoteForOldRing { .. }
             | Notice::HeartbeatRefused
+            | Notice::SlowLink { .. }
+            | Notice::SlowHeartbeatRefused
             | Notice::OldRingPolled => {}
         }
     }

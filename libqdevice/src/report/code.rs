@@ -79,6 +79,8 @@ words! {
         NoArbiter = "no-arbiter";
         /// One of several arbiters is not connected.
         ArbiterMissing = "arbiter-missing";
+        /// The replies of an arbiter come too late for the node to cast its vote.
+        SlowLink = "slow-link";
         /// The arbiter rejects a node, because the other nodes use another algorithm or tie-breaker.
         SettingsDiffer = "settings-differ";
         /// The nodes of one cluster have different cluster names.

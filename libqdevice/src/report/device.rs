@@ -244,6 +244,12 @@ pub struct LinkReport {
     /// Interval between heartbeats that this node has announced last; `null` while disconnected.
     #[serde(default)]
     pub heartbeat_ms: Option<u64>,
+    /// Shorter of the last two times that the server needed to reply; `null` while disconnected.
+    #[serde(default)]
+    pub round_trip_ms: Option<u64>,
+    /// Longest round trip with which this node can cast the vote of the server; `null` while disconnected.
+    #[serde(default)]
+    pub round_trip_limit_ms: Option<u64>,
     /// Whether the server gives leases. The C server does not. `null` while disconnected.
     #[serde(default)]
     pub has_lease: Option<bool>,
@@ -251,6 +257,13 @@ pub struct LinkReport {
     pub connects: u64,
     /// Last failed attempt or lost connection.
     pub last_failure: Option<LinkFailure>,
+}
+
+impl LinkReport {
+    /// Whether the replies of the server come too late for this node to cast its vote.
+    pub const fn is_too_slow(&self) -> bool {
+        matches!((self.round_trip_ms, self.round_trip_limit_ms), (Some(measured), Some(limit)) if measured > limit)
+    }
 }
 
 /// Failed attempt to connect, or lost connection.

@@ -44,6 +44,8 @@ words! {
         UnsafeVotes = "unsafe-votes";
         /// Too few arbiters are connected for the vote.
         NoArbiter = "no-arbiter";
+        /// The replies of an arbiter come too late for this node to cast its vote.
+        SlowLink = "slow-link";
         /// The arbiters in corosync.conf are connected, but the nodes have agreed on others that do not answer.
         VoteNotCounted = "vote-not-counted";
         /// The arbiters have not decided about this partition yet.

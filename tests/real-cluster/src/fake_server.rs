@@ -1,11 +1,15 @@
 //! Fake servers on the port of qnetd.
 
+use crate::clock::Moment;
+use crate::conf::QNETD;
+use crate::interrupt;
 use anyhow::{Result, bail};
-use std::fmt;
-use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io::{self, Read as _, Write as _};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::str::FromStr;
-use std::thread;
+use std::sync::mpsc;
+use std::time::Duration;
+use std::{fmt, fs, thread};
 
 /// Behaviour of a fake server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +20,12 @@ pub enum FakeServer {
     Mute,
     /// Closes every connection immediately.
     Closed,
+    /// Passes everything on to the real arbiter, and delays its replies by the milliseconds in [`DELAY_FILE`].
+    Slow,
 }
+
+/// File on the host of a [`FakeServer::Slow`].
+pub const DELAY_FILE: &str = "/etc/corosync/delay";
 
 /// Serves until the process is killed.
 pub fn serve(fake_server: FakeServer) -> Result<()> {
@@ -39,11 +48,42 @@ const GARBAGE: [u8; 10] = [0, 1, 0, 0, 0, 4, 0, 0, 0xff, 0xff];
 fn serve_client(mut stream: TcpStream, fake_server: FakeServer) {
     match fake_server {
         FakeServer::Closed => return,
+        // The client notices a failure, because its connection ends.
+        FakeServer::Slow => return drop(pass_on(stream)),
         FakeServer::Mute => {}
         // Writing fails if the client has already disconnected.
         FakeServer::Garbage => drop(stream.write_all(&GARBAGE)),
     }
     while stream.read(&mut [0; 512]).is_ok_and(|read| read > 0) {}
+}
+
+/// Connects a client to the real arbiter, until one of them disconnects.
+fn pass_on(mut client: TcpStream) -> Result<()> {
+    let mut server = TcpStream::connect((QNETD, PORT))?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let (mut from_client, mut to_server) = (client.try_clone()?, server.try_clone()?);
+    thread::spawn(move || {
+        let copied = io::copy(&mut from_client, &mut to_server);
+        copied.and(to_server.shutdown(Shutdown::Both))
+    });
+    let (sender, delayed) = mpsc::channel::<(Moment, Vec<u8>)>();
+    thread::spawn(move || {
+        for (due, bytes) in delayed {
+            interrupt::pause(due.left())?;
+            client.write_all(&bytes)?;
+        }
+        anyhow::Ok(client.shutdown(Shutdown::Both)?)
+    });
+    loop {
+        let mut bytes = [0; 4096];
+        let length = server.read(&mut bytes)?;
+        if length == 0 {
+            return Ok(());
+        }
+        let delay = Duration::from_millis(fs::read_to_string(DELAY_FILE)?.parse()?);
+        sender.send((Moment::now() + delay, bytes[..length].to_vec()))?;
+    }
 }
 
 impl fmt::Display for FakeServer {
@@ -52,6 +92,7 @@ impl fmt::Display for FakeServer {
             Self::Garbage => "garbage",
             Self::Mute => "mute",
             Self::Closed => "closed",
+            Self::Slow => "slow",
         })
     }
 }
@@ -60,7 +101,7 @@ impl FromStr for FakeServer {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        for one in [Self::Garbage, Self::Mute, Self::Closed] {
+        for one in [Self::Garbage, Self::Mute, Self::Closed, Self::Slow] {
             if one.to_string() == text {
                 return Ok(one);
             }

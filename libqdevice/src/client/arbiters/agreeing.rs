@@ -122,7 +122,7 @@ impl Agreeing {
     /// Plans to count the arbiters in corosync.conf, because an administrator has confirmed that the absent nodes do not serve.
     pub(in crate::client) fn take_over(&mut self, now: Time) {
         // The old arbiters may have served an absent node until just before the command, however long this node has lost them.
-        let lease = vote_times::silent(self.consensus.longest_heartbeat());
+        let lease = vote_times::after_restart(self.consensus.longest_heartbeat());
         if self.has_lost_arbiters {
             self.take_over_at.get_or_insert(now.after(lease));
         }

@@ -1,6 +1,7 @@
 //! Phases of the connection to one server, and the attempts to connect.
 
 use super::handshake::Handshake;
+use super::lease::Lease;
 use super::session::{Features, LastSeq, News, Session};
 use crate::base::{Millis, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
@@ -136,15 +137,18 @@ impl Connection {
     }
 
     /// Handles an event of the connection. Ignores events that do not fit the current phase.
+    ///
+    /// `kept` is the lease of an earlier connection, under which the node still casts the vote.
     pub(super) fn on_event(
         &mut self,
         event: Link,
+        kept: Option<Lease>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let is_open = self.is_open();
         match (&mut self.phase, event) {
             (Phase::Connecting { until, .. }, Link::Up) => {
-                self.phase = Phase::Handshake(Handshake::start(self.seq, turn), *until);
+                self.phase = Phase::Handshake(Handshake::start(self.seq, kept, turn), *until);
             }
             (Phase::Connecting { has_failed, .. }, Link::Down(fault)) => {
                 *has_failed = true;
@@ -154,7 +158,8 @@ impl Connection {
                 handshake.on_tls_up(has_certificate, &self.host, turn);
             }
             (Phase::Handshake(handshake, _), Link::Certified(id)) => handshake.on_certified(id),
-            (Phase::Handshake(handshake, _), Link::Received(Ok(message))) => {
+            (Phase::Handshake(handshake, until), Link::Received(Ok(message))) => {
+                *until = handshake.deadline_after_reply(turn).max(*until);
                 if let Some(session) = handshake.on_message(&message, &self.host, turn)? {
                     self.check_move(&session, turn.now)?;
                     self.phase = Phase::Accepted(session);

@@ -3,8 +3,9 @@
 //! [C: qdevice-net-msg-received.c, qdevice-net-send.c]
 
 use super::lease::Lease;
+use super::pace::Pace;
 use super::session::{Features, LastSeq, Session, server_error};
-use crate::base::{Protection, RingId, TlsSupport};
+use crate::base::{Millis, Protection, RingId, Time, TlsSupport};
 use crate::client::event::Action;
 use crate::client::notice::Notice;
 use crate::client::reason::Reason;
@@ -22,6 +23,11 @@ pub(super) struct Handshake {
     step: Step,
     seq: LastSeq,
     certified_id: Option<u64>,
+    /// When the last request was sent.
+    sent_at: Time,
+    /// Heartbeat of a vote that the node has kept from an earlier connection.
+    kept_heartbeat: Option<Millis>,
+    pace: Pace,
 }
 
 /// The last message sent.
@@ -42,14 +48,26 @@ enum Step {
 
 impl Handshake {
     /// Sends PREINIT with the cluster name. As in C, it has the same sequence number as the previous message.
-    pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
+    pub(super) fn start(seq: LastSeq, kept: Option<Lease>, turn: &mut Turn<'_>) -> Self {
         let cluster = turn.local.config.cluster_name.clone();
         turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
         Self {
             step: Step::PreInit,
             seq,
             certified_id: None,
+            sent_at: turn.now,
+            kept_heartbeat: kept.map(|lease| lease.terms().0),
+            pace: Pace::default(),
         }
+    }
+
+    /// Returns until when the rest of the handshake may take, if a reply arrives now. That exceeds the connect timeout only
+    /// on a slow link.
+    pub(super) fn deadline_after_reply(&self, turn: &Turn<'_>) -> Time {
+        let limit = self.pace.limit(&turn.local.config);
+        let round_trip = u32::try_from(turn.now.since(self.sent_at)).unwrap_or(u32::MAX);
+        turn.now
+            .after(Millis(round_trip.min(limit.0).saturating_mul(ROUND_TRIPS)))
     }
 
     pub(super) const fn last_seq(&self) -> LastSeq {
@@ -73,14 +91,12 @@ impl Handshake {
         host: &str,
         turn: &mut Turn<'_>,
     ) -> Result<Option<Session>, Reason> {
-        let check_seq = |seq| {
-            (seq == Some(self.seq.0))
-                .then_some(())
-                .ok_or(Reason::WrongSequence)
-        };
+        let config = &turn.local.config;
+        self.pace
+            .on_reply(turn.now.since(self.sent_at), turn.now, config);
         match (message, self.step) {
             (Message::PreInitReply(reply), Step::PreInit) => {
-                check_seq(reply.seq)?;
+                self.check_seq(reply.seq)?;
                 self.on_preinit_reply(*reply, host, turn).map(|()| None)
             }
             (
@@ -91,13 +107,27 @@ impl Handshake {
                     lease,
                 },
             ) => {
-                check_seq(reply.seq)?;
+                self.check_seq(reply.seq)?;
                 let server = accept(reply, protection, self.certified_id, turn)?;
-                Ok(Some(Session::new(server, ring, lease, self.seq, turn)))
+                let mut pace = self.pace.clone();
+                if lease.announced() > config.heartbeat {
+                    pace.continue_slow(turn.now, config);
+                }
+                Ok(Some(Session::new(
+                    server, ring, lease, pace, self.seq, turn,
+                )))
             }
             (Message::ServerError(error), _) => Err(server_error(*error)),
             (Message::EchoReply(_), _) => Err(Reason::UnexpectedEcho),
             (message, _) => Err(Reason::Unexpected(message.msg_type())),
+        }
+    }
+
+    fn check_seq(&self, seq: Option<u32>) -> Result<(), Reason> {
+        if seq == Some(self.seq.0) {
+            Ok(())
+        } else {
+            Err(Reason::WrongSequence)
         }
     }
 
@@ -163,13 +193,17 @@ impl Handshake {
         let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
             && config.wait_for_all == WaitForAll::No
             && membership.running.wait_for_all == WaitForAll::No;
+        // A restarted server learns only from this heartbeat how long the kept vote lasts.
+        let heartbeat = self
+            .kept_heartbeat
+            .map_or(config.heartbeat, |kept| kept.max(config.heartbeat));
         turn.send(Message::Init(Init {
             seq: Some(self.seq.next()),
             supported_messages: Some(messages.collect()),
             supported_options: Some(OptType::offered().map(OptType::number).collect()),
             node: Some(config.node),
             algorithm: Some(algorithm_number(config.strategy.algorithm())),
-            heartbeat: Some(config.heartbeat),
+            heartbeat: Some(heartbeat),
             tie_breaker: Some(config.tie_breaker),
             ring: Some(ring),
             server_name: relay.map(|_| host.into()),
@@ -177,7 +211,8 @@ impl Handshake {
             lease: all_use_leases.then_some(LeaseUpdate::OnAllNodes),
             node_names: config.names.clone(),
         }));
-        let lease = Lease::new(config.heartbeat, turn.now);
+        self.sent_at = turn.now;
+        let lease = Lease::new(heartbeat, turn.now);
         self.step = Step::Init {
             ring,
             protection,
@@ -185,6 +220,9 @@ impl Handshake {
         };
     }
 }
+
+/// Round trips after the first reply: two for TLS 1.2, one for INIT, and one to spare.
+const ROUND_TRIPS: u32 = 4;
 
 /// Checks the INIT reply, in the same order as the C program, and applies its limits.
 fn accept(

@@ -27,7 +27,7 @@ pub(in crate::client) struct Lease {
     echo_reply_at: Option<Time>,
     /// Heartbeat change that the server has not answered yet.
     change: Option<Change>,
-    /// Whether the server has rejected a change of the heartbeat.
+    /// Whether the server has rejected a shorter heartbeat.
     refused: bool,
 }
 
@@ -152,12 +152,17 @@ impl Lease {
         }
     }
 
+    /// Whether the server has yet to answer a change of the heartbeat.
+    pub(super) const fn is_changing(&self) -> bool {
+        self.change.is_some()
+    }
+
     /// Handles a rejected heartbeat. Returns whether a change was pending.
     pub(super) fn on_refused(&mut self, seq: Option<u32>) -> bool {
         let Some(change) = self.change else {
             return false;
         };
-        self.refused = true;
+        self.refused |= change.to < self.confirmed;
         if Some(change.seq) == seq {
             self.change = None;
             self.heartbeat = self.confirmed;

@@ -7,6 +7,7 @@ mod grant;
 mod handshake;
 mod lease;
 mod log;
+mod pace;
 mod session;
 
 pub(super) use grant::Backing;
@@ -150,7 +151,7 @@ impl ServerLink {
         };
         let news = self
             .connection
-            .on_event(event, turn)
+            .on_event(event, self.grant.kept_lease(), turn)
             .unwrap_or_else(|reason| {
                 let is_duplicate =
                     reason == Reason::InitRefused(ReplyErrorCode::DuplicateNodeId.number());

@@ -1,14 +1,17 @@
 //! Messages after the server has accepted this node: reports, votes and heartbeats.
 //!
-//! The heartbeat has two lengths:
+//! The heartbeat has three lengths:
 //! - Short while the cluster is quorate without the device. An isolated node is then detected sooner. By default it is not
 //!   shorter, because an outage beyond the lease stops the service.
 //! - Normal, as in C, while quorum may depend on the vote. Short network failures then do not cost the vote.
+//! - Slow instead of normal, while the replies of the server come too late for a poll. See [`Pace`].
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
 
 use super::lease::Lease;
+use super::pace::Pace;
 use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, Time, Vote};
+use crate::client::config::ClientConfig;
 use crate::client::event::Action;
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Reason};
@@ -23,6 +26,7 @@ use crate::wire::{
 pub(in crate::client) struct Session {
     server: Features,
     lease: Lease,
+    pace: Pace,
     seq: LastSeq,
     /// Ring of the last INIT or membership report. Votes for other rings are ignored.
     reported: RingId,
@@ -87,6 +91,7 @@ impl Session {
         server: Features,
         reported: RingId,
         lease: Lease,
+        pace: Pace,
         seq: LastSeq,
         turn: &mut Turn<'_>,
     ) -> Self {
@@ -102,12 +107,13 @@ impl Session {
         let mut session = Self {
             server,
             lease,
+            pace,
             seq,
             reported,
             heuristics,
             running_since,
         };
-        // The timeout may have grown meanwhile.
+        // The timeout may have grown meanwhile, or the handshake has shown that the link is slow.
         session.lengthen_heartbeat(turn);
         session
     }
@@ -122,6 +128,11 @@ impl Session {
 
     pub(in crate::client) const fn running_since(&self) -> Option<Time> {
         self.running_since
+    }
+
+    /// Returns the steady round trip in milliseconds, and the longest one with which the node can cast the vote.
+    pub(in crate::client) fn round_trip(&self, config: &ClientConfig) -> (u64, Millis) {
+        (self.pace.round_trip(), self.pace.limit(config))
     }
 
     pub(super) const fn last_seq(&self) -> LastSeq {
@@ -210,48 +221,76 @@ impl Session {
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let invalid = ReplyErrorCode::InvalidHeartbeatInterval.number();
+        let is_slow = self.lease.announced() > turn.local.config.heartbeat;
         if error.error != Some(invalid) || !self.lease.on_refused(error.seq) {
             return Err(server_error(error));
         }
-        turn.tell(Notice::HeartbeatRefused);
+        if is_slow {
+            self.pace.on_refused();
+            turn.tell(Notice::SlowHeartbeatRefused);
+        } else {
+            turn.tell(Notice::HeartbeatRefused);
+        }
         Ok(None)
     }
 
-    /// Renews the lease. Announces the short heartbeat if the cluster is quorate without the device's vote.
-    ///
-    /// At another time, the shorter lease could expire at once. A slow connection keeps the normal heartbeat.
+    /// Renews the lease, and adapts the heartbeat. At another time, a shorter lease could expire at once.
     fn on_echo_reply(
         &mut self,
         seq: Option<u32>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let seq = seq.ok_or(Reason::OptionMissing(MsgType::EchoReply))?;
-        let round_trip = self.lease.on_echo_reply(seq, turn.now);
-        let round_trip = round_trip.ok_or(Reason::UnexpectedEcho)?;
-        let config = &turn.local.config;
-        let may_shorten = self.running_since.is_some()
-            && self.lease.may_shorten()
-            && turn.local.is_quorate_without_device();
-        // A reload may have ended the short heartbeat.
-        let wanted = config.short_heartbeat.unwrap_or(config.heartbeat);
-        if may_shorten && round_trip <= u64::from(wanted.0) / 4 {
-            self.announce(wanted, turn);
+        let round_trip = self
+            .lease
+            .on_echo_reply(seq, turn.now)
+            .ok_or(Reason::UnexpectedEcho)?;
+        self.pace.on_reply(round_trip, turn.now, &turn.local.config);
+        if let Some(heartbeat) = self.heartbeat_after_echo(round_trip, turn.local) {
+            self.announce(heartbeat, turn);
         }
         Ok(Some(News::Echo))
     }
 
-    /// Announces the normal heartbeat if quorum may depend on the device's vote.
+    /// Returns the heartbeat that suits the cluster and the round trip. `None` if the current one must stay.
+    fn heartbeat_after_echo(&self, round_trip: u64, local: &Local) -> Option<Millis> {
+        if self.lease.is_changing() {
+            return None;
+        }
+        let config = &local.config;
+        let may_shorten = self.running_since.is_some()
+            && self.lease.may_shorten()
+            && local.is_quorate_without_device();
+        let announced = self.lease.announced();
+        match config.short_heartbeat {
+            Some(short) if may_shorten && round_trip <= u64::from(short.0) / 4 => Some(short),
+            // One late reply does not end the short heartbeat.
+            Some(_) if announced < config.heartbeat && !self.pace.is_slow() => None,
+            // The server has refused the heartbeat of a longer timeout. The next change of the cluster asks again.
+            None if announced < config.heartbeat && !may_shorten => None,
+            Some(_) | None => Some(self.pace.heartbeat(config)),
+        }
+    }
+
+    /// Ends the short heartbeat if quorum may depend on the device's vote.
     ///
     /// Call this before reporting a membership, because the server uses the heartbeat for its decision.
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
-        let config = &turn.local.config;
-        if !turn.local.is_quorate_without_device() {
-            self.announce(config.heartbeat, turn);
+        let heartbeat = self.pace.heartbeat(&turn.local.config);
+        if !turn.local.is_quorate_without_device() && heartbeat > self.lease.announced() {
+            self.announce(heartbeat, turn);
         }
     }
 
     fn announce(&mut self, heartbeat: Millis, turn: &mut Turn<'_>) {
         if self.lease.announced() != heartbeat {
+            if heartbeat > turn.local.config.heartbeat {
+                let round_trip = self.pace.round_trip();
+                turn.tell(Notice::SlowLink {
+                    round_trip,
+                    heartbeat,
+                });
+            }
             let options = Options {
                 heartbeat: Some(heartbeat),
                 ..self.options()

@@ -73,7 +73,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         keeps_vote: Some(view.local.keeps_vote()),
         awaits_corosync_restart: awaits_corosync_restart(&view),
         server: server_choice(config, link),
-        link: link_report(link, wall),
+        link: link_report(link, &view.local.config, wall),
         cast: cast_report(&view, wall),
         servers: backing_servers(&view, wall),
         agreement: view.agreement(),
@@ -166,17 +166,20 @@ fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
         port: view.local.config.port,
         vote: link.vote(),
         counts: counts(link),
-        link: link_report(link, wall),
+        link: link_report(link, &view.local.config, wall),
         same_as: same_as(link.host()).map(|(_, connected)| connected.to_owned()),
     };
     let shown = view.servers.in_use().filter(|_| view.names_servers());
     shown.map(report).collect()
 }
 
-fn link_report(link: &ServerLink, wall: Wall<'_>) -> LinkReport {
+fn link_report(link: &ServerLink, config: &ClientConfig, wall: Wall<'_>) -> LinkReport {
     let session = link.session().filter(|_| link.is_running());
     let lease = session.map(Session::lease);
+    let round_trip = session.map(|session| session.round_trip(config));
     LinkReport {
+        round_trip_ms: round_trip.map(|(measured, _)| measured),
+        round_trip_limit_ms: round_trip.map(|(_, limit)| limit.0.into()),
         state: link.state(),
         protection: session.map(|session| session.server().protection),
         connected_at_ms: session.and_then(Session::running_since).map(wall),
@@ -236,16 +239,11 @@ mod tests {
     use crate::client::{Link, LinkFault};
     use crate::report::{ConnectionState, Moment};
 
-    fn report(bench: &Bench) -> DeviceReport {
-        let wall = |at: Time| Moment(at.as_millis());
-        device_report(&bench.node, Heading::of("test", Moment(0)), &wall)
-    }
-
     #[test]
     fn reports_connected_voting_node() {
         let mut bench = Bench::running();
         bench.receive(vote_info(1, Vote::Ack, RING));
-        let report = report(&bench);
+        let report = bench.report();
         assert_eq!(report.link.state, ConnectionState::Connected);
         assert_eq!(report.link.protection, Some(Protection::Plain));
         assert_eq!(report.link.connects, 1);
@@ -263,7 +261,7 @@ mod tests {
         let mut bench = Bench::running();
         bench.receive(vote_info(1, Vote::Ack, RING));
         bench.link(Link::Down(LinkFault::Closed));
-        let report = report(&bench);
+        let report = bench.report();
         let [.., granted, lost] = report.history.as_slice() else {
             panic!("two changes")
         };
@@ -276,7 +274,7 @@ mod tests {
     #[test]
     fn reports_last_failure() {
         let mut bench = Bench::backing_off();
-        let failure = |bench: &Bench| report(bench).link.last_failure.unwrap();
+        let failure = |bench: &Bench| bench.report().link.last_failure.unwrap();
         assert_eq!(failure(&bench).text, "Server closed connection");
         bench.wait(5_000);
         let refused = LinkFault::ConnectFailed("Connection refused".into());

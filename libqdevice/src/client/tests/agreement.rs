@@ -97,7 +97,7 @@ fn other_server_with_same_name_does_not_count() {
         [set(&[("a", 5)])],
         "another node may have a vote"
     );
-    node.wait(12_000);
+    node.wait(15_000);
     assert_eq!(node.sets(), [set(&[("a", 6)])]);
 }
 
@@ -107,7 +107,7 @@ fn take_over_waits_from_the_first_command() {
     let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
     node.wait(60_000);
     node.connect(0, 6);
-    for _ in 0..11 {
+    for _ in 0..14 {
         node.handle(Event::TakeOver);
         node.stay_connected(1);
     }
@@ -122,7 +122,7 @@ fn old_arbiter_returns_while_take_over_is_stored() {
     node.wait(20_000);
     node.connect(0, 6);
     node.handle(Event::TakeOver);
-    node.stay_connected(11);
+    node.stay_connected(14);
     node.now += 1_000;
     let mut out = Vec::new();
     node.servers
@@ -307,7 +307,7 @@ fn take_over_needs_no_server() {
     node.wait(1_000);
     node.wait(20_000);
     node.handle(Event::TakeOver);
-    node.wait(12_000);
+    node.wait(15_000);
     assert!(node.stored.agreement.hosts().eq(["new", "old"]));
 }
 

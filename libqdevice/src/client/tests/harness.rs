@@ -6,9 +6,9 @@ use crate::client::link::ServerLink;
 use crate::client::{
     Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
     LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, RunningVotes, StartFacts,
-    StartKeys, StoredAgreement,
+    StartKeys, StoredAgreement, device_report,
 };
-use crate::report::ConnectionState;
+use crate::report::{ConnectionState, DeviceReport, Heading, Moment};
 use crate::vote::WaitForAll;
 use crate::wire::{
     Announcement, Arbiter, Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain,
@@ -165,6 +165,12 @@ pub(in crate::client) const fn confirmation(seq: u32) -> Message {
     Message::VoteInfoReply(Plain { seq: Some(seq) })
 }
 
+/// Returns the report of a node, with its own times as calendar times.
+pub(in crate::client) fn report_of(node: &Node) -> DeviceReport {
+    let wall = |at: Time| Moment(at.as_millis());
+    device_report(node, Heading::of("test", Moment(0)), &wall)
+}
+
 /// Node with one server and a clock. Collects the actions until a test reads them.
 pub(in crate::client) struct Bench {
     pub(in crate::client) node: Node,
@@ -247,6 +253,10 @@ impl Bench {
 
     pub(in crate::client) fn server(&self) -> &ServerLink {
         &self.node.view().servers[0]
+    }
+
+    pub(in crate::client) fn report(&self) -> DeviceReport {
+        report_of(&self.node)
     }
 
     pub(in crate::client) fn last_poll(&self) -> Option<(Time, bool)> {

@@ -144,7 +144,8 @@ fn needed_vote_keeps_long_heartbeat() {
 fn slow_network_keeps_long_heartbeat() {
     let mut bench = admitted();
     for seq in 1..5 {
-        bench.wait(1_501);
+        let sent = bench.server().next_echo().unwrap().since(bench.time());
+        bench.wait(sent + 501);
         bench.echo(seq);
     }
     assert_eq!(announced(&mut bench), []);

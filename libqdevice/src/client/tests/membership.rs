@@ -1,4 +1,4 @@
-use crate::base::{AboutNode, NodeId, NodeList, Quorate, TlsSupport, Vote};
+use crate::base::{AboutNode, NodeId, NodeList, Quorate, RingId, TlsSupport, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, list_reply, preinit_reply,
     quorum_nodes, vote_info,
@@ -248,4 +248,51 @@ fn lost_corosync_ends_daemon() {
     bench.membership(OTHER_RING, &[1]);
     assert_eq!(bench.actions(), []);
     assert_eq!(bench.node.next_deadline(), None);
+}
+
+/// Returns a node whose ring has just changed to these members, while its server is silent.
+fn changed_beside_silent_server(members: &[u32]) -> Bench {
+    let mut bench = Bench::voting();
+    bench.membership(OTHER_RING, members);
+    bench.actions();
+    bench.wait(999);
+    assert_eq!(bench.cast(), []);
+    bench
+}
+
+#[test]
+fn complete_ring_waits_1_s_for_silent_server() {
+    let mut bench = changed_beside_silent_server(&[1, 2]);
+    bench.wait(1);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+    bench.echo(1);
+    bench.wait_with_server(6_000);
+    assert_eq!(
+        bench.cast(),
+        [(OTHER_RING, false)],
+        "the device stays alive"
+    );
+    bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
+    assert_eq!(bench.cast(), [(OTHER_RING, true)]);
+}
+
+#[test]
+fn partial_ring_waits_for_server_until_lease_ends() {
+    let mut bench = changed_beside_silent_server(&[1]);
+    bench.wait(9_000);
+    assert_eq!(bench.cast(), []);
+}
+
+/// The server has given the vote to the other node, and has not heard of the merge.
+#[test]
+fn unannounced_quorum_ends_with_its_ring() {
+    let mut bench = Bench::running();
+    bench.receive(vote_info(1, Vote::Nack, RING));
+    bench.membership(OTHER_RING, &[1, 2]);
+    bench.wait(1_000);
+    bench.quorum(Quorate::Yes);
+    bench.actions();
+    let alone = RingId::new(1, 12);
+    bench.membership(alone, &[1]);
+    assert_eq!(bench.cast(), [(alone, false)]);
 }

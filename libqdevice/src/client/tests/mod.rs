@@ -17,6 +17,7 @@ mod reload;
 mod running_votes;
 mod servers;
 mod session;
+mod slow_link;
 
 use crate::base::NodeId;
 use crate::client::tests::harness::config;

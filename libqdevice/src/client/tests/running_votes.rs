@@ -1,21 +1,16 @@
 //! Tests of the values that come from the running votequorum, and not from corosync.conf.
 
-use crate::base::{Algorithm, Millis, NodeList, Quorate, Time, Vote};
+use crate::base::{Algorithm, Millis, NodeList, Quorate, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, running_votes, vote_info,
 };
 use crate::client::{
-    ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes, VoteFacts, device_report,
+    ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes, VoteFacts,
 };
 use crate::corosync_conf::RESTART_CLUSTER;
-use crate::report::{DeviceReport, Heading, HealthState, Moment, judge};
+use crate::report::{HealthState, judge};
 use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
-
-fn report(bench: &Bench) -> DeviceReport {
-    let wall = |at: Time| Moment(at.as_millis());
-    device_report(&bench.node, Heading::of("test", Moment(0)), &wall)
-}
 
 #[test]
 fn reloaded_wait_for_all_keeps_no_vote() {
@@ -31,9 +26,9 @@ fn reloaded_wait_for_all_keeps_no_vote() {
 fn reloaded_wait_for_all_names_the_restart() {
     let mut bench = Bench::voting();
     bench.start_with(WaitForAll::No);
-    assert_eq!(judge(&report(&bench), None).state, HealthState::Healthy);
+    assert_eq!(judge(&bench.report(), None).state, HealthState::Healthy);
     bench.config_mut().wait_for_all = WaitForAll::Yes;
-    let health = judge(&report(&bench), None);
+    let health = judge(&bench.report(), None);
     assert_eq!(health.state, HealthState::RestartCorosync);
     assert!(health.to_string().contains(RESTART_CLUSTER));
 }
@@ -49,7 +44,7 @@ fn adopted_expected_votes_allow_short_heartbeat() {
     bench.corosync(Corosync::Votequorum(at_start));
     bench.corosync(Corosync::Votequorum(running_votes(WaitForAll::No)));
     bench.quorum(Quorate::Yes);
-    assert_eq!(report(&bench).expected_votes, 3);
+    assert_eq!(bench.report().expected_votes, 3);
     bench.wait_with_server(2_000);
     let shortens = |message: &Message| matches!(message, Message::SetOption(options) if options.heartbeat == Some(Millis(2_000)));
     assert!(bench.sent().iter().any(shortens));
@@ -83,7 +78,7 @@ fn reload_three(bench: &mut Bench, expected_votes: Option<u32>) {
 fn no_vote_while_absent_nodes_could_be_quorate() {
     let mut bench = alone_of_three(None);
     assert_eq!(bench.cast(), [(OTHER_RING, false)]);
-    let report = report(&bench);
+    let report = bench.report();
     assert_eq!(report.cast.vote, Vote::Nack);
     let health = judge(&report, None);
     assert_eq!(health.state, HealthState::UnsafeVotes);

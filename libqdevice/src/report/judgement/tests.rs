@@ -209,3 +209,13 @@ fn node_that_reaches_nobody_suspects_its_network() {
         "check its own network first",
     );
 }
+
+#[test]
+fn late_replies_are_named_although_arbiter_gives_vote() {
+    let mut changes = json!({"link": link("connected")});
+    changes["link"]["round_trip_limit_ms"] = json!(4_000);
+    changes["link"]["round_trip_ms"] = json!(4_000);
+    expect(&changes, HealthState::Healthy, "has the vote");
+    changes["link"]["round_trip_ms"] = json!(4_600);
+    expect(&changes, HealthState::SlowLink, "set timeout: 19000");
+}

@@ -25,7 +25,7 @@ impl Candidate<'_> {
     /// Returns how long the votes of this client's cluster last without a server.
     pub(in crate::server) fn vote_times(&self, config: &ServerConfig) -> VoteTimes {
         let of_cluster = if self.init.lease == Some(LeaseUpdate::OnAllNodes) {
-            vote_times::silent(self.heartbeat)
+            vote_times::after_restart(self.heartbeat)
         } else {
             vote_times::running_c(self.heartbeat)
         };

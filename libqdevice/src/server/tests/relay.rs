@@ -112,7 +112,7 @@ fn waits_for_longest_lease_after_crash() {
     let on_all = Some(LeaseUpdate::OnAllNodes);
     for (lease, heartbeat, end) in [
         (None, None, 18_400),
-        (on_all, None, 12_000),
+        (on_all, None, 15_000),
         (on_all, Some(Millis(24_000)), 55_200),
     ] {
         let mut bench = Bench::new();

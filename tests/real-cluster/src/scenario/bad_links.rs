@@ -1,26 +1,141 @@
 //! The last node of two on a bad way to its arbiter.
 
+use super::doctor::examine;
 use super::lease::time_without_quorum;
 use super::two_networks::wait_until_quorate_alone;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
-use crate::cluster::{Cluster, Place};
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
 use crate::daemon::Daemon;
-use crate::host::OLD_KERNEL;
+use crate::fake_server::{DELAY_FILE, FakeServer};
+use crate::host::{Host, OLD_KERNEL};
 use crate::interrupt;
 use crate::program::{Program, Side};
 use anyhow::{Result, anyhow, ensure};
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    vec![Scenario::new(
-        "long-stall",
-        "the last node keeps the vote in a stall of 9.5 s, also on a kernel that cannot limit the backoff of TCP",
-        only_ours(long_stalls),
-    )]
+    vec![
+        Scenario::new(
+            "long-stall",
+            "the last node keeps the vote in a stall of 9.5 s, also on a kernel that cannot limit the backoff of TCP",
+            only_ours(long_stalls),
+        ),
+        Scenario::new(
+            "slow-link",
+            "with a timeout of 2 s, the last node is quorate at a round trip of 0.2 s, and names one of 0.9 s as too slow",
+            short_timeout,
+        ),
+        Scenario::new(
+            "slow-link-default",
+            "with default times, it is quorate at round trips of 0.2, 1.4 and 3 s, and can connect at 3 s",
+            default_timeout,
+        )
+        .by_name_only(),
+    ]
+}
+
+fn short_timeout(stage: &Stage<'_>) -> Result<Outcome> {
+    let device = Device {
+        timeout: Duration::from_secs(2),
+        ..Device::default()
+    };
+    with_slow_link(stage, device, |cluster, link, outcome| {
+        stay_quorate(cluster, link, 200, outcome)?;
+        if stage.pairing.qdevice == Side::C {
+            return Ok(());
+        }
+        link.set_round_trip(900)?;
+        interrupt::until("finding of the doctor", EVENT_TIMEOUT, || {
+            let text = examine(cluster, &["--doctor"])?.stdout;
+            Ok(text.contains("ms to reply").then_some(()))
+        })?;
+        // The fix that the doctor proposes.
+        let mut conf = cluster.conf().clone();
+        conf.device.timeout = Duration::from_secs(4);
+        cluster.configure(conf)?;
+        cluster
+            .node(1)?
+            .host()
+            .succeed("corosync-cfgtool", &["-R"])?;
+        interrupt::pause(Duration::from_secs(4))?;
+        wait_until_quorate_alone(cluster)?;
+        stay_quorate(cluster, link, 900, outcome)
+    })
+}
+
+fn default_timeout(stage: &Stage<'_>) -> Result<Outcome> {
+    let device = Device::with_default_times();
+    with_slow_link(stage, device, |cluster, link, outcome| {
+        for round_trip in [200, 1_400, 3_000] {
+            stay_quorate(cluster, link, round_trip, outcome)?;
+        }
+        let stopped = Moment::now();
+        cluster.restart_qdevice(1, Duration::from_secs(1))?;
+        let quorate = wait_until_quorate_alone(cluster)?;
+        outcome.add("quorate after a new start", quorate.since(stopped));
+        stay_quorate(cluster, link, 3_000, outcome)
+    })
+}
+
+/// Host between the nodes and their arbiter.
+struct SlowLink {
+    _relay: Daemon,
+    host: Host,
+}
+
+impl SlowLink {
+    fn set_round_trip(&self, millis: u32) -> Result<()> {
+        // The relay must never read an empty file.
+        let new = format!("{DELAY_FILE}.new");
+        self.host.write(&new, &millis.to_string())?;
+        fs::rename(self.host.outside(&new)?, self.host.outside(DELAY_FILE)?)?;
+        Ok(())
+    }
+}
+
+/// Runs `act` when node 2 has stopped, and node 1 has the vote over a link that can be slowed down.
+fn with_slow_link(
+    stage: &Stage<'_>,
+    device: Device,
+    act: impl FnOnce(&mut Cluster, &SlowLink, &mut Outcome) -> Result<()>,
+) -> Result<Outcome> {
+    let address = Ipv4Addr::new(10, 77, 0, 99);
+    let host = address.to_string();
+    let conf = Conf::of_nodes(2, Device { host, ..device });
+    stage.with_cluster(conf, |cluster, outcome| {
+        let host = cluster.add_host("relay", address)?;
+        let args = ["fake-server", &FakeServer::Slow.to_string()];
+        let link = SlowLink {
+            _relay: Daemon::start(&host, &cluster.programs().helper, &args)?,
+            host,
+        };
+        link.set_round_trip(0)?;
+        cluster.boot()?;
+        cluster.stop_node(2)?;
+        wait_until_quorate_alone(cluster)?;
+        act(cluster, &link, outcome)
+    })
+}
+
+/// Fails unless node 1 stays quorate at this round trip, for more than twice the timeout of votequorum.
+fn stay_quorate(
+    cluster: &Cluster,
+    link: &SlowLink,
+    round_trip: u32,
+    outcome: &mut Outcome,
+) -> Result<()> {
+    let began = Moment::now();
+    link.set_round_trip(round_trip)?;
+    interrupt::pause(cluster.conf().device.timeout * 5 / 2)?;
+    let lost = time_without_quorum(cluster, 1, began);
+    ensure!(lost.is_zero(), "no quorum for {lost:?} at {round_trip} ms");
+    outcome.add(format!("no quorum at {round_trip} ms"), lost);
+    Ok(())
 }
 
 fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
