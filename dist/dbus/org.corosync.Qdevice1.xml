@@ -95,6 +95,25 @@
   </interface>
   <interface name="org.corosync.Qdevice1.Net">
     <!--
+     Casts the vote without an arbiter, as corosync-qdevice-tool force-quorum does. The caller confirms that the absent
+     nodes are off. Returns before the vote is cast. Polkit action: org.corosync.qdevice1.force-quorum.
+     -->
+    <method name="ForceQuorum">
+    </method>
+    <!--
+     The property Forced has changed. When it returns to off, the reason is ring-changed, server-answers, granted, refused
+     or shutdown. Otherwise the reason is empty.
+     -->
+    <signal name="ForceChanged">
+      <arg name="cluster" type="s"/>
+      <arg name="node" type="u"/>
+      <arg name="old" type="s"/>
+      <arg name="new" type="s"/>
+      <arg name="reason" type="s"/>
+      <arg name="sequence" type="t"/>
+      <arg name="details" type="a{sv}"/>
+    </signal>
+    <!--
      The vote being cast has changed.
      -->
     <signal name="VoteChanged">
@@ -153,6 +172,10 @@
      Whether the server has admitted this node.
      -->
     <property name="Connected" type="b" access="read"/>
+    <!--
+     Whether an administrator has forced the vote: off, pending while the leases of the absent nodes may still run, or cast.
+     -->
+    <property name="Forced" type="s" access="read"/>
     <!--
      Most urgent problem of the node: its state as in corosync-qdevice-tool(8), its cause and its fix. Changes
      are not signalled.

@@ -51,6 +51,8 @@ pub(crate) enum Command {
     Remove(ChangeOptions),
     /// Count a new arbiter in place of one that no longer runs
     TakeOver(ChangeOptions),
+    /// Continue although nodes are off and no arbiter answers
+    ForceQuorum(ChangeOptions),
     /// Shut the daemon down
     Shutdown(ChangeOptions),
     /// Prints the text with which the daemon replies. Only options such as `-s` select it.

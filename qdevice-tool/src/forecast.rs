@@ -31,8 +31,10 @@ fn read(daemon: Source<'_>, votequorum: Votequorum) -> Result<(Forecast, NodeNam
     let heuristics = daemon.read(&QdeviceJson::Heuristics.line())?;
     let quorum = votequorum.view().map_err(Failed::Quorum)?;
     let heading = clock::heading("qdevice-forecast");
-    let mut forecast = forecast(&status, &quorum, &heuristics, heading);
-    forecast.findings = doctor::risky_settings(&doctor::Places::default());
+    let places = doctor::Places::default();
+    let site = doctor::site(&places);
+    let mut forecast = forecast(&status, &quorum, &heuristics, &site, heading);
+    forecast.findings = doctor::risky_settings(&places);
     let names = status.names();
     forecast.sentences = sentences(&names, &forecast);
     Ok((forecast, names))
@@ -50,31 +52,38 @@ fn text(names: &NodeNames, forecast: &Forecast) -> String {
         .max()
         .unwrap_or_default();
     let rows = labels.iter().zip(&forecast.predictions);
-    let rows =
-        rows.map(|(label, prediction)| format!("{label:width$}  {}\n", effect(names, prediction)));
+    let rows = rows.map(|(label, prediction)| {
+        format!("{label:width$}  {}\n", effect(names, forecast, prediction))
+    });
     let rows: String = rows.collect();
-    let assumption = match (forecast.quorate, &forecast.absent[..]) {
-        (false, _) => "",
-        (true, []) => {
-            "Assumes that the other nodes have the settings and connections of this one.\n"
-        }
-        (true, _) => {
-            "Assumes that the missing nodes are down, and that the others have the settings and connections of this one.\n"
-        }
-    };
     let findings = checks::text(&forecast.findings, "Fix");
     let now: String = now(names, forecast)
         .into_iter()
         .map(|line| line + "\n")
         .collect();
-    now + &rows + assumption + &findings
+    now + &rows + &assumptions(forecast) + &findings
+}
+
+/// Says what this node cannot know.
+fn assumptions(forecast: &Forecast) -> String {
+    if !forecast.quorate {
+        return String::new();
+    }
+    let mut text = "Assumes that the other nodes have the settings of this one, and that no arbiter runs in a guest of a node.\n".to_owned();
+    if !forecast.absent.is_empty() {
+        text += "Assumes that the missing nodes are down.\n";
+    }
+    if forecast.has_proxmox_ha {
+        text += "A node resets itself only if it runs HA guests or the HA manager. Otherwise its guests keep running.\n";
+    }
+    text
 }
 
 /// Returns the same without a table.
 fn sentences(names: &NodeNames, forecast: &Forecast) -> Vec<String> {
     let sentence = |one: &Prediction| {
         let label = label(names, forecast, &one.failure);
-        format!("{label}: {}", effect(names, one))
+        format!("{label}: {}", effect(names, forecast, one))
     };
     let predictions = forecast.predictions.iter().map(sentence);
     now(names, forecast)
@@ -131,8 +140,30 @@ fn subject(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> O
     }
 }
 
+/// Describes the effect of a failure on the nodes, and on the guests of Proxmox VE.
+fn effect(names: &NodeNames, forecast: &Forecast, prediction: &Prediction) -> String {
+    let mut text = effect_on_quorum(names, prediction);
+    if !forecast.has_proxmox_ha {
+        return text;
+    }
+    let stopping = &prediction.stop;
+    if !stopping.is_empty() {
+        let resets = words::verb(stopping, "resets itself", "reset themselves");
+        text = format!(
+            "{text}; {} {resets} a minute later",
+            words::nodes(names, stopping)
+        );
+    }
+    let loses_node =
+        !stopping.is_empty() || matches!(prediction.failure, SingleFailure::Node { .. });
+    if loses_node && !prediction.go_on.is_empty() {
+        text += "; lost HA guests return after 2 to 3 minutes";
+    }
+    text
+}
+
 /// Describes the effect of a failure, such as `node 1 goes on after about 2 s, node 2 stops`.
-fn effect(names: &NodeNames, prediction: &Prediction) -> String {
+fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
     let seconds = |millis: u64| (millis + 500) / 1000;
     let after = |millis: Option<u64>| match millis.map(seconds) {
         None | Some(0) => String::new(),
@@ -198,6 +229,10 @@ mod tests {
     use serde_json::{Value, json};
 
     fn shown(absent: &Value, predictions: &Value) -> String {
+        shown_with(absent, predictions, |_| {})
+    }
+
+    fn shown_with(absent: &Value, predictions: &Value, change: impl Fn(&mut Forecast)) -> String {
         let health = (absent != &json!([])).then(|| {
             json!({"state": "node-missing", "severity": "warning", "text": "node 3 is down or cut off",
                 "remedy": "start node 3, or repair its network"})
@@ -208,10 +243,9 @@ mod tests {
         // Node 3 has the name of node 4.
         let names = [(1, "db1"), (3, "db3"), (4, "db3")];
         let names = names.map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
-        text(
-            &NodeNames::from_iter(names),
-            &serde_json::from_value(forecast).unwrap(),
-        )
+        let mut forecast = serde_json::from_value(forecast).unwrap();
+        change(&mut forecast);
+        text(&NodeNames::from_iter(names), &forecast)
     }
 
     fn prediction(failure: &Value, go_on: &[u32], resume: u64, stop: &[u32], end: u64) -> Value {
@@ -235,8 +269,24 @@ mod tests {
             "If db1 fails             node 2 goes on after about 3 s\n\
              If the arbiter fails     both go on; the next failure stops the cluster\n\
              If the nodes lose sight  db1 goes on after about 2 s, node 2 stops\n\
-             Assumes that the other nodes have the settings and connections of this one.\n"
+             Assumes that the other nodes have the settings of this one, and that no arbiter runs in a guest of a node.\n"
         );
+    }
+
+    #[test]
+    fn proxmox_resets_node_and_restarts_guests() {
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let predictions = json!([
+            prediction(&json!({"kind": "server", "host": "a"}), &[1, 2], 0, &[], 0),
+            prediction(&split, &[1], 6600, &[2], 6600),
+        ]);
+        let text = shown_with(&json!([]), &predictions, |all| all.has_proxmox_ha = true);
+        assert!(
+            text.contains("the next failure stops the cluster\n"),
+            "{text}"
+        );
+        let reset = "node 2 stops; node 2 resets itself a minute later; lost HA guests return after 2 to 3 minutes\n";
+        assert!(text.contains(reset), "{text}");
     }
 
     #[test]

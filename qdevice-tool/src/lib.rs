@@ -6,8 +6,10 @@ mod doctor;
 mod explain;
 #[cfg(test)]
 mod fixture;
+mod force_quorum;
 mod forecast;
 mod metrics;
+mod outcome;
 mod quorum;
 mod reports;
 mod setup;
@@ -59,6 +61,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),
         Command::Remove(options) => setup::remove::run(context, votequorum, options),
         Command::TakeOver(options) => take_over::run(context, options),
+        Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
         Command::Text(request) => tool.ask_for_text(daemon, &request),
     }

@@ -105,6 +105,14 @@ fn vote(page: &mut Page, status: &DeviceReport) {
         "Whether the device's vote is cast for the partition of this node.",
     )
     .add(&[], u8::from(casts));
+    page.gauge(
+        "corosync_qdevice_vote_forced",
+        "Whether the vote is cast because an administrator has forced it.",
+    )
+    .add(
+        &[],
+        u8::from(status.forced.is_some_and(|forced| forced.is_cast)),
+    );
     page.counter("corosync_qdevice_vote_changes", "Number of vote changes.")
         .add(&[], status.history.last().map_or(0, |last| last.sequence));
     timestamp(

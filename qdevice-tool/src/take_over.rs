@@ -1,7 +1,11 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
+use crate::outcome::{self, problem};
 use crate::reports;
+use anyhow::bail;
+use libqdevice::base::Vote;
 use libqdevice::ipc::Command;
+use libqdevice::report::{NoTakeOver, check_take_over};
 use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
@@ -10,15 +14,39 @@ use tool_common::tool::Exit;
 pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
-        reports::status(daemon)?;
+        let status = reports::status(daemon)?;
+        match check_take_over(&status) {
+            Ok(()) => {}
+            Err(why @ NoTakeOver::Unnecessary(_)) if status.quorate => {
+                change.note(&why.to_string());
+                return Ok(());
+            }
+            Err(NoTakeOver::Unnecessary(arbiters)) => bail!(
+                "A take-over would not restore the quorum, because this node already counts the vote of {arbiters}. {}",
+                problem(&status)
+            ),
+            Err(why) => return Err(why.into()),
+        }
         change.confirm(
             "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.",
         )?;
         let request = TextRequest::brief(Command::TakeOver);
         let action = "Count the arbiters in corosync.conf without the missing nodes";
-        if let Some(reply) = change.step(action, || Ok(daemon.text(&request)?))? {
-            change.note(reply.trim_end());
+        if change
+            .step(action, || Ok(daemon.text(&request)?))?
+            .is_none()
+        {
+            return Ok(());
         }
+        change.note("Waiting until the votes of the earlier arbiter must have ended.");
+        let status = outcome::wait(daemon, |now| now.quorate && now.cast.vote == Vote::Ack)?;
+        if !status.quorate || status.cast.vote != Vote::Ack {
+            bail!(
+                "The take-over has not brought the vote. {}",
+                problem(&status)
+            );
+        }
+        change.note("This node has the vote and is quorate.");
         Ok(())
     })
 }

@@ -11,7 +11,7 @@ use libqdevice::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, authorize, instance_id,
     reload_certificates,
 };
-use libqdevice::report::{ConnectionState, DeviceReport, Health, judge};
+use libqdevice::report::{ConnectionState, DeviceReport, ForcedState, Health, judge};
 use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
 use zbus::fdo::{self, Error};
@@ -91,6 +91,12 @@ impl BusService for Qdevice {
                     return Err(Error::NotSupported(why.to_owned()));
                 }
             }
+            (NET, "ForceQuorum") => {
+                let () = call.arguments()?;
+                authorize(call, "org.corosync.qdevice1.force-quorum").await?;
+                let answer = ask(&self.requests, HubRequest::ForceQuorum).await?;
+                answer.map_err(|why| Error::Failed(why.to_string()))?;
+            }
             // Does nothing if TLS is disabled.
             (MANAGER, "ReloadCertificates") => {
                 let () = call.arguments()?;
@@ -147,6 +153,7 @@ impl Qdevice {
                 ],
                 variables: vec![
                     ("Connected", is_connected.into()),
+                    ("Forced", ForcedState::of(report.forced).word().into()),
                     ("Vote", vote.into()),
                     ("Reason", reason.word().into()),
                     ("Ring", (ring.node.0, ring.seq).into()),

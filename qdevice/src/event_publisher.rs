@@ -1,6 +1,6 @@
 use libqdevice::events::DeviceEventBuilder;
 use libqdevice::notify;
-use libqdevice::report::DeviceReport;
+use libqdevice::report::{DeviceReport, NoForce};
 use tokio::sync::oneshot;
 
 /// Publishes the client's events and receives requests to the hub.
@@ -17,4 +17,6 @@ pub(crate) enum HubRequest {
     Report(oneshot::Sender<DeviceReport>),
     /// Runs the heuristics now. Answers whether they are enabled.
     RunHeuristics(oneshot::Sender<bool>),
+    /// Forces the vote, or answers why not.
+    ForceQuorum(oneshot::Sender<Result<(), NoForce>>),
 }

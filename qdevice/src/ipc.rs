@@ -29,6 +29,8 @@ pub(crate) enum Answer {
     Events,
     /// The node must take over. The reply is empty.
     TakeOver,
+    /// The node must force its vote. The reply is empty.
+    ForceQuorum,
 }
 
 /// Answers a request line.
@@ -36,10 +38,14 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
     let reply = match QdeviceRequest::parse(line) {
         Ok(QdeviceRequest::Status(verbosity)) => {
             let mut text = client::servers_text(state.node, verbosity, &clock::wall_text);
-            // The lines of the C program would not show that a connected server does not count.
+            // The lines of the C program would not show that a connected server does not count, or replies too late.
             let report = report(state);
+            let is_too_slow = report
+                .all_servers()
+                .iter()
+                .any(|one| one.link.is_too_slow());
             let is_changing = report.agreement.is_some_and(|one| !one.is_configured);
-            if let Some(health) = report.health.filter(|_| is_changing) {
+            if let (Some(health), true) = (report.health, is_changing || is_too_slow) {
                 // Writing to a String does not fail.
                 let _ = writeln!(text, "\nProblem:\t\t{health}");
             }
@@ -59,6 +65,13 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             }
             Err(why) => Reply::error(&why.to_string()),
         },
+        Ok(request @ (QdeviceRequest::ForceQuorum | QdeviceRequest::CheckForceQuorum)) => {
+            match state.node.view().check_force() {
+                Ok(()) if request == QdeviceRequest::ForceQuorum => return Answer::ForceQuorum,
+                Ok(()) => Reply::done(),
+                Err(why) => Reply::error(&why.to_string()),
+            }
+        }
         Ok(QdeviceRequest::Json(QdeviceJson::Status)) => Reply::json(&report(state)),
         Ok(QdeviceRequest::Json(QdeviceJson::Heuristics)) => {
             let heading = heading("qdevice-heuristics");
@@ -77,8 +90,9 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     report.certificates = state.certificates.to_vec();
     if let Some(storage) = &mut report.storage {
         state.server_file.clone_into(&mut storage.file);
-        let is_failing = storage.failing.contains(&report.node);
-        storage.error = state.store_error.filter(|_| is_failing).map(str::to_owned);
+        if storage.failing.contains(&report.node) {
+            storage.error = state.store_error.map(str::to_owned);
+        }
     }
     report.health = Some(judge(&report, None));
     report

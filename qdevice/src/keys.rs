@@ -13,6 +13,7 @@ use libqdevice::tls::{Connector, Follower, Lifetime, Loaded, warn_without_trust,
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
 
 /// Certificates in use, and the receiver of reloaded keys. Empty if TLS is disabled.
@@ -37,6 +38,7 @@ pub(crate) struct KeySource {
     nickname: String,
     server_name: String,
     cluster: ClusterName,
+    tls: TlsSupport,
 }
 
 impl KeySource {
@@ -47,6 +49,7 @@ impl KeySource {
             nickname: settings.net_nss_client_cert_nickname.clone(),
             server_name: settings.net_nss_qnetd_cn.clone(),
             cluster: config.cluster_name.clone(),
+            tls: config.tls,
         })
     }
 
@@ -84,8 +87,33 @@ impl KeySource {
     /// Reads the certificate database at the start of the daemon.
     pub(crate) fn load_first(self) -> Result<(NodeKeys, Follower<NodeKeys>), CertError> {
         let dir = self.dir.clone();
-        let load = Arc::new(move || self.load());
+        // A reload never replaces certificates by none.
+        let may_be_empty = AtomicBool::new(self.tls == TlsSupport::Supported);
+        let load =
+            Arc::new(
+                move || match (self.load(), may_be_empty.swap(false, Ordering::Relaxed)) {
+                    (Err(error @ CertError::NoAnchor { .. }), true) => {
+                        self.without_authority(&error)
+                    }
+                    (loaded, _) => loaded,
+                },
+            );
         Follower::begin(dir, Side::Node, load)
+    }
+
+    /// Returns keys that trust no server. As in the C program, `tls: on` then works with a server that has no TLS.
+    fn without_authority(&self, error: &CertError) -> Result<Loaded<NodeKeys>, CertError> {
+        tell!(
+            Warning,
+            "This node trusts no server, so it can only use one without TLS: {}",
+            with_remedy(error, Side::Node, &self.dir)
+        );
+        let value = NodeKeys {
+            connector: Connector::new(None, &[], &self.server_name)?,
+            certificates: Vec::new(),
+        };
+        let lifetimes = Vec::new();
+        Ok(Loaded { value, lifetimes })
     }
 
     /// Warns if the certificate is for another cluster.

@@ -120,6 +120,11 @@ impl Link {
         self.state = State::Resolving(clock::now().after(self.target.timeout));
     }
 
+    /// Returns the probe of the connection. `None` without a connection.
+    pub(crate) const fn probe(&mut self) -> Option<&mut Probe> {
+        self.probe.as_mut()
+    }
+
     /// Replaces the TLS configuration for later connections.
     pub(crate) fn set_connector(&mut self, connector: Connector) {
         self.connector = Some(connector);

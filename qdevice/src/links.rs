@@ -27,6 +27,18 @@ impl Links {
         }
     }
 
+    /// Lets each link that has reached another server than the agreed one look for the arbiter at its other addresses.
+    pub(crate) fn avoid_foreign_servers(&mut self, node: &Node) {
+        let view = node.view();
+        for (server, link) in self.0.iter_mut().enumerate() {
+            match link.probe() {
+                Some(probe) if view.is_foreign(server) => probe.search_elsewhere(),
+                Some(probe) => probe.stay(),
+                None => {}
+            }
+        }
+    }
+
     /// Replaces the TLS configuration for later connections.
     pub(crate) fn set_connector(&mut self, connector: &Connector) {
         for link in &mut self.0 {

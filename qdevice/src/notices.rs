@@ -11,12 +11,15 @@ impl<C: Corosync> Hub<'_, C> {
         let (level, facts) = notice.facts();
         let view = self.node.view();
         let host = self.node.hosts().nth(server);
-        match host.filter(|_| view.names_servers() && notice.is_of_server()) {
-            Some(host) => tell_of(level, &facts, &format_args!("{host}: {notice}")),
-            None => tell_of(level, &facts, notice),
+        match host {
+            Some(host) if view.names_servers() && notice.is_of_server() => {
+                tell_of(level, &facts, &format_args!("{host}: {notice}"));
+            }
+            Some(_) | None => tell_of(level, &facts, notice),
         }
         if !view.names_servers() || self.changes_state(notice) {
-            (self.event_publisher).publish(|builder, events| builder.note(notice, events));
+            self.event_publisher
+                .publish(|builder, events| builder.note(notice, events));
         }
     }
 

@@ -20,6 +20,8 @@ pub(crate) struct Probe {
     plan: Plan,
     /// The search, while an echo request is unanswered. Dropping the set cancels it.
     search: JoinSet<Way>,
+    /// The search at the other addresses, while the connected server is not the agreed arbiter.
+    elsewhere: JoinSet<Way>,
 }
 
 /// Way to a server that has replied on a new connection.
@@ -63,6 +65,7 @@ impl Probe {
                 is_replaceable: false,
             },
             search: JoinSet::new(),
+            elsewhere: JoinSet::new(),
         }
     }
 
@@ -86,11 +89,30 @@ impl Probe {
         }
     }
 
-    /// Returns a way on which the server has replied, while the connection has not. Cancel safe.
+    /// Searches at the other addresses although the connection works, until [`stay`](Self::stay) is called.
+    pub(crate) fn search_elsewhere(&mut self) {
+        if self.elsewhere.is_empty() {
+            let plan = Plan {
+                delay: FOREIGN_DELAY,
+                is_replaceable: false,
+                ..self.plan.clone()
+            };
+            self.elsewhere.spawn(plan.search());
+        }
+    }
+
+    pub(crate) fn stay(&mut self) {
+        if !self.elsewhere.is_empty() {
+            self.elsewhere = JoinSet::new();
+        }
+    }
+
+    /// Returns a way on which a server has replied. Cancel safe.
     pub(crate) async fn found(&mut self) -> Way {
-        match self.search.join_next().await {
-            Some(Ok(way)) => way,
-            Some(Err(_)) | None => std::future::pending().await,
+        tokio::select! {
+            Some(Ok(way)) = self.search.join_next() => way,
+            Some(Ok(way)) = self.elsewhere.join_next() => way,
+            else => std::future::pending().await,
         }
     }
 }
@@ -161,6 +183,9 @@ async fn dial(address: SocketAddr) -> TcpStream {
 
 /// Longest time to wait for an echo reply before asking on new connections.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+
+/// Time before the node leaves a server that does not count. If its CA is new, the nodes agree on it within that time.
+const FOREIGN_DELAY: Duration = Duration::from_secs(10);
 
 const DIAL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -32,7 +32,7 @@ pub fn quorum_view(heading: Heading) -> Result<QuorumView, String> {
     Ok(QuorumView {
         heading,
         node: own.node,
-        quorate: own.flags & QUORATE != 0,
+        quorate: own.flags & Info::QUORATE != 0,
         expected_votes: own.expected_votes,
         highest_expected: own.highest_expected,
         total_votes: own.total_votes,
@@ -92,24 +92,22 @@ fn names(flags: u32, of: &[(u32, &str)]) -> Vec<String> {
     set.map(|(_, name)| (*name).to_owned()).collect()
 }
 
-const QUORATE: u32 = 2;
-
 /// Names of votequorum's flags for the cluster. [C: votequorum.h, `VOTEQUORUM_INFO_*`]
 const CLUSTER_FLAGS: [(u32, &str); 7] = [
     (1, "two-node"),
-    (QUORATE, "quorate"),
-    (4, "wait-for-all"),
+    (Info::QUORATE, "quorate"),
+    (Info::WAIT_FOR_ALL, "wait-for-all"),
     (8, "last-man-standing"),
     (16, "auto-tie-breaker"),
     (32, "allow-downscale"),
-    (64, "qdevice"),
+    (Info::DEVICE_REGISTERED, "qdevice"),
 ];
 
 /// Names of votequorum's flags for the quorum device of a node.
 const DEVICE_FLAGS: [(u32, &str); 4] = [
-    (64, "registered"),
-    (128, "alive"),
-    (256, "cast-vote"),
+    (Info::DEVICE_REGISTERED, "registered"),
+    (Info::DEVICE_ALIVE, "alive"),
+    (Info::DEVICE_CASTS_VOTE, "cast-vote"),
     (512, "master-wins"),
 ];
 

@@ -160,7 +160,8 @@ impl Start<'_> {
         // From here on every log line names cluster, node and server. Earlier errors keep the exact texts of
         // the C program.
         let config = node.config();
-        (self.log).set_identity(&config.cluster_name, config.node, &server);
+        self.log
+            .set_identity(&config.cluster_name, config.node, &server);
 
         let mut hub = Hub {
             corosync,

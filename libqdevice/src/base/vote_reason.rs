@@ -57,6 +57,10 @@ words! {
         TooFewServers = "too-few-servers", "half of the servers or fewer back this node";
         /// The node casts no vote, because the nodes outside its partition could be quorate without it.
         AbsentQuorate = "absent-quorate", "the absent nodes could be quorate without the vote";
+        /// An administrator has forced the vote of the node.
+        Forced = "forced", "an administrator has forced it";
+        /// The forced vote has ended, and no arbiter gives the vote.
+        ForceEnded = "force-ended", "the forced vote has ended";
         /// The daemon of the node was asked to stop.
         Shutdown = "shutdown", "the daemon is shutting down";
         /// The daemon of the node stops because of an error.

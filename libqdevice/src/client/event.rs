@@ -29,6 +29,10 @@ pub enum Event {
     AgreementStored(bool),
     /// An administrator wants the arbiters in corosync.conf to count, without the consent of the absent nodes.
     TakeOver,
+    /// An administrator has confirmed that the absent nodes are off, and wants the vote without an arbiter.
+    ///
+    /// Ignored unless [`View::check_force`](super::View::check_force) succeeds.
+    ForceQuorum,
     /// The daemon was asked to exit.
     Shutdown,
     /// The daemon was asked to exit, and another process will replace it at once.
@@ -50,6 +54,8 @@ pub enum Link {
     /// A message could not be queued.
     SendFailed(SendFault),
     /// An echo reply is late, but a server replies at this other address of the name. The next [`Action::Connect`] tries it first.
+    ///
+    /// Also report it while the connected server [is foreign](super::View::is_foreign).
     OtherAddress(String),
     /// An echo reply is late, but the server replies on a new connection to the same address.
     ///
@@ -97,6 +103,8 @@ pub enum Corosync {
     Group(BTreeSet<NodeId>),
     /// A member of the process group has sent an [`Announcement`](crate::wire::Announcement).
     Announced { node: NodeId, text: Vec<u8> },
+    /// The answer to [`Action::ReadDevices`]: the nodes whose device votequorum calls alive.
+    DevicesAlive(BTreeSet<NodeId>),
     /// votequorum did not accept an [`Action::Cast`].
     CastFailed(CastFault),
     /// The connection to votequorum or cmap was lost; the text says which.
@@ -164,6 +172,10 @@ pub enum Action {
         /// `true` casts the vote, `false` withdraws it.
         vote: bool,
     },
+    /// Set the cmap key `quorum.cancel_wait_for_all`, without waiting for the result. The node repeats this until it is quorate.
+    CancelWaitForAll,
+    /// Ask votequorum for the devices of the configured nodes. Reply at once with [`Corosync::DevicesAlive`].
+    ReadDevices,
     /// Run the heuristics commands. Reply with [`Event::Heuristics`].
     RunHeuristics {
         /// Number of the run. A new run cancels an older one.

@@ -1,7 +1,7 @@
 //! Log level and structured fields of the client's notices.
 
 use super::{LinkFault, Next, Notice, Reason};
-use crate::base::{Facts, Heuristics, Level, Repeats, ServerLoss};
+use crate::base::{Facts, Heuristics, Level, Repeats, ServerLoss, Vote, VoteReason};
 
 impl Notice {
     /// Returns the log level, as in the C program, and the structured fields of the log line.
@@ -20,6 +20,23 @@ impl Notice {
                     ..none
                 };
                 (Level::Info, facts)
+            }
+            Self::ForceCast(ring) => {
+                let facts = Facts {
+                    vote: Some(Vote::Ack.word()),
+                    ring: Some(*ring),
+                    reason: Some(VoteReason::Forced.word()),
+                    ..none
+                };
+                (Level::Warning, facts)
+            }
+            Self::ForceEnded { ring, why } => {
+                let facts = Facts {
+                    ring: Some(*ring),
+                    reason: Some(why.word()),
+                    ..none
+                };
+                (Level::Notice, facts)
             }
             Self::VoteForOldRing { vote, ring } => {
                 let facts = Facts {
@@ -55,6 +72,7 @@ impl Notice {
             | Self::BadExecName { .. }
             | Self::BadDebugSwitch(_)
             | Self::NotEncrypted
+            | Self::ForcePending(_)
             | Self::SlowHeartbeatRefused
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
@@ -113,7 +131,7 @@ fn detail(reason: &Reason) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{RingId, Vote};
+    use crate::base::RingId;
 
     #[test]
     fn vote_line_names_its_ring() {
@@ -122,7 +140,7 @@ mod tests {
             from: Vote::Nack,
             to: Vote::Ack,
             ring: Some(ring),
-            reason: crate::base::VoteReason::ServerDecision,
+            reason: VoteReason::ServerDecision,
         };
         let expected = Facts {
             vote: Some("ack"),

@@ -75,9 +75,12 @@ impl LastServers {
     }
 
     /// Returns the contents of the file.
+    #[expect(
+        clippy::missing_panics_doc,
+        reason = "JSON can represent every value of this type"
+    )]
     pub fn to_text(&self) -> String {
-        // A map of texts and numbers can always be written.
-        serde_json::to_string(self).unwrap_or_default() + "\n"
+        serde_json::to_string(self).expect("all keys are texts or numbers") + "\n"
     }
 
     /// Returns [`StartFacts::last_server`](super::StartFacts::last_server) for the connection to `host`.

@@ -79,6 +79,10 @@ impl LeftVote {
     }
 
     /// Returns the text to store.
+    #[expect(
+        clippy::missing_panics_doc,
+        reason = "JSON can represent every value of this type"
+    )]
     pub fn to_text(&self) -> String {
         serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
     }

@@ -31,12 +31,18 @@ impl Membership {
     ///
     /// With `wait_for_all`, a node without quorum needs all expected votes.
     pub(super) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
-        let device = votes.device_votes().max(self.running.device_votes.into());
+        let (with_device, quorum) = self.votes_and_quorum(votes);
         let needed = match (self.running.wait_for_all, self.quorate) {
             (WaitForAll::Yes, Quorate::No) => self.running.expected_votes.into(),
-            (WaitForAll::Yes, Quorate::Yes) | (WaitForAll::No, _) => self.quorum(),
+            (WaitForAll::Yes, Quorate::Yes) | (WaitForAll::No, _) => quorum,
         };
-        votes.votes_of(self.nodes.ids()) + device >= needed
+        with_device >= needed
+    }
+
+    /// Returns the votes of the members together with those of the device, and the votes that a partition needs.
+    pub(super) fn votes_and_quorum(&self, votes: &ConfiguredVotes) -> (u64, u64) {
+        let device = votes.device_votes().max(self.running.device_votes.into());
+        (votes.votes_of(self.nodes.ids()) + device, self.quorum())
     }
 
     /// Returns the votes that a partition needs.

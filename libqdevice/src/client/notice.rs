@@ -1,5 +1,6 @@
 use super::{ConfigFault, LinkFault, Reason};
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
+use crate::report::ForcedEnd;
 
 /// Notice for the operator. `Display` is the log line.
 ///
@@ -85,6 +86,17 @@ pub enum Notice {
         ring: RingId,
         cast: bool,
     },
+    #[error(
+        "An administrator has forced the quorum. Casting the vote in {} ms, when the leases of the absent nodes must have ended",
+        .0.0
+    )]
+    ForcePending(Millis),
+    #[error(
+        "Casting the vote without an arbiter (ring {0}). The absent nodes must stay off until they can reach this one"
+    )]
+    ForceCast(RingId),
+    #[error("The quorum is no longer forced, because {}", .why.clause())]
+    ForceEnded { ring: RingId, why: ForcedEnd },
     #[error("Vote {} is for old ring {ring}. Ignoring", .vote.as_str())]
     VoteForOldRing { vote: Vote, ring: RingId },
     #[error(

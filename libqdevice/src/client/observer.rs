@@ -3,12 +3,13 @@
 use super::arbiters::{Agreeing, Quorum, Servers};
 use super::config::{ClientConfig, StartKeys};
 use super::event::Action;
+use super::forced::{self, Forced};
 use super::heuristics::Runs;
 use super::notice::Notice;
 use super::turn::{Local, Turn};
 use super::voter::Voter;
 use crate::base::{NodeId, RingId, Time, Vote, VoteReason};
-use crate::report::{AgreementReport, Moment, VoteChange};
+use crate::report::{AgreementReport, Moment, NoForce, VoteChange};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Read-only view of a [`Node`](super::Node).
@@ -19,6 +20,7 @@ pub struct View<'a> {
     pub(super) servers: &'a Servers,
     pub(super) agreeing: Option<&'a Agreeing>,
     pub(super) quorum: Quorum,
+    pub(super) forced: &'a Forced,
     pub(super) voter: &'a Voter,
     pub(super) observer: &'a Observer,
 }
@@ -37,6 +39,30 @@ impl View<'_> {
     /// Whether the vote is cast in the current ring.
     pub fn is_cast(&self) -> bool {
         self.voter.cast_at().is_some()
+    }
+
+    /// Whether the vote is cast because an administrator has forced it.
+    pub const fn is_forced(&self) -> bool {
+        self.forced.is_cast()
+    }
+
+    /// Checks whether an administrator may force the vote. An order that holds may be repeated.
+    pub fn check_force(&self) -> Result<(), NoForce> {
+        if self.forced.starts_at().is_none() {
+            forced::check(self.local, self.servers, &self.quorum)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the name of an agreed arbiter has led this link to another server.
+    pub fn is_foreign(&self, server: usize) -> bool {
+        let Some((agreeing, link)) = self.agreeing.zip(self.servers.get(server)) else {
+            return false;
+        };
+        let mut agreed = agreeing.consensus().own().agreement.sets.iter().flatten();
+        link.session().is_some()
+            && agreed.any(|arbiter| arbiter.host == link.host())
+            && !self.quorum.counts(&[server])
     }
 
     /// Whether the vote may be cast if just these servers back it. `backs` gets the index of a server.
@@ -86,21 +112,47 @@ impl Observer {
         quorum: &Quorum,
         turn: &mut Turn<'_>,
     ) {
-        if turn.local.config.has_several_servers {
-            self.record_poll(quorum.tally(|server| servers[server].is_backing()), turn);
-        } else {
-            for (_, action) in turn.actions.iter() {
-                if let Action::Tell(Notice::VoteChanged {
-                    to, ring, reason, ..
-                }) = action
-                {
-                    self.record(turn.now, *to, *ring, *reason);
-                }
+        for (_, action) in turn.actions.iter() {
+            if let Action::Tell(notice) = action {
+                self.record_notice(notice, turn);
             }
+        }
+        if turn.local.config.has_several_servers && !self.is_forced() {
+            self.record_poll(quorum.tally(|server| servers[server].is_backing()), turn);
         }
         if let Some(agreeing) = agreeing {
             self.find_apart(servers, agreeing, turn);
         }
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "no other notice is about the vote of the node"
+    )]
+    fn record_notice(&mut self, notice: &Notice, turn: &Turn<'_>) {
+        // Otherwise the vote of a link is not that of the node.
+        let follows_link = !turn.local.config.has_several_servers && !self.is_forced();
+        match *notice {
+            Notice::VoteChanged {
+                to, ring, reason, ..
+            } if follows_link => {
+                self.record(turn.now, to, ring, reason);
+            }
+            Notice::ForceCast(ring) => {
+                self.append(turn.now, Vote::Ack, Some(ring), VoteReason::Forced);
+            }
+            Notice::ForceEnded { ring, why } if self.is_forced() => {
+                let (vote, reason) = why.next_vote();
+                self.append(turn.now, vote, Some(ring), reason);
+            }
+            _ => {}
+        }
+    }
+
+    fn is_forced(&self) -> bool {
+        self.changes
+            .back()
+            .is_some_and(|last| last.reason == VoteReason::Forced)
     }
 
     fn record_poll(&mut self, (backing, servers): (usize, usize), turn: &mut Turn<'_>) {
@@ -123,14 +175,23 @@ impl Observer {
         }
     }
 
-    /// Stores a change of the vote, and drops the oldest one if there are too many. Returns false if the vote is unchanged.
+    /// Stores a change of the vote. Returns false if the vote is unchanged.
     fn record(&mut self, at: Time, new: Vote, ring: Option<RingId>, reason: VoteReason) -> bool {
-        let last = self.changes.back();
-        let (sequence, old) =
-            last.map_or((1, Vote::AskLater), |last| (last.sequence + 1, last.new));
-        if old == new {
-            return false;
+        let is_new = new != self.vote();
+        if is_new {
+            self.append(at, new, ring, reason);
         }
+        is_new
+    }
+
+    fn vote(&self) -> Vote {
+        self.changes.back().map_or(Vote::AskLater, |last| last.new)
+    }
+
+    /// Stores an entry, and drops the oldest one if there are too many.
+    fn append(&mut self, at: Time, new: Vote, ring: Option<RingId>, reason: VoteReason) {
+        let old = self.vote();
+        let sequence = self.changes.back().map_or(1, |last| last.sequence + 1);
         if self.changes.len() == CAPACITY {
             self.changes.pop_front();
         }
@@ -143,7 +204,6 @@ impl Observer {
             ring,
             reason,
         });
-        true
     }
 
     fn find_apart(&mut self, servers: &Servers, agreeing: &Agreeing, turn: &Turn<'_>) {

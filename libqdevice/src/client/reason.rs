@@ -93,6 +93,10 @@ pub enum Reason {
     #[error("Server didn't reply on this connection, but replies on a new one. Connecting again")]
     Stalled,
     #[error(
+        "This server is not the agreed arbiter, and another one replies at {0}. Connecting to that address"
+    )]
+    ForeignServer(String),
+    #[error(
         "Another server replies at the other address, or it is less protected. Disconnecting from server. \
          Fix: let all addresses of the name lead to one server"
     )]
@@ -174,6 +178,7 @@ impl Reason {
             Self::OtherAddress(_) | Self::Stalled => {
                 (Next::Retry, Level::Warning, ServerLoss::Silent)
             }
+            Self::ForeignServer(_) => (Next::Retry, Level::Warning, ServerLoss::Incompatible),
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),
             Self::Malformed(_) | Self::UnexpectedEcho => {

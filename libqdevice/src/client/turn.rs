@@ -4,7 +4,7 @@ use super::config::ClientConfig;
 use super::event::Action;
 use super::membership::Membership;
 use super::notice::Notice;
-use crate::base::{ConfiguredVotes, Millis, Quorate, Time, Vote};
+use crate::base::{ConfiguredVotes, Millis, Quorate, Time, Vote, vote_times};
 use crate::vote::WaitForAll;
 use crate::wire::Message;
 
@@ -45,11 +45,18 @@ impl Local {
     /// The algorithm `test` needs no proof, because it gives every partition the vote.
     pub(super) fn keeps_vote(&self) -> bool {
         let is_proved = self.agreed.is_some_and(|agreed| agreed.all_wait_for_all);
-        self.algorithm_keeps_vote(if is_proved {
-            WaitForAll::Yes
+        // The proof lags behind a change of votequorum until the end of the call.
+        let wait_for_all = if is_proved {
+            self.membership.running.wait_for_all
         } else {
             WaitForAll::No
-        })
+        };
+        let keeps_vote = self.algorithm_keeps_vote(wait_for_all);
+        debug_assert!(
+            !keeps_vote || self.may_keep_vote(),
+            "step 4: the server hears of every vote that the node may keep"
+        );
+        keeps_vote
     }
 
     /// Whether [`keeps_vote`](Self::keeps_vote) can become true before the next quorum notification.
@@ -79,6 +86,18 @@ impl Local {
         let members = &self.membership.nodes;
         self.membership.ring.is_some()
             && self.votes.are_absent_quorate(|node| members.contains(node))
+    }
+
+    /// Returns how long an absent node may still cast the vote after the last answer of its arbiter.
+    pub(super) fn longest_vote(&self) -> Millis {
+        match self.agreed {
+            Some(agreed) if agreed.with_all_nodes => {
+                vote_times::after_restart(agreed.longest_heartbeat)
+            }
+            // A node that has never announced itself may run the C program.
+            Some(agreed) => vote_times::silent_c(agreed.longest_heartbeat),
+            None => vote_times::silent_c(self.config.heartbeat),
+        }
     }
 
     /// Whether the vote can make this partition quorate.

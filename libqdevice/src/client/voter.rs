@@ -7,6 +7,8 @@
 //! - withdraws it as soon as fewer than a majority of those leases are left, and
 //! - lets no server hear of a withdrawal before votequorum has accepted it.
 //!
+//! Only a vote that an administrator has [forced](super::forced) needs no leases.
+//!
 //! [C: qdevice-net-cast-vote-timer.c]
 
 use super::arbiters::Quorum;
@@ -45,6 +47,8 @@ pub(super) struct Backers<'a> {
     pub(super) quorum: &'a Quorum,
     /// Backing of each server.
     pub(super) servers: &'a [Backing],
+    /// Whether an administrator backs the vote. That needs no lease.
+    pub(super) is_forced: bool,
 }
 
 impl Backers<'_> {
@@ -56,6 +60,9 @@ impl Backers<'_> {
 
     /// Returns the latest time for a poll in favour. `None` if too few servers have sent an ACK.
     fn limit(&self) -> Option<Time> {
+        if self.is_forced {
+            return Some(Backing::UNLIMITED);
+        }
         self.limits().filter(|at| self.allow_poll(*at)).max()
     }
 
@@ -228,7 +235,7 @@ impl Voter {
             Choice::Wait => {}
         }
         debug_assert!(
-            self.cast_at().is_none() || self.is_covered(backers),
+            self.cast_at().is_none() || self.is_covered(backers) || backers.is_forced,
             "step 7: a majority of the grants covers the cast vote"
         );
         self.plan_next_poll(choice, backers, next_echo, turn);
@@ -237,7 +244,8 @@ impl Voter {
 
     /// Applies the first rule that fits.
     fn choose(&self, backers: &Backers<'_>, turn: &Turn<'_>) -> Choice {
-        if backers.allow_poll(turn.now) && !self.is_last_poll_better(backers, turn) {
+        let is_backed = backers.allow_poll(turn.now) && !self.is_last_poll_better(backers, turn);
+        if is_backed || backers.is_forced {
             Choice::Cast
         } else if self.is_covered(backers) {
             // The leases outlast the last poll, but not a new one. The next echo reply renews them.

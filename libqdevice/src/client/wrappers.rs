@@ -140,7 +140,8 @@ impl ServerSet {
             server,
             start: Default::default(),
         };
-        (self.clients).get_or_init(|| self.hosts().enumerate().map(client).collect())
+        self.clients
+            .get_or_init(|| self.hosts().enumerate().map(client).collect())
     }
 
     /// See [`Node::handle_link`].

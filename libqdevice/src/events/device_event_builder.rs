@@ -4,6 +4,7 @@ use crate::base::{
     ServerLoss, Vote, VoteReason,
 };
 use crate::client::Notice;
+use crate::report::{ForcedEnd, ForcedState};
 use std::mem::{replace, take};
 
 /// Converts notices of `corosync-qdevice` and notifications of corosync into events for D-Bus and
@@ -19,6 +20,7 @@ pub struct DeviceEventBuilder {
     vote: &'static str,
     heuristics: &'static str,
     quorum: &'static str,
+    forced: ForcedState,
     /// Whether [`EventKind::ServerUnavailable`] was already reported.
     reported_unavailable: bool,
 }
@@ -34,6 +36,7 @@ impl DeviceEventBuilder {
             vote: NO_VOTE,
             heuristics: Heuristics::Undefined.word(),
             quorum: Quorate::No.word(),
+            forced: ForcedState::Off,
             reported_unavailable: false,
         }
     }
@@ -57,6 +60,21 @@ impl DeviceEventBuilder {
             Notice::Ended(reason) | Notice::EndedAgain(reason) => {
                 self.ended(reason.loss(), reason.to_string(), out);
             }
+            Notice::ForcePending(_) => self.force(ForcedState::Pending, None, out),
+            Notice::ForceCast(ring) => {
+                self.force(ForcedState::Cast, None, out);
+                self.vote(Vote::Ack, *ring, VoteReason::Forced, out);
+            }
+            Notice::ForceEnded { ring, why } => {
+                let was_cast = self.forced == ForcedState::Cast;
+                self.force(ForcedState::Off, Some(*why), out);
+                if was_cast {
+                    let (vote, reason) = why.next_vote();
+                    self.vote(vote, *ring, reason, out);
+                }
+            }
+            // The node casts a forced vote whatever its server says.
+            Notice::VoteChanged { .. } if self.forced == ForcedState::Cast => {}
             Notice::VoteChanged {
                 to, ring, reason, ..
             } => {
@@ -127,6 +145,12 @@ impl DeviceEventBuilder {
         let winners = Vec::new();
         let kind = EventKind::VoteChanged { ring, winners };
         self.change(old, self.vote, kind, Some(reason.word()), out);
+    }
+
+    fn force(&mut self, new: ForcedState, end: Option<ForcedEnd>, out: &mut Vec<Event>) {
+        let old = replace(&mut self.forced, new);
+        let reason = end.map(ForcedEnd::word);
+        self.change(old.word(), new.word(), EventKind::ForceChanged, reason, out);
     }
 
     /// Reports a change, unless both words are the same.

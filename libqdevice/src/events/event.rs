@@ -94,6 +94,8 @@ pub enum EventKind {
     ServerUnavailable,
     /// The quorum state of this node's partition changed, as reported by votequorum.
     QuorumChanged,
+    /// An administrator has forced the vote of this node, the node has begun to cast it, or that has ended.
+    ForceChanged,
     /// A certificate has expired or expires soon. Reported when the certificate is loaded, and then daily.
     CertificateExpiring {
         subject: String,

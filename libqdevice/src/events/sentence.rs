@@ -83,6 +83,10 @@ impl fmt::Display for Event {
             EventKind::ServerDisconnected => write!(f, "Disconnected from the server: {text}"),
             EventKind::ServerUnavailable => write!(f, "The server is unavailable: {text}"),
             EventKind::QuorumChanged => write!(f, "The partition of {node} is {new}"),
+            EventKind::ForceChanged => match self.reason {
+                Some(reason) => write!(f, "The vote of {node} is no longer forced ({reason})"),
+                None => write!(f, "An administrator has forced the vote of {node} ({new})"),
+            },
             EventKind::CertificateExpiring { .. } => f.write_str(text),
             EventKind::CertificatesReloaded { directory } => {
                 write!(f, "Certificates reloaded from {directory}")

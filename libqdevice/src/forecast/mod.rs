@@ -3,8 +3,8 @@
 //! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow from the timeouts of
 //! corosync and from [`vote_times`](crate::base::vote_times).
 //!
-//! A node knows only its own side. The forecast assumes that the other members have the same settings and the same
-//! connections to the servers. It does not assume that they have the same heuristics results.
+//! A node knows only its own side. The forecast assumes that the other members have the same settings. It takes from
+//! votequorum whether they reach the servers. It does not assume that their heuristics have the same results or run times.
 
 mod state;
 #[cfg(test)]
@@ -17,8 +17,17 @@ use crate::report::{
     SingleFailure, judge,
 };
 use state::{Cluster, State};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use times::Times;
+
+/// Facts about the machines that neither the daemon nor votequorum knows.
+#[derive(Debug, Clone, Default)]
+pub struct Site {
+    /// Servers that run on a node of the cluster, by their host names.
+    pub servers_on_nodes: BTreeMap<String, NodeId>,
+    /// Whether Proxmox VE manages guests with HA.
+    pub has_proxmox_ha: bool,
+}
 
 /// Predicts the effect of every single failure.
 ///
@@ -27,15 +36,27 @@ pub fn forecast(
     status: &DeviceReport,
     quorum: &QuorumView,
     heuristics: &HeuristicsRun,
+    site: &Site,
     heading: Heading,
 ) -> Forecast {
     let servers = status.all_servers();
-    let counting = servers.iter().filter(|server| server.counts);
-    let cluster = Cluster::new(status, quorum, counting.clone().count());
+    let counting: Vec<_> = servers.iter().filter(|server| server.counts).collect();
+    let reachable: Vec<&String> = counting
+        .iter()
+        .filter(|server| server.is_connected() && !server.link.is_too_slow())
+        .map(|server| &server.host)
+        .collect();
+    let hosting = counting
+        .iter()
+        .filter_map(|server| site.servers_on_nodes.get(&server.host).copied());
+    let cluster = Cluster::new(status, quorum, counting.len(), hosting.collect());
     let times = Times::new(status, quorum, heuristics);
-    let reachable = counting.filter(|server| server.is_connected());
-    let reachable: Vec<&String> = reachable.map(|server| &server.host).collect();
-    let reached = reachable.len();
+    let reached = if only_others_have_vote(status, quorum) {
+        // They reach at least a majority.
+        reachable.len().max(counting.len() / 2 + 1)
+    } else {
+        reachable.len()
+    };
     let now = State::now(status, quorum, reached, |_| status.heuristics.latest);
     // The other nodes do not report their results to this one, and every split runs the heuristics again.
     let depends_on_heuristics = |failure: &SingleFailure| {
@@ -90,9 +111,18 @@ pub fn forecast(
                 ..predict(&cluster, &times, &now, failure)
             })
             .collect(),
+        has_proxmox_ha: site.has_proxmox_ha,
         sentences: Vec::new(),
         findings: Vec::new(),
     }
+}
+
+/// Whether another member has the vote of a server, although this node has none.
+fn only_others_have_vote(status: &DeviceReport, quorum: &QuorumView) -> bool {
+    // A vote that needs no server says nothing about the servers.
+    status.keeps_vote != Some(true)
+        && !quorum.has_vote(status.node)
+        && status.membership.iter().any(|node| quorum.has_vote(*node))
 }
 
 fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure) -> Prediction {
@@ -105,6 +135,11 @@ fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure
     let has_arbiter = cluster.has_arbiter(now);
     let reported = times.membership(has_arbiter);
     let (resume, end) = match &failure {
+        // The others cannot tell that from an outage of the network, so they wait until their leases end.
+        SingleFailure::Node { .. } if has_arbiter && !cluster.has_arbiter(&next) => {
+            let end = times.lease.max(times.ring);
+            ([end; 3], end)
+        }
         SingleFailure::Node { node } => {
             let is_heard = has_arbiter && now.has_device(*node);
             let silent = if is_heard {
@@ -127,7 +162,11 @@ fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure
         }
         SingleFailure::Split { .. } => ([reported; 3], times.ring),
     };
-    let [shortest, resume, longest] = resume;
+    let [shortest, resume, mut longest] = resume;
+    let is_new_ring = !matches!(failure, SingleFailure::Server { .. });
+    if is_new_ring && cluster.has_arbiter(&next) {
+        longest = longest.max(times.slowest_report(next.nodes()));
+    }
     let varies = shortest < longest && !quorate.is_empty();
     Prediction {
         failure,

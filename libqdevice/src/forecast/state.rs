@@ -17,6 +17,8 @@ pub(super) struct Cluster {
     configured: Option<ConfiguredVotes>,
     /// Number of configured servers.
     servers: usize,
+    /// The nodes on which servers run, once for each server.
+    hosting: Vec<NodeId>,
     /// Whether a quorate partition keeps the vote without a server, until its members change.
     keeps_vote: bool,
 }
@@ -48,7 +50,13 @@ impl State {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
         let apart = status.long_apart();
         let voters = members.iter().filter(|node| quorum.has_vote(**node));
-        let (elsewhere, devices) = voters.partition(|node| apart.contains(node));
+        let (elsewhere, mut devices): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
+            voters.partition(|node| apart.contains(node));
+        // A node that has just lost its servers still has the vote, but would get none in a new ring.
+        devices.retain(|node| status.apart.iter().all(|one| one.node != *node));
+        if !status.reaches_arbiters() {
+            devices.remove(&status.node);
+        }
         let server = &status.server;
         let arbiter = Arbiter::new(server.algorithm, server.tie_breaker, VoteState::default());
         let configured: NodeList = status.configured.iter().map(|node| node.id).collect();
@@ -110,7 +118,12 @@ impl State {
 }
 
 impl Cluster {
-    pub(super) fn new(status: &DeviceReport, quorum: &QuorumView, servers: usize) -> Self {
+    pub(super) fn new(
+        status: &DeviceReport,
+        quorum: &QuorumView,
+        servers: usize,
+        hosting: Vec<NodeId>,
+    ) -> Self {
         let is_waiting = quorum.flags.iter().any(|flag| flag == "wait-for-all");
         let votes: BTreeMap<NodeId, u32> = quorum
             .nodes
@@ -132,6 +145,7 @@ impl Cluster {
             device_votes: quorum.device_votes,
             quorum: quorum.quorum,
             servers,
+            hosting,
             keeps_vote: status.server.algorithm == Algorithm::Lms
                 && status.keeps_vote.unwrap_or(is_waiting),
         }
@@ -151,6 +165,8 @@ impl Cluster {
                     part.remove(node);
                 }
                 parts.retain(|part| !part.is_empty());
+                let hosted = self.hosting.iter().filter(|host| *host == node).count();
+                next.servers = state.servers.saturating_sub(hosted);
                 next.set_parts(parts);
             }
             SingleFailure::Server { .. } => {

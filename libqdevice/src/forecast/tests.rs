@@ -7,6 +7,7 @@ struct Sample {
     status: Value,
     quorum: Value,
     heuristics: Value,
+    site: Site,
 }
 
 impl Sample {
@@ -45,6 +46,7 @@ impl Sample {
             status,
             quorum,
             heuristics,
+            site: Site::default(),
         }
     }
 
@@ -64,6 +66,7 @@ impl Sample {
             &serde_json::from_value(self.status.clone()).unwrap(),
             &serde_json::from_value(self.quorum.clone()).unwrap(),
             &serde_json::from_value(self.heuristics.clone()).unwrap(),
+            &self.site,
             Heading::of("qdevice-forecast", Moment(1)),
         )
     }
@@ -263,4 +266,36 @@ fn at_most_one_part_goes_on() {
             }
         }
     }
+}
+
+#[test]
+fn arbiter_fails_with_its_node() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    sample.site.servers_on_nodes.insert("a".into(), NodeId(1));
+    assert_eq!(sample.lines()[0], "node 1: go on [] -, stop [2] 2250 !");
+    assert_eq!(sample.lines()[1], "node 2: go on [1] 2500, stop [] - !");
+}
+
+#[test]
+fn heuristics_of_other_node_may_be_slow() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    sample.status["heuristics"]["mode"] = json!("sync");
+    assert_eq!(sample.ranges(), [Some([2_500, 17_200]), None]);
+}
+
+#[test]
+fn only_node_with_arbiter_goes_on() {
+    let mut peer_has_lost_it = Sample::new(2, "ffsplit", &["a"]);
+    peer_has_lost_it.status["apart"] = json!([{"node": 2, "since_ms": 1}]);
+    let lines = peer_has_lost_it.lines();
+    assert!(lines[0].starts_with("node 1: go on [] "), "{lines:?}");
+    assert!(lines[1].starts_with("node 2: go on [1] "), "{lines:?}");
+
+    let mut lost = Sample::new(2, "ffsplit", &["a"]);
+    lost.status["link"]["state"] = json!("connecting");
+    lost.quorum["nodes"][0]["device"] = json!(["registered", "alive"]);
+    let lines = lost.lines();
+    assert!(lines[0].starts_with("node 1: go on [2] "), "{lines:?}");
+    assert!(lines[1].starts_with("node 2: go on [] "), "{lines:?}");
+    assert!(lines[2].starts_with("[1] | [2]: go on [2] "), "{lines:?}");
 }

@@ -11,6 +11,10 @@ pub(super) struct Times {
     pub(super) lease: u64,
     /// Run time of the heuristics.
     heuristics: u64,
+    /// Time limit of the heuristics. 0 if they are off.
+    heuristics_limit: u64,
+    /// This node, the only one whose heuristics are known.
+    node: NodeId,
     /// Until the servers give up a silent node that runs this program.
     silent: u64,
     /// Earliest and latest time at which they give up a silent node that runs the C program.
@@ -55,9 +59,18 @@ impl Times {
                 HeuristicsMode::Off => 0,
                 HeuristicsMode::Sync | HeuristicsMode::On => run_time(status, heuristics),
             },
+            heuristics_limit: match status.heuristics.mode {
+                HeuristicsMode::Off => 0,
+                HeuristicsMode::Sync | HeuristicsMode::On => status.heuristics.sync_timeout_ms,
+            },
+            node: status.node,
             silent: early(vote_times::silent(heartbeat), echo),
             silent_c: [silent_c.0.saturating_sub(usual.0), silent_c.0].map(u64::from),
-            unknown_programs: others.copied().filter(|_| is_c_server).collect(),
+            unknown_programs: if is_c_server {
+                others.copied().collect()
+            } else {
+                BTreeSet::new()
+            },
             other_programs: status.other_programs.iter().copied().collect(),
             retry: match (status.link.has_lease, status.server.algorithm) {
                 (Some(false), Algorithm::Lms) => u64::from(usual.0) / 4,
@@ -70,6 +83,15 @@ impl Times {
     pub(super) const fn membership(&self, has_arbiter: bool) -> u64 {
         // Without a server, heuristics cannot change the vote, so corosync does not wait for them.
         self.ring + if has_arbiter { self.heuristics } else { 0 }
+    }
+
+    /// Returns the longest time until these nodes have reported a new membership. The heuristics of another node may be slow.
+    pub(super) fn slowest_report(&self, mut nodes: impl Iterator<Item = NodeId>) -> u64 {
+        if nodes.any(|node| node != self.node) {
+            self.ring + self.heuristics_limit
+        } else {
+            0
+        }
     }
 
     /// Returns the time until a partition gets the vote that has reported its membership at `reported`. The nodes disagree on

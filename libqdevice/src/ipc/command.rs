@@ -12,6 +12,10 @@ pub enum Command {
     Heuristics,
     /// Arbitrates a cluster whose earlier server no longer runs. The C program does not have this request.
     TakeOver,
+    /// Casts the vote without an arbiter. The C program does not have this request.
+    ForceQuorum,
+    /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
+    CheckForceQuorum,
     Shutdown,
 }
 
@@ -30,6 +34,8 @@ pub fn command_line(
         Command::Security => b"security ".into(),
         Command::Heuristics => b"heuristics ".into(),
         Command::TakeOver => b"take-over ".into(),
+        Command::ForceQuorum => b"force-quorum ".into(),
+        Command::CheckForceQuorum => b"check-force-quorum ".into(),
         Command::Shutdown => b"shutdown ".into(),
     };
     if verbosity.is_verbose() {

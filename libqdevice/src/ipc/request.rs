@@ -75,6 +75,10 @@ pub enum QdeviceRequest {
     Heuristics,
     /// Counts the arbiters in corosync.conf without the absent nodes. The C program does not have this request.
     TakeOver,
+    /// Casts the vote without an arbiter. The C program does not have this request.
+    ForceQuorum,
+    /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
+    CheckForceQuorum,
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QdeviceJson),
     /// Stops the daemon after the reply.
@@ -96,6 +100,10 @@ impl QdeviceRequest {
             Ok(Self::Heuristics)
         } else if command.eq_ignore_ascii_case(b"take-over") {
             Ok(Self::TakeOver)
+        } else if command.eq_ignore_ascii_case(b"force-quorum") {
+            Ok(Self::ForceQuorum)
+        } else if command.eq_ignore_ascii_case(b"check-force-quorum") {
+            Ok(Self::CheckForceQuorum)
         } else if command.eq_ignore_ascii_case(b"json") {
             QdeviceJson::parse(&mut words).map(Self::Json)
         } else {

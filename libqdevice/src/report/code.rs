@@ -81,6 +81,8 @@ words! {
         ArbiterMissing = "arbiter-missing";
         /// The replies of an arbiter come too late for the node to cast its vote.
         SlowLink = "slow-link";
+        /// An administrator has forced the vote, so no arbiter prevents split brain.
+        Forced = "forced";
         /// The arbiter rejects a node, because the other nodes use another algorithm or tie-breaker.
         SettingsDiffer = "settings-differ";
         /// The nodes of one cluster have different cluster names.

@@ -1,4 +1,4 @@
-use super::{Certificate, ConfiguredNode, Heading, Health, Moment};
+use super::{Certificate, ConfiguredNode, ForcedReport, Heading, Health, Moment};
 use crate::base::words::words;
 use crate::base::{
     AboutNode, Algorithm, Heuristics, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker,
@@ -42,6 +42,9 @@ pub struct DeviceReport {
     /// Whether the node keeps its vote without a server, until its ring changes. Older daemons do not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeps_vote: Option<bool>,
+    /// The order of an administrator to cast the vote without an arbiter. `null` if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forced: Option<ForcedReport>,
     /// Keys of corosync.conf whose values this node's corosync applies only at its next start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaits_corosync_restart: Vec<String>,
@@ -161,6 +164,14 @@ impl DeviceReport {
         apart.map(|one| one.node).collect()
     }
 
+    /// Whether this node is connected to enough of the servers that count.
+    pub fn reaches_arbiters(&self) -> bool {
+        match &self.reaching {
+            Some(reaching) => reaching.contains(&self.node),
+            None => self.link.state == ConnectionState::Connected,
+        }
+    }
+
     /// Returns the servers of the node, also if there is only one.
     pub fn all_servers(&self) -> Vec<BackingServer> {
         if !self.servers.is_empty() {
@@ -253,6 +264,9 @@ pub struct LinkReport {
     /// Whether the server gives leases. The C server does not. `null` while disconnected.
     #[serde(default)]
     pub has_lease: Option<bool>,
+    /// Whether this node had its last vote from another server, and the nodes have no agreement. This server then waits for all nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_server: bool,
     /// Successful connections since the daemon started.
     pub connects: u64,
     /// Last failed attempt or lost connection.

@@ -23,6 +23,9 @@ pub struct Forecast {
     pub unreachable: Vec<String>,
     /// Single failures and their effects.
     pub predictions: Vec<Prediction>,
+    /// Whether Proxmox VE manages guests with HA. A node with such guests then resets itself after a minute without quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_proxmox_ha: bool,
     /// The forecast in English sentences, which may change.
     pub sentences: Vec<String>,
     /// Settings that make failures worse.
@@ -37,7 +40,7 @@ pub struct Prediction {
     pub go_on: Vec<NodeId>,
     /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them, `null` if there are none.
     pub resume_ms: Option<u64>,
-    /// Shortest and longest value of `resume_ms`, if a C program makes it vary by seconds.
+    /// Shortest and longest value of `resume_ms`, if a C program or the heuristics of another node can make it vary by seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume_range_ms: Option<[u64; 2]>,
     /// Whether the heuristics decide which nodes go on. `go_on` and `stop` then assume equal results on all nodes.

@@ -34,6 +34,8 @@ words! {
     pub enum HealthState {
         /// All nodes are in this partition, and this node has the vote.
         Healthy = "healthy";
+        /// An administrator has forced the vote of this node.
+        Forced = "forced";
         /// A node cannot store which arbiters count.
         CannotStore = "cannot-store";
         /// The nodes have different cluster names. Only those with the name of the lowest node cast a vote.

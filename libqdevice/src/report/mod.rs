@@ -8,6 +8,7 @@ pub mod checks;
 mod code;
 mod decision;
 mod device;
+mod forced;
 mod forecast;
 mod heading;
 mod health;
@@ -24,6 +25,7 @@ pub use device::{
     HeuristicsRun, LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, StorageReport,
     VoteChange, VoterReport,
 };
+pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
 pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Health, HealthState, NoTakeOver};

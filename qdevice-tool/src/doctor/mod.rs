@@ -29,6 +29,7 @@ mod quorum;
 mod reach;
 pub(crate) mod redundancy;
 mod running;
+mod site;
 mod situation;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ mod timing;
 
 pub(crate) use conf::cmap_of;
 pub(crate) use places::{CONF, Places};
+pub(crate) use site::site;
 pub(crate) use situation::{DAEMON, Situation};
 
 use conf::Edit;

@@ -62,10 +62,10 @@ fn at_once<T: Sync, R: Send>(items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R
 }
 
 /// Results of the look-ups. Names without a reply in time are missing.
-type Addresses = BTreeMap<String, io::Result<Vec<IpAddr>>>;
+pub(super) type Addresses = BTreeMap<String, io::Result<Vec<IpAddr>>>;
 
 /// Resolves all names at the same time.
-fn resolve(names: BTreeSet<String>) -> Addresses {
+pub(super) fn resolve(names: BTreeSet<String>) -> Addresses {
     let (sender, replies) = mpsc::channel();
     let mut missing = names.len();
     for name in names {

@@ -6,7 +6,7 @@ use super::{corosync, quorum};
 use libqdevice::base::{NodeId, NodeNames, NodeState};
 use libqdevice::client;
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::forecast::forecast;
+use libqdevice::forecast::{Site, forecast};
 use libqdevice::io::corosync_conf;
 use libqdevice::io::os_error::Plain;
 use libqdevice::ipc::QdeviceJson;
@@ -197,7 +197,10 @@ impl<'a> Situation<'a> {
             return fatal_without_device(view);
         }
         let (report, heuristics) = (self.report.as_ref().ok()?, self.heuristics.as_ref()?);
-        let predictions = forecast(report, view, heuristics, view.heading.clone()).predictions;
+        // An arbiter on a node has a finding of its own, and the status must not wait for a name server.
+        let site = Site::default();
+        let predictions =
+            forecast(report, view, heuristics, &site, view.heading.clone()).predictions;
         let fatal = predictions.into_iter().filter(|one| one.go_on.is_empty());
         Some(fatal.map(|one| one.failure).collect())
     }

@@ -45,6 +45,12 @@ pub trait Corosync {
     /// Returns the votes of these nodes and of their devices.
     fn vote_facts(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = VoteFacts>;
 
+    /// Returns those of the nodes whose device votequorum calls alive. Leaves out nodes about which it does not answer.
+    fn alive_devices(
+        &mut self,
+        nodes: Vec<NodeId>,
+    ) -> impl Future<Output = Result<BTreeSet<NodeId>, CsError>>;
+
     /// Casts or withholds the vote, which also shows that the device is alive.
     ///
     /// votequorum has the vote when this returns.
@@ -58,6 +64,9 @@ pub trait Corosync {
     ///
     /// Returns success if there is none, or if [`cast`](Self::cast) was called since.
     fn settle(&mut self) -> impl Future<Output = Result<(), CsError>>;
+
+    /// Lets votequorum stop waiting for all nodes. Does not wait for corosync, and only logs a failure.
+    fn cancel_wait_for_all(&mut self);
 
     /// Attaches a line about the vote to the device, if corosync can show it. An empty line removes it.
     ///

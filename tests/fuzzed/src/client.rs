@@ -187,6 +187,7 @@ impl Session {
             7 if input.ratio(1, 16)? => Event::Corosync(Corosync::Closed("cmap".into())),
             8 if std::mem::take(&mut self.is_storing) => Event::AgreementStored(input.ratio(7, 8)?),
             18 if input.ratio(1, 8)? => Event::TakeOver,
+            18 if input.ratio(1, 8)? => Event::ForceQuorum,
             19 => Event::Corosync(group_event(input)?),
             _ => return self.step_connection(input.choose_index(self.servers.len())?, input),
         };
@@ -366,7 +367,7 @@ impl Session {
         if let Some((ring, true)) = cast {
             let has_ack = |server: usize| self.servers[server].watch.has_ack(ring);
             assert!(
-                self.node.view().suffice(has_ack),
+                self.node.view().suffice(has_ack) || self.node.view().is_forced(),
                 "vote for {ring} without ACKs"
             );
         }

@@ -71,6 +71,10 @@ impl State {
                 self.nodes[node].is_stopped = true;
                 Ok(())
             }
+            Step::Force(node) => {
+                self.remaining_faults.forces -= 1;
+                self.handle_client_event(node, ClientEvent::ForceQuorum)
+            }
             Step::Restart(server) => {
                 self.restart(size, server);
                 Ok(())
@@ -196,7 +200,8 @@ impl State {
                 }
                 Action::Disconnect => self.close_link(node, server),
                 Action::Cast { ring, vote } => {
-                    if vote {
+                    let client = self.nodes[node].client.as_ref();
+                    if vote && !client.is_some_and(|client| client.view().is_forced()) {
                         let paths = self.nodes[node].paths.iter();
                         majority_decided(paths.map(|path| &path.watch), ring)?;
                     }
@@ -208,6 +213,10 @@ impl State {
                             self.handle_client_event(node, ClientEvent::Corosync(fault))?;
                         }
                     }
+                }
+                Action::CancelWaitForAll => {
+                    self.nodes[node].votequorum.cancel_wait_for_all();
+                    self.pass_token(node)?;
                 }
                 Action::Exit { .. } => {
                     self.nodes[node].client = None;
@@ -229,6 +238,7 @@ impl State {
                 | Action::Limit { .. }
                 | Action::RunHeuristics { .. }
                 | Action::ForgetServers
+                | Action::ReadDevices
                 | Action::Ready
                 | Action::Tell(_) => {}
             }

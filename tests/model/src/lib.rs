@@ -76,6 +76,16 @@ pub fn worlds(algorithm: Algorithm) -> Vec<Small> {
             &TWO[..2],
             Faults { stops: 1, ..none },
         ))),
+        long(world(
+            "2 nodes split, the server is lost, the quorum is forced",
+            &TWO[..2],
+            Faults {
+                resets: 1,
+                cuts: 2,
+                forces: 1,
+                ..none
+            },
+        )),
     ];
     if algorithm != Algorithm::TwoNodeLms {
         worlds.push(long(world("3 nodes split", THREE, none)));

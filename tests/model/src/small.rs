@@ -3,6 +3,7 @@
 use crate::checker::System;
 use crate::world::{Item, Node, Path, START, Size, State, Step};
 use libqdevice::base::Algorithm;
+use libqdevice::client;
 use libqdevice::wire::{Message, NodeListKind};
 use sim::invariants::{ActiveNode, Checked, StablePartition, one_partition, vote_is_settled};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,13 @@ impl System for Size {
                 || node_state.client.is_none()
                 || node_state.paths.iter().any(|path| path.is_cut)
         };
+        for node_state in &state.nodes {
+            let client = node_state.client.as_ref();
+            let is_forced = client.is_some_and(|client| client.view().is_forced());
+            if is_forced && !node_state.votequorum.is_quorate() {
+                return Err("a forced vote gives no quorum".to_owned());
+            }
+        }
         if state.nodes.iter().any(has_fault) {
             return Ok(());
         }
@@ -154,6 +162,14 @@ fn fault_steps(state: &State, node: usize, steps: &mut Vec<Step>) {
         if remaining_faults.cuts > 0 && !path.is_cut && server == 0 {
             steps.push(Step::Cut(node, server));
         }
+    }
+    let mut paths = state.nodes.iter().flat_map(|one| &one.paths);
+    let accepts_force = |client: &client::Node| client.view().check_force().is_ok();
+    if remaining_faults.forces > 0
+        && paths.all(|path| path.is_cut)
+        && node_state.client.as_ref().is_some_and(accepts_force)
+    {
+        steps.push(Step::Force(node));
     }
     if remaining_faults.kills > 0 && runs {
         steps.push(Step::Kill(node));

@@ -46,6 +46,8 @@ pub struct Faults {
     pub stops: u8,
     /// Restarts of the server.
     pub restarts: u8,
+    /// Number of times that an administrator runs `force-quorum` while no node can reach a server. The other nodes still run.
+    pub forces: u8,
 }
 
 /// A step of a cluster. Nodes and servers are numbered from 0. The second number of a step is the server.
@@ -71,6 +73,8 @@ pub enum Step {
     Stop(usize),
     /// A server is killed and restarts.
     Restart(usize),
+    /// An administrator forces the vote of a node.
+    Force(usize),
 }
 
 /// State of a cluster. It determines all later steps.

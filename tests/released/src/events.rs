@@ -6,6 +6,7 @@ use libqdevice::base::{
     RejectReason, RingId, ServerLoss, TieBreaker, Vote, VoteReason,
 };
 use libqdevice::events::{Event, EventKind, NO_VOTE, Record, Source};
+use libqdevice::report::{ForcedEnd, ForcedState};
 use serde_json::Value;
 
 /// Returns the events. Each word of a field is in one of them.
@@ -127,6 +128,10 @@ fn events(turn: usize) -> Vec<Event> {
         because(loss, explained(EventKind::ServerDisconnected.into())),
         because(loss, explained(EventKind::ServerUnavailable.into())),
         changed(quorum, EventKind::QuorumChanged),
+        because(
+            word(ForcedEnd::TABLE, turn),
+            changed(word(ForcedState::TABLE, turn), EventKind::ForceChanged),
+        ),
         explained(
             EventKind::CertificateExpiring {
                 subject: text(),
@@ -163,7 +168,8 @@ mod tests {
     #[test]
     fn signals_have_released_arguments() {
         let released = include_str!("../names/018da59.txt");
-        for event in events(0) {
+        let is_released = |event: &Event| event.kind != EventKind::ForceChanged;
+        for event in events(0).into_iter().filter(is_released) {
             let record = Record::new(Source::Qnetd, 1, 1, event);
             if let Some((member, arguments)) = signal(&record) {
                 let line = format!(" signal {member}{}\n", arguments.signature());

@@ -3,7 +3,26 @@
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate};
 use libqdevice::client::{CastFault, Corosync, NodeVotes, RunningVotes, StartFacts, VoteFacts};
 use libqdevice::vote::WaitForAll;
+use std::collections::BTreeSet;
 use votequorum::{Info, Notification, Refusal, Votequorum};
+
+/// Returns the answer to `Action::ReadDevices`.
+#[must_use]
+pub fn alive_devices(votequorum: &Votequorum) -> BTreeSet<NodeId> {
+    const DEVICE_ALIVE: u32 = 128;
+    let is_alive = |id: &u32| {
+        votequorum
+            .info(*id)
+            .is_some_and(|info| info.flags & DEVICE_ALIVE != 0)
+    };
+    votequorum
+        .members()
+        .iter()
+        .copied()
+        .filter(is_alive)
+        .map(NodeId)
+        .collect()
+}
 
 /// Flag of a votequorum that runs with `wait_for_all`. [C: votequorum.h]
 const WAIT_FOR_ALL: u32 = 4;

@@ -15,7 +15,8 @@ pub(crate) const SETTLING_TIME: u64 = 30_000;
 impl Plan {
     /// Returns the plan of a seed in which administrators change lists and stored state, between the usual faults.
     ///
-    /// Then all nodes are together, and finally they split. In a third of the plans, their lists still differ by then.
+    /// Then all nodes are together, and finally they split. In a third of the plans, their lists still differ by then. In
+    /// some others, the C program then replaces ours on some nodes, and perhaps on the server.
     #[must_use]
     pub fn with_stored_state(seed: u64) -> Self {
         let mut plan = Self::of_seed(seed);
@@ -54,6 +55,17 @@ impl Plan {
             for node in 0..nodes {
                 let list = list.clone();
                 add(together_at, 1, FaultKind::List { node, list });
+            }
+            // The C program knows only one server.
+            if list.len() == 1 && seed % 4 == 3 {
+                add(
+                    together_at + 1,
+                    1,
+                    FaultKind::SwapNodes(1 + rng.index(nodes - 1)),
+                );
+                if rng.chance(50) {
+                    add(together_at + 1, 1, FaultKind::SwapServer(list[0]));
+                }
             }
         }
         let split_at = together_at + SETTLING_TIME + TIMEOUT;
@@ -143,6 +155,14 @@ impl World {
         self.start_server(server);
     }
 
+    /// Replaces our qdevice by the C one on the first nodes.
+    pub(crate) fn swap_nodes(&mut self, count: usize) {
+        for node in 0..count {
+            self.deliver_to_device(node, DeviceInput::Shutdown);
+        }
+        self.plan.c_nodes = count;
+    }
+
     /// Checks [`Rule::StoredState`].
     pub(crate) fn check_together(&self) -> Checked {
         let mut nodes = self.nodes.iter();
@@ -152,7 +172,7 @@ impl World {
         let counts_list = |node: &&Node| {
             let client = node.device.ours();
             let is_listed = |server: usize| server < node.list.len();
-            client.is_some_and(|client| client.view().suffice(is_listed))
+            client.is_none_or(|client| client.view().suffice(is_listed))
         };
         match nodes.find(|node| !node.casts() || !counts_list(node)) {
             Some(node) => {

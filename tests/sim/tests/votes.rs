@@ -318,3 +318,69 @@ fn partition_gets_vote_by_rules_of_manual() {
         }
     }
 }
+
+/// Returns a plan with default settings and these faults, which are over after 200 s.
+fn plan_with(seed: u64, algorithm: Algorithm, nodes: usize, faults: &[Timed]) -> Plan {
+    let fault = |(at, duration, kind): &Timed| Fault {
+        at: at * 1_000,
+        duration: duration * 1_000,
+        kind: kind.clone(),
+    };
+    Plan {
+        faults: faults.iter().map(fault).collect(),
+        faults_end: 200_000,
+        ..Plan::quiet(seed, algorithm, nodes)
+    }
+}
+
+/// Node 2 is not off, and has the vote until the arbiter dies. No rule allows two quorate partitions here.
+#[test]
+fn forced_vote_waits_for_lease_and_ends_with_ring() {
+    let (node, up, down) = (0, true, true);
+    for seed in 0..20 {
+        let algorithm = if seed % 2 == 0 { FfSplit } else { Lms };
+        let mut faults = vec![
+            (10, 100, Partition(vec![0, 1])),
+            (15, 45, FaultKind::Cut { node, up, down }),
+            (60, 90, FaultKind::CrashServer),
+            (60, 1, FaultKind::ForceQuorumOn(0)),
+        ];
+        if seed % 3 == 0 {
+            // Its lease is longer.
+            let (node, millis) = (1, 1_000);
+            faults.insert(2, (20, 100, FaultKind::Congested { node, millis }));
+        }
+        let log = run(&plan_with(seed, algorithm, 2, &faults));
+        for (at, voters) in [(59, &[2][..]), (77, &[1]), (109, &[1]), (125, &[])] {
+            let found = Vec::from_iter(voters_at(&log, at * 1_000));
+            assert_eq!(found, voters, "seed {seed}, after {at} s");
+        }
+    }
+}
+
+/// Node 3 is off while the device is set up with a new arbiter. Only node 3 has stored the old agreement.
+#[test]
+fn returning_node_does_not_stop_last_node() {
+    let faults = [
+        (0, 50, FaultKind::FullDisk(0)),
+        (0, 50, FaultKind::FullDisk(1)),
+        (20, 120, FaultKind::Crash(2)),
+        (
+            40,
+            LONG,
+            FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer)),
+        ),
+        (41, 1, FaultKind::SetUpAgain(vec![1])),
+        (90, 1, FaultKind::Uninstall(1)),
+    ];
+    for seed in 0..5 {
+        let log = run(&Plan {
+            spare_servers: 1,
+            ..plan_with(seed, Lms, 3, &faults)
+        });
+        for at in (1_300..1_900).map(|tenths| tenths * 100) {
+            assert!(voters_at(&log, at).contains(&1), "seed {seed}, {at} ms");
+        }
+        assert!(voters_at(&log, 190_000).contains(&3), "seed {seed}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Runs simulations with random faults. `cargo run --profile campaign -p sim -- --worlds 100000` runs more.
 
-use sim::{Extra, FaultKind, Plan, SecondAddress, simulate_all};
+use sim::{Extra, Plan, simulate_all};
 
 /// One short fault happens while the cluster needs the vote, or nodes die meanwhile.
 #[test]
@@ -28,16 +28,7 @@ fn random_faults_keep_every_rule() {
 
 #[test]
 fn random_settings_and_changes_keep_every_rule() {
-    let findings = simulate_all(0..300, 2, |seed| {
-        let mut plan = Plan::with_administration(seed);
-        // The state machines do not master these cases yet.
-        plan.faults
-            .retain(|fault| !matches!(fault.kind, FaultKind::Congested { .. }));
-        plan.latency = (1, 5);
-        plan.second_address
-            .take_if(|address| *address != SecondAddress::SameServer);
-        plan
-    });
+    let findings = simulate_all(0..300, 2, Plan::with_administration);
     assert!(findings.failures.is_empty(), "{:?}", findings.failures);
 }
 

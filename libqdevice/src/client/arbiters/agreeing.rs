@@ -7,11 +7,12 @@
 //! [`Action::Confirm`], so the voter holds them back until votequorum has accepted the withdrawal.
 
 use super::consensus::{Consensus, StoredAgreement};
+use super::outsiders::Outsiders;
 use super::quorum::Quorum;
 use super::servers::Servers;
-use crate::base::{Millis, NodeId, Time, vote_times};
+use crate::base::{Millis, NodeId, Quorate, Time, vote_times};
 use crate::client::event::{Action, PROCESS_GROUP};
-use crate::client::turn::{Agreed, Turn};
+use crate::client::turn::{Agreed, Local, Turn};
 use crate::wire::{Announcement, Message, Relay};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +28,7 @@ pub(in crate::client) struct Agreeing {
     store: Store,
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
-    /// Whether too few arbiters of the agreement are connected.
-    has_lost_arbiters: bool,
+    outsiders: Outsiders,
     /// When to replace the agreement, because an administrator has asked for it.
     take_over_at: Option<Time>,
     /// When to announce again, or to try again to store the agreement.
@@ -65,7 +65,7 @@ impl Agreeing {
             stored,
             store: Store::Idle,
             cannot_store: false,
-            has_lost_arbiters: false,
+            outsiders: Outsiders::default(),
             take_over_at: None,
             repeat_at: None,
         }
@@ -91,8 +91,17 @@ impl Agreeing {
     }
 
     pub(in crate::client) fn next_deadline(&self) -> Option<Time> {
-        let take_over_at = self.take_over_at.filter(|_| self.store == Store::Idle);
-        take_over_at.into_iter().chain(self.repeat_at).min()
+        let take_over_at = match self.store {
+            Store::Idle => self.take_over_at,
+            Store::Writing { .. } | Store::Failed => None,
+        };
+        let deadlines = [take_over_at, self.repeat_at, self.outsiders.next_deadline()];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Whether too few arbiters of the agreement are connected.
+    const fn has_lost_arbiters(&self) -> bool {
+        !self.consensus.own().has_agreed_arbiters
     }
 
     /// Returns the servers that count. A newer agreement of the other nodes counts too, even if this node cannot store it.
@@ -112,6 +121,39 @@ impl Agreeing {
         self.consensus.set_together(members);
     }
 
+    /// Handles the answer to [`Action::ReadDevices`].
+    pub(in crate::client) fn on_devices_alive(&mut self, alive: &BTreeSet<NodeId>) {
+        for node in self.outsiders.on_alive(alive) {
+            self.consensus.note_silent(node);
+        }
+    }
+
+    /// Returns the members of the ring that are neither in the process group nor at a relay, while a change waits for them.
+    fn unheard_members(&self, local: &Local) -> BTreeSet<NodeId> {
+        let consensus = &self.consensus;
+        if consensus.own().counts_wanted()
+            || local.membership.forming
+            || !consensus.is_together(local.config.node)
+        {
+            return BTreeSet::new();
+        }
+        let is_unheard = |node: &NodeId| !consensus.is_together(*node) && !self.reaches(*node);
+        local.membership.nodes.ids().filter(is_unheard).collect()
+    }
+
+    /// Whether the node is quorate only with the vote of the arbiters that it has counted so far.
+    fn is_serving(&self, servers: &Servers, local: &Local) -> bool {
+        let sets = &self.consensus.own().agreement.sets;
+        let quorum = if sets.is_empty() {
+            servers.quorum([None])
+        } else {
+            servers.quorum(sets.iter().map(Some))
+        };
+        local.membership.quorate == Quorate::Yes
+            && local.needs_device()
+            && quorum.suffice(|server| servers[server].has_grant())
+    }
+
     /// Handles the announcement of another node.
     pub(in crate::client) fn on_text(&mut self, node: NodeId, text: &[u8]) {
         if let Some(announcement) = Announcement::from_text(text) {
@@ -123,7 +165,7 @@ impl Agreeing {
     pub(in crate::client) fn take_over(&mut self, now: Time) {
         // The old arbiters may have served an absent node until just before the command, however long this node has lost them.
         let lease = vote_times::after_restart(self.consensus.longest_heartbeat());
-        if self.has_lost_arbiters {
+        if self.has_lost_arbiters() {
             self.take_over_at.get_or_insert(now.after(lease));
         }
         self.consensus.stop_yielding();
@@ -176,10 +218,12 @@ impl Agreeing {
         self.cannot_store = !is_stored;
         if is_stored {
             // If the old arbiters have returned meanwhile, the old agreement is stored again.
-            if !is_take_over || self.has_lost_arbiters {
+            if !is_take_over || self.has_lost_arbiters() {
                 self.consensus.adopt(state.agreement.clone());
             }
-            self.take_over_at = self.take_over_at.filter(|_| !is_take_over);
+            if is_take_over {
+                self.take_over_at = None;
+            }
             self.stored = state;
         }
     }
@@ -189,6 +233,8 @@ impl Agreeing {
         servers.follow(&self.consensus.own().agreement, turn);
         self.channels
             .retain(|server, _| servers[*server].session().is_some());
+        self.consensus
+            .set_serving(self.is_serving(servers, turn.local));
         let (config, old) = (&turn.local.config, self.consensus.own());
         let mut own = Announcement {
             nodes: config.nodes.ids().collect(),
@@ -206,7 +252,9 @@ impl Agreeing {
         if self.consensus.may_be_judged_apart() {
             // By then, the other nodes have noticed a restart of the same server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());
-            own.runs = servers.runs(age, turn.now).unwrap_or_default();
+            if let Some(runs) = servers.runs(age, turn.now) {
+                own.runs = runs;
+            }
         }
         // While the agreement is as in corosync.conf, the state of the connections does not matter to others.
         if !own.counts_wanted() {
@@ -225,8 +273,12 @@ impl Agreeing {
 
     /// Tells the other nodes what has changed, and takes the next step of the agreement if there is one.
     pub(in crate::client) fn step(&mut self, turn: &mut Turn<'_>) {
-        self.has_lost_arbiters = !self.consensus.own().has_agreed_arbiters;
-        if !self.has_lost_arbiters {
+        debug_assert!(
+            self.consensus.own().agreement.number() <= self.stored.agreement.number(),
+            "step 6: a node counts and announces only an agreement that it has stored"
+        );
+        self.outsiders.watch(self.unheard_members(turn.local), turn);
+        if !self.has_lost_arbiters() {
             // The old arbiters have returned before the take-over.
             self.take_over_at = None;
         }
@@ -249,7 +301,11 @@ impl Agreeing {
         }
         if self.store == Store::Idle {
             let is_due = self.take_over_at.is_some_and(|at| at <= turn.now);
-            let take_over = self.consensus.take_over().filter(|_| is_due);
+            let take_over = if is_due {
+                self.consensus.take_over()
+            } else {
+                None
+            };
             let is_take_over = take_over.is_some();
             let state = self
                 .consensus

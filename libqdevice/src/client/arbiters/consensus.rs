@@ -33,6 +33,8 @@ pub(in crate::client) struct Consensus {
     /// Members of the process group. Their announcements are current.
     together: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
+    /// Whether this node is quorate only with the vote of the arbiters that it counts.
+    is_serving: bool,
 }
 
 /// Part of the agreement that a node stores in a file.
@@ -72,6 +74,7 @@ impl Consensus {
             heartbeats: stored.heartbeats,
             together: BTreeSet::new(),
             yields_to: stored.yields_to,
+            is_serving: false,
         }
     }
 
@@ -94,6 +97,15 @@ impl Consensus {
     /// Returns the lower nodes that get a vote under another cluster name.
     pub(in crate::client) fn yields_to(&self) -> impl Iterator<Item = &NodeId> {
         self.yields_to.intersection(&self.own.nodes)
+    }
+
+    /// Whether a node is a member of the process group.
+    pub(super) fn is_together(&self, node: NodeId) -> bool {
+        self.together.contains(&node)
+    }
+
+    pub(super) const fn set_serving(&mut self, is_serving: bool) {
+        self.is_serving = is_serving;
     }
 
     pub(super) fn stop_yielding(&mut self) {
@@ -208,15 +220,44 @@ impl Consensus {
         self.own.waits_for_all && nodes.all(|node| self.announcement(*node).is_some_and(waits))
     }
 
-    /// Returns the newest agreement of another node, if this node has not stored it yet.
+    /// Returns the newest agreement of another node, if this node must follow it and has not stored it yet.
     pub(super) fn newer(&self) -> Option<&Agreement> {
+        self.newest().filter(|newest| !self.is_obsolete(newest))
+    }
+
+    /// Returns the agreement with the highest number, if that is higher than this node's.
+    fn newest(&self) -> Option<&Agreement> {
         let followed = |node| {
             let one = self.heard.get(node)?;
             (self.together.contains(node) || !self.refuses(one)).then_some(&one.agreement)
         };
-        let newest = self.own.nodes.iter().filter_map(followed);
-        let newest = newest.max_by_key(|agreement| agreement.number());
-        newest.filter(|newest| newest.number() > self.own.agreement.number())
+        self.own
+            .nodes
+            .iter()
+            .filter_map(followed)
+            .filter(|agreement| agreement.number() > self.own.agreement.number())
+            .max_by_key(|agreement| agreement.number())
+    }
+
+    /// Whether returning nodes have brought an agreement that would stop this node, and that they have no use for.
+    ///
+    /// Its number is higher only because this node has begun anew: the device was removed and set up again while they were
+    /// off. Their corosync.conf has the arbiters with which this node serves, and they do not reach those of the agreement.
+    fn is_obsolete(&self, agreement: &Agreement) -> bool {
+        let is_wanted = |set| is_same(set, &self.own.wanted);
+        let is_unused = |one: &Announcement| {
+            // A node that has reached no server yet takes its list for the agreed one, if the names are the same.
+            is_same(&one.wanted, &self.own.wanted)
+                && (one.counts_wanted() || !one.has_agreed_arbiters)
+        };
+        let mut holders = self
+            .others()
+            .filter(|one| one.agreement.number() == agreement.number());
+        self.is_serving
+            && self.own.counts_wanted()
+            && !agreement.sets.is_empty()
+            && !agreement.sets.iter().any(is_wanted)
+            && holders.all(is_unused)
     }
 
     /// Whether a node has begun a change that this one does not want. Outside this ring, it may be a clone that has the consent
@@ -237,9 +278,28 @@ impl Consensus {
 
     /// Returns the agreement that this node must store next. `None` if it keeps the current one.
     pub(super) fn next(&self) -> Option<Agreement> {
-        if let Some(newer) = self.newer() {
-            return Some(newer.clone());
+        let current = &self.own.agreement;
+        match self.newest() {
+            // This node keeps its arbiters, so it need not wait for any lease. The returning nodes follow as after a take-over.
+            Some(newest) if self.is_obsolete(newest) => Some(Agreement {
+                take_overs: newest.take_overs.saturating_add(1),
+                step: 0,
+                sets: current.sets.clone(),
+                former: BTreeSet::new(),
+            }),
+            Some(newest) => Some(newest.clone()),
+            None => self.next_step().inspect(|next| {
+                let is_open = current.sets.is_empty() || next.sets.is_empty();
+                debug_assert!(
+                    is_open || next.sets.iter().any(|set| current.sets.contains(set)),
+                    "step 6: agreements that are one step apart share a set"
+                );
+            }),
         }
+    }
+
+    /// Returns the step that follows the current agreement, if all nodes are ready for it.
+    fn next_step(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         let step = |sets| Agreement {
             take_overs: current.take_overs,
@@ -270,25 +330,18 @@ impl Consensus {
                 sets.into_iter().collect()
             }));
         }
-        let wanted = wanted_by(&all);
-        match &current.sets[..] {
+        let are_ready = all.iter().all(|one| one.is_ready);
+        match (&current.sets[..], wanted_by(&all)) {
             // A node that is still alone may not have the final list.
-            [] => (wanted.or_else(|| self.wanted_by_lowest(&all)))
-                .filter(|_| all.len() > 1 && all.iter().all(|one| one.is_ready))
-                .map(|wanted| step(vec![wanted])),
-            [.., _, new] => Some(step(vec![new.clone()])),
-            [agreed] => {
-                // All nodes may have got to know the identity of an arbiter only after the first agreement.
-                let is_identified = |one: &Arbiter| one.id.is_none() || agreed.contains(one);
-                let is_new = |wanted: &BTreeSet<Arbiter>| {
-                    !is_same(wanted, agreed) || !wanted.iter().all(is_identified)
-                };
-                let wanted = wanted.filter(|_| all.iter().all(|one| one.is_ready));
-                if let Some(wanted) = wanted.filter(is_new) {
-                    return Some(step(vec![agreed.clone(), wanted]));
-                }
-                (!current.former.is_empty()).then(|| step(vec![agreed.clone()]))
+            ([], _) if all.len() == 1 || !are_ready => None,
+            ([], Some(wanted)) => Some(step(vec![wanted])),
+            ([], None) => Some(step(vec![self.wanted_by_lowest(&all)?])),
+            ([.., _, new], _) => Some(step(vec![new.clone()])),
+            ([agreed], Some(wanted)) if are_ready && is_new(&wanted, agreed) => {
+                Some(step(vec![agreed.clone(), wanted]))
             }
+            ([agreed], _) if !current.former.is_empty() => Some(step(vec![agreed.clone()])),
+            ([_], _) => None,
         }
     }
 
@@ -355,6 +408,12 @@ impl Consensus {
             former: current.hosts().map(str::to_owned).collect(),
         })
     }
+}
+
+/// Whether the nodes want other arbiters than the agreed ones, or have learned an identity only after the first agreement.
+fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
+    let is_identified = |one: &Arbiter| one.id.is_none() || agreed.contains(one);
+    !is_same(wanted, agreed) || !wanted.iter().all(is_identified)
 }
 
 /// Returns the arbiters in the corosync.conf of all nodes. `None` if they differ.

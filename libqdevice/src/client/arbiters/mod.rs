@@ -2,6 +2,7 @@
 
 mod agreeing;
 mod consensus;
+mod outsiders;
 mod quorum;
 mod return_plan;
 mod servers;

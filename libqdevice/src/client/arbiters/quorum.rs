@@ -11,7 +11,11 @@ pub(in crate::client) struct Quorum(Vec<Set>);
 pub(super) type Set = Vec<Option<usize>>;
 
 impl Quorum {
-    pub(super) const fn new(sets: Vec<Set>) -> Self {
+    pub(super) fn new(sets: Vec<Set>) -> Self {
+        debug_assert!(
+            sets.iter().all(has_each_link_once),
+            "step 5: two majorities share a server only if no server counts twice"
+        );
         Self(sets)
     }
 
@@ -32,6 +36,12 @@ impl Quorum {
         let has_all = |set: &Set| servers.iter().all(|one| set.contains(&Some(*one)));
         self.0.iter().any(has_all)
     }
+}
+
+fn has_each_link_once(set: &Set) -> bool {
+    let is_first =
+        |(at, link): (usize, &Option<usize>)| link.is_none() || !set[..at].contains(link);
+    set.iter().enumerate().all(is_first)
 }
 
 /// Returns how many more servers match than the vote needs. Negative if too few match.

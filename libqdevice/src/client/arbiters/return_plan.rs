@@ -57,7 +57,9 @@ impl ReturnPlan {
     ) {
         let (now, membership) = (turn.now, &turn.local.membership);
         if quorum.suffice(|one| servers[one].is_running() || self.waiting.contains(&one)) {
-            (self.waiting.drain(..)).for_each(|server| servers[server].connect_soon(now));
+            for server in self.waiting.drain(..) {
+                servers[server].connect_soon(now);
+            }
         }
         let is_backing = |server: usize| servers[server].is_backing() && quorum.counts(&[server]);
         if !has_withdrawn || membership.quorate == Quorate::Yes || quorum.suffice(is_backing) {

@@ -5,8 +5,8 @@
 
 use super::quorum::Quorum;
 use crate::base::{Millis, Time, Vote, VoteReason};
-use crate::client::link::{ServerLink, Session};
-use crate::client::turn::Turn;
+use crate::client::link::{Backing, ServerLink, Session};
+use crate::client::turn::{Local, Turn};
 use crate::wire::{Agreement, Arbiter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -39,12 +39,11 @@ impl DerefMut for Servers {
 
 impl Servers {
     pub(in crate::client) fn new(links: Vec<ServerLink>) -> Self {
-        let (identities, same_as) = Default::default();
         Self {
             configured: links.len(),
             links,
-            identities,
-            same_as,
+            identities: BTreeMap::new(),
+            same_as: BTreeMap::new(),
         }
     }
 
@@ -57,6 +56,11 @@ impl Servers {
         for (server, link) in self.links.iter_mut().enumerate() {
             call(link, &mut turn.of(server));
         }
+    }
+
+    /// Returns whether the daemon exits without a failure. `None` while it runs.
+    pub(in crate::client) fn end(&self) -> Option<bool> {
+        self.links[0].end()
     }
 
     /// Returns the links that this node uses.
@@ -83,7 +87,7 @@ impl Servers {
         let run = |(_, server): (Arbiter, usize)| {
             let session = self[server].session()?;
             let is_old = session.running_since()?.after(age) <= now;
-            session.server().run.filter(|_| is_old)
+            if is_old { session.server().run } else { None }
         };
         self.wanted().map(run).collect()
     }
@@ -106,29 +110,52 @@ impl Servers {
         Quorum::new(sets.into_iter().map(links).collect())
     }
 
+    /// Returns what the vote of each server is worth.
+    pub(in crate::client) fn backings(&self, local: &Local) -> Vec<Backing> {
+        self.iter().map(|link| link.backing(local)).collect()
+    }
+
     /// Returns the link that stands for an arbiter of a set. `None` if its name leads to another server.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let named = self.iter().position(|link| link.host() == arbiter.host)?;
-        let counts_itself = |other: usize| set.iter().any(|one| one.host == self[other].host());
-        let has_vote = |server: usize| self[server].vote() == Vote::Ack;
-        // The vote that the node has kept under the old name counts until the server decides again.
-        let stands_in =
-            |other: &usize| !counts_itself(*other) && (has_vote(*other) || !has_vote(named));
-        let server = self
-            .same_as
-            .get(&named)
-            .copied()
-            .filter(stands_in)
-            .unwrap_or(named);
+        let server = self.stand_in_for(named, set).unwrap_or(named);
         let id = self.identities.get(&server).copied();
-        arbiter.is(&arbiter.host, id).then_some(server)
+        let is_agreed_server = arbiter.is(&arbiter.host, id);
+        is_agreed_server.then_some(server)
+    }
+
+    /// Returns the link that reaches the server of link `named` under another name, if it counts in place of that link.
+    fn stand_in_for(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
+        let other = *self.same_as.get(&named)?;
+        let is_in_set = |server: usize| set.iter().any(|one| one.host == self[server].host());
+        if is_in_set(other) {
+            // The set has both names, and one server must not count twice.
+            return None;
+        }
+        let mut pairs = self.same_as.iter();
+        if pairs.any(|(earlier, connected)| {
+            *earlier < named && *connected == other && is_in_set(*earlier)
+        }) {
+            // The same holds for two further names of that server.
+            return None;
+        }
+        if self[named].vote() == Vote::Ack && self[other].vote() != Vote::Ack {
+            // The vote that the node has kept under this name counts until the server decides again.
+            return None;
+        }
+        Some(other)
     }
 
     /// Stores the identity of the server of this turn. A vote that the link has kept from another server ends.
     pub(super) fn identify(&mut self, id: u64, turn: &mut Turn<'_>) {
         let before = self.identities.insert(turn.server, id);
         if before.is_some_and(|before| before != id) {
-            self.links[turn.server].on_other_server(turn);
+            let link = &mut self.links[turn.server];
+            link.on_other_server(turn);
+            debug_assert!(
+                !link.has_kept_lease(),
+                "step 6: no lease of one server counts for another one"
+            );
         }
     }
 
@@ -139,12 +166,10 @@ impl Servers {
         turn: &mut Turn<'_>,
     ) {
         let server = turn.server;
-        let run = |link: &ServerLink| link.session()?.server().run;
-        let connected = self
-            .iter()
-            .position(|link| duplicate_at.is_some() && run(link) == duplicate_at);
         self.same_as.remove(&server);
-        self.same_as.extend(connected.map(|other| (server, other)));
+        if let Some(other) = duplicate_at.and_then(|run| self.connected_to(run)) {
+            self.same_as.insert(server, other);
+        }
         // A server with the relay sends its identity next.
         match self[server].session().map(Session::server) {
             Some(features) if !features.relay && turn.local.agreed.is_some() => {
@@ -152,6 +177,12 @@ impl Servers {
             }
             Some(_) | None => {}
         }
+    }
+
+    /// Returns the link that is connected to the server process with this number.
+    fn connected_to(&self, run: u64) -> Option<usize> {
+        let run_of = |link: &ServerLink| link.session()?.server().run;
+        self.iter().position(|link| run_of(link) == Some(run))
     }
 
     /// Lets a link rest while its server is connected under another name.
@@ -201,11 +232,12 @@ impl Servers {
     ///
     /// Necessary before the node tells a server that it has withdrawn its vote.
     pub(in crate::client) fn revoke_other_names(&mut self, quorum: &Quorum, turn: &mut Turn<'_>) {
-        let told = turn
+        let told: Vec<usize> = turn
             .actions
             .iter()
-            .filter(|(_, one)| one.tells_withdrawal());
-        let told: Vec<usize> = told.map(|(server, _)| *server).collect();
+            .filter(|(_, one)| one.tells_withdrawal())
+            .map(|(server, _)| *server)
+            .collect();
         for other in 0..self.len() {
             let is_kept = self[other].session().is_none() && self[other].vote() == Vote::Ack;
             if is_kept && told.iter().any(|&one| self.may_be_same(one, other, quorum)) {
@@ -218,12 +250,12 @@ impl Servers {
     fn may_be_same(&self, one: usize, other: usize, quorum: &Quorum) -> bool {
         let is_known =
             self.same_as.get(&one) == Some(&other) || self.same_as.get(&other) == Some(&one);
-        let ids = self.identities.get(&one).zip(self.identities.get(&other));
-        is_known
-            || !quorum.counts(&[one, other])
-                && ids.is_none_or(|(one, other)| {
-                    one == other || *one.min(other) == Arbiter::NO_IDENTITY
-                })
+        let have_different_identities =
+            match (self.identities.get(&one), self.identities.get(&other)) {
+                (Some(one), Some(other)) => one != other && *one.min(other) != Arbiter::NO_IDENTITY,
+                _ => false,
+            };
+        is_known || !(quorum.counts(&[one, other]) || have_different_identities)
     }
 }
 

@@ -15,7 +15,7 @@ pub use fault::ConfigFault;
 pub use heuristics::{HeuristicsPlan, PollTimeouts};
 pub use logging::debug_enabled;
 pub(super) use node_list::same_nodes;
-pub use node_list::{node_names, unresolved_names};
+pub use node_list::{node_addresses, node_names, unresolved_names};
 pub use settings::{MasterWins, QdeviceSettings};
 pub use start_keys::StartKeys;
 

@@ -43,6 +43,21 @@ pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
     positions(cmap).filter_map(name).collect()
 }
 
+/// Reads the addresses or host names of all links, each with its node.
+pub fn node_addresses(cmap: &CmapSnapshot) -> Vec<(NodeId, String)> {
+    let mut found = Vec::new();
+    for position in positions(cmap) {
+        let Ok(id) = node_id(cmap, position) else {
+            continue;
+        };
+        // knet has up to eight links.
+        let links =
+            (0..8).filter_map(|link| cmap.text(&key(position, &format!("ring{link}_addr"))));
+        found.extend(links.map(|address| (id, address.into_owned())));
+    }
+    found
+}
+
 /// Reads the votes of the nodes that have `quorum_votes`.
 pub(super) fn node_votes(cmap: &CmapSnapshot) -> BTreeMap<NodeId, u32> {
     let votes = |position| {

@@ -80,6 +80,20 @@ enum Kept {
     Unleased,
 }
 
+/// What remains of a vote when its connection ends.
+enum Remainder {
+    /// The daemon was asked to exit. It always withdraws the vote.
+    Nothing,
+    /// The node has not got a new decision since an earlier connection or process, whose deadline stays.
+    EarlierLease,
+    /// The node casts the vote until the lease of this connection ends.
+    Vote(Lease),
+    /// The node waits for the decision until the lease of this connection ends, because a vote against would cost the quorum.
+    Wait(Lease),
+    /// The vote ends, unless it [needs no lease](Kept::Unleased).
+    NoLease,
+}
+
 /// Progress of the vote for the current membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Progress {
@@ -242,42 +256,57 @@ impl Grant {
         if self.progress != Progress::Decided {
             self.progress = Progress::Undecided;
         }
-        let is_running_out = self.deadline().is_some_and(|end| end > turn.now);
-        match (next, lease) {
-            // A daemon that was asked to exit always withdraws the vote.
-            (Next::Exit { ok: true }, _) => self.revoke_without_server(turn),
-            (Next::Retry, _) if is_running_out => {}
-            (Next::Retry, Some(lease)) if lease.end() > turn.now => self.keep(lease, turn),
-            (Next::Retry | Next::GiveUp | Next::Exit { .. }, _) => self.end_lease(turn),
-        }
-    }
-
-    /// Keeps the vote, or continues to wait for it, under the lease of the connection that has ended.
-    fn keep(&mut self, lease: Lease, turn: &mut Turn<'_>) {
-        let is_awaited = self.state != State::Against && self.progress == Progress::Undecided;
-        if self.is_granted() {
-            self.kept = Some(Kept::Leased(lease));
-            if !turn.local.keeps_vote() {
-                let time = u32::try_from(lease.end().since(turn.now)).unwrap_or(u32::MAX);
-                turn.tell(Notice::VoteKept(Millis(time)));
+        match self.remainder(next, lease, turn) {
+            Remainder::Nothing => self.revoke_without_server(turn),
+            Remainder::EarlierLease => {}
+            Remainder::Vote(lease) => self.keep_vote(lease, turn),
+            Remainder::Wait(lease) => {
+                self.kept = Some(Kept::Leased(lease));
+                self.wait(Vote::WaitForReply, turn);
             }
-        } else if is_awaited && is_quorum_at_stake(turn.local) {
-            self.kept = Some(Kept::Leased(lease));
-            self.wait(Vote::WaitForReply, turn);
-        } else {
-            self.end_lease(turn);
+            Remainder::NoLease => self.end_lease(turn),
+        }
+        debug_assert!(
+            self.state == State::Against || self.kept.is_some(),
+            "step 3: without a connection, a vote that is granted or awaited has an expiry time or a proof"
+        );
+    }
+
+    /// Returns the first case that fits the end of a connection.
+    fn remainder(&self, next: Next, lease: Option<Lease>, turn: &Turn<'_>) -> Remainder {
+        match next {
+            Next::Exit { ok: true } => return Remainder::Nothing,
+            Next::Exit { ok: false } | Next::GiveUp => return Remainder::NoLease,
+            Next::Retry => {}
+        }
+        if self.deadline().is_some_and(|end| end > turn.now) {
+            return Remainder::EarlierLease;
+        }
+        let is_awaited = self.state != State::Against && self.progress == Progress::Undecided;
+        match lease {
+            Some(lease) if lease.end() <= turn.now => Remainder::NoLease,
+            Some(lease) if self.is_granted() => Remainder::Vote(lease),
+            Some(lease) if is_awaited && is_quorum_at_stake(turn.local) => Remainder::Wait(lease),
+            Some(_) | None => Remainder::NoLease,
         }
     }
 
-    /// Whether the kept vote has reached its deadline, or has lost the proof that it needs none.
-    pub(super) fn has_expired(&self, turn: &Turn<'_>) -> bool {
-        if self.kept == Some(Kept::Unleased) {
-            return !turn.local.keeps_vote();
+    fn keep_vote(&mut self, lease: Lease, turn: &mut Turn<'_>) {
+        self.kept = Some(Kept::Leased(lease));
+        if !turn.local.keeps_vote() {
+            let time = u32::try_from(lease.end().since(turn.now)).unwrap_or(u32::MAX);
+            turn.tell(Notice::VoteKept(Millis(time)));
         }
-        self.deadline().is_some_and(|end| end <= turn.now)
     }
 
-    /// Ends a kept vote that [has expired](Self::has_expired).
+    /// Ends a vote that has lost the proof that it needs no lease.
+    pub(super) fn expire_unproved(&mut self, turn: &mut Turn<'_>) {
+        if self.kept == Some(Kept::Unleased) && !turn.local.keeps_vote() {
+            self.revoke_without_server(turn);
+        }
+    }
+
+    /// Ends a kept vote that has reached its [deadline](Self::deadline).
     pub(super) fn expire(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
         let is_leased = matches!(self.kept, Some(Kept::Leased(_)));
         if is_leased && is_connected && matches!(self.state, State::Awaited { .. }) {
@@ -333,7 +362,7 @@ impl Grant {
     }
 
     /// Whether the server's last decision was an ACK, for this ring or an earlier one.
-    const fn has_grant(&self) -> bool {
+    pub(super) const fn has_grant(&self) -> bool {
         match self.state {
             State::Against => false,
             State::Awaited { has_grant, .. } => has_grant,

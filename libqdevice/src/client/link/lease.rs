@@ -27,7 +27,7 @@ pub(in crate::client) struct Lease {
     echo_reply_at: Option<Time>,
     /// Heartbeat change that the server has not answered yet.
     change: Option<Change>,
-    /// Whether the server has rejected a shorter heartbeat.
+    /// Whether the server has rejected a change of the heartbeat.
     refused: bool,
 }
 
@@ -64,6 +64,10 @@ impl Lease {
     /// The lease ends 1.4 heartbeats after the last answered message was sent. The server waits for
     /// 1.5 heartbeats. The difference covers clock drift and delays.
     pub(in crate::client) fn end(&self) -> Time {
+        debug_assert!(
+            self.heartbeat <= self.confirmed,
+            "step 2: the lease follows from a heartbeat that the server knows, or from a shorter one"
+        );
         self.renewed_at.after(vote_times::lease(self.heartbeat))
     }
 
@@ -162,7 +166,7 @@ impl Lease {
         let Some(change) = self.change else {
             return false;
         };
-        self.refused |= change.to < self.confirmed;
+        self.refused = true;
         if Some(change.seq) == seq {
             self.change = None;
             self.heartbeat = self.confirmed;

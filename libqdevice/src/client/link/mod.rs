@@ -34,6 +34,8 @@ pub(super) struct ServerLink {
     grant: Grant,
     /// Id of the server that last arbitrated the cluster. See [`StartFacts::last_server`](super::StartFacts::last_server).
     last_server: Option<u64>,
+    /// When to treat the server with this id as the last one, because an administrator has asked for a take-over.
+    take_over: Option<(Time, u64)>,
     log: Diagnostic<LinkLog>,
 }
 
@@ -58,6 +60,7 @@ impl ServerLink {
             connection: Connection::new(host, seed),
             grant: Grant::new(),
             last_server,
+            take_over: None,
             log: Diagnostic::default(),
         }
     }
@@ -77,16 +80,28 @@ impl ServerLink {
         self.grant.is_granted()
     }
 
+    /// Whether the server's last decision was an ACK, for this ring or an earlier one.
+    pub(super) const fn has_grant(&self) -> bool {
+        self.grant.has_grant()
+    }
+
+    /// Whether the node casts the vote under the lease of an earlier connection or process.
+    pub(super) const fn has_kept_lease(&self) -> bool {
+        self.grant.kept_lease().is_some()
+    }
+
     /// Returns the lease under which the vote stays valid without the connection.
     pub(super) fn lasting_lease(&self) -> Option<Lease> {
-        let lease = self.grant.kept_lease().or(self.honoured_lease());
-        lease.filter(|_| self.is_backing())
+        if !self.is_backing() {
+            return None;
+        }
+        self.grant.kept_lease().or(self.honoured_lease())
     }
 
     /// Returns the lease of the connection, if the server waits for its end.
     fn honoured_lease(&self) -> Option<Lease> {
-        let session = self.session().filter(|session| session.server().lease);
-        session.filter(|_| self.is_running()).map(Session::lease)
+        let session = self.session()?;
+        (session.server().lease && self.is_running()).then(|| session.lease())
     }
 
     /// Whether the cluster may lose its quorum unless this link connects soon.
@@ -111,19 +126,30 @@ impl ServerLink {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        let deadlines = [self.deadline(), self.next_echo(), self.grant.deadline()];
+        let take_over = self.take_over.map(|(at, _)| at);
+        let deadlines = [
+            self.deadline(),
+            self.next_echo(),
+            self.grant.deadline(),
+            take_over,
+        ];
         deadlines.into_iter().flatten().min()
     }
 
     /// Ends the vote and the connection if their leases have expired. Call this before anything else.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
-        if self.grant.has_expired(turn) {
+        if self.grant.deadline().is_some_and(|end| end <= turn.now) {
             self.grant.expire(self.is_running(), turn);
             self.hurry_if_needed(turn.now);
         }
         if let Some(reason) = self.session().and_then(|one| one.lease().expiry(turn.now)) {
             self.disconnect(reason, turn);
         }
+    }
+
+    /// Ends a vote without a lease if the event has ended the proof that it needs none.
+    pub(super) fn expire_unproved_vote(&mut self, turn: &mut Turn<'_>) {
+        self.grant.expire_unproved(turn);
     }
 
     fn hurry_if_needed(&mut self, now: Time) {
@@ -139,6 +165,34 @@ impl ServerLink {
         }
         if !self.is_open() && self.deadline().is_some_and(|at| at <= turn.now) {
             self.connect(turn);
+        }
+        if let Some((_, id)) = self.take_over.take_if(|(at, _)| *at <= turn.now) {
+            self.finish_take_over(id, turn);
+        }
+    }
+
+    /// Whether the connected server waits for all nodes, because this node had its last vote from another one.
+    pub(super) fn replaces_server(&self, local: &Local) -> bool {
+        self.last_server(local) == Some(LeaseUpdate::OtherServer)
+    }
+
+    /// Plans to end that wait, because an administrator has confirmed that the other server no longer runs.
+    pub(super) fn start_take_over(&mut self, turn: &mut Turn<'_>) {
+        let Some(id) = self.session().and_then(|session| session.server().id) else {
+            return;
+        };
+        if self.replaces_server(turn.local) && self.take_over.is_none() {
+            self.take_over = Some((turn.now.after(turn.local.longest_vote()), id));
+        }
+    }
+
+    fn finish_take_over(&mut self, id: u64, turn: &mut Turn<'_>) {
+        self.last_server = Some(id);
+        turn.act(Action::RememberServer(id));
+        let last_server = self.last_server(turn.local);
+        if let (true, Some(session)) = (self.is_running(), self.connection.session_mut()) {
+            session.report_config(NodeListKind::ChangedConfig, last_server, turn);
+            session.repeat_membership(turn);
         }
     }
 
@@ -168,8 +222,7 @@ impl ServerLink {
             }
             // This server may give the vote to others without waiting for the end of the lease.
             News::Accepted
-                if !self.session()?.server().lease
-                    || self.last_server(turn.local) == Some(LeaseUpdate::OtherServer) =>
+                if !self.session()?.server().lease || self.replaces_server(turn.local) =>
             {
                 self.grant.end_kept_lease(turn);
             }
@@ -219,7 +272,7 @@ impl ServerLink {
     /// Sends an echo request if the lease is too old for a poll. The reply renews it, unless it is from an earlier connection.
     fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
         let limit = self.backing(turn.local).limit();
-        if limit.is_some_and(|limit| limit < turn.now) && self.grant.kept_lease().is_none() {
+        if limit.is_some_and(|limit| limit < turn.now) && !self.has_kept_lease() {
             self.send_echo(turn);
         }
     }
@@ -350,7 +403,10 @@ impl ServerLink {
             next @ (Next::Retry | Next::GiveUp | Next::Exit { .. }) => next,
         };
         let why = reason.vote_reason(next, self.is_running());
-        let has_other_way = matches!(reason, Reason::OtherAddress(_) | Reason::Stalled);
+        let has_other_way = matches!(
+            reason,
+            Reason::OtherAddress(_) | Reason::Stalled | Reason::ForeignServer(_)
+        );
         self.log.on_end(reason, next, self.connection.state(), turn);
         self.end_session(next, why, turn);
         let urgency = if has_other_way {

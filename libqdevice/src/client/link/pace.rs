@@ -58,10 +58,15 @@ impl Pace {
 
     /// Returns the heartbeat to announce while quorum may depend on the vote.
     pub(super) fn heartbeat(&self, config: &ClientConfig) -> Millis {
-        match self.state {
+        let heartbeat = match self.state {
             State::Slow { .. } => vote_times::slow_heartbeat(config.heartbeat),
             State::Fast | State::LateOnce | State::Refused => config.heartbeat,
-        }
+        };
+        debug_assert!(
+            vote_times::silent(heartbeat) <= vote_times::after_restart(config.heartbeat),
+            "step 2: a restarted server waits for the lease of this heartbeat"
+        );
+        heartbeat
     }
 
     /// Returns the shorter of the last two round trips, in milliseconds.

@@ -228,6 +228,8 @@ impl Session {
         if is_slow {
             self.pace.on_refused();
             turn.tell(Notice::SlowHeartbeatRefused);
+            // The usual heartbeat may have grown too.
+            self.lengthen_heartbeat(turn);
         } else {
             turn.tell(Notice::HeartbeatRefused);
         }

@@ -10,8 +10,8 @@ use crate::client::observer::View;
 use crate::client::reason::{LinkFault, Reason};
 use crate::client::turn::Local;
 use crate::report::{
-    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, Heading,
-    LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
+    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, ForcedReport,
+    Heading, LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
 };
 use crate::wire::Announcement;
 use crate::wire::ReplyErrorCode;
@@ -71,9 +71,13 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         expected_votes_at_start: Some(view.local.votes.expected_at_start()),
         needed_expected_votes: needed_expected_votes(view.local),
         keeps_vote: Some(view.local.keeps_vote()),
+        forced: view.forced.starts_at().map(|at| ForcedReport {
+            is_cast: view.is_forced(),
+            starts_at_ms: wall(at),
+        }),
         awaits_corosync_restart: awaits_corosync_restart(&view),
         server: server_choice(config, link),
-        link: link_report(link, &view.local.config, wall),
+        link: link_report(link, view.local, wall),
         cast: cast_report(&view, wall),
         servers: backing_servers(&view, wall),
         agreement: view.agreement(),
@@ -129,7 +133,7 @@ fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) 
 }
 
 /// Returns a link that is connected if more than half of them are, and otherwise one that is not.
-fn typical_link<'a>(view: &View<'a>) -> &'a ServerLink {
+pub(super) fn typical_link<'a>(view: &View<'a>) -> &'a ServerLink {
     let is_connected = view.reaches_majority();
     let typical = view
         .servers
@@ -153,6 +157,9 @@ fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
 
 /// Returns a report for each server. Empty if the node has only one server.
 fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
+    if !view.names_servers() {
+        return Vec::new();
+    }
     let same_as = |host| view.servers.other_names().find(|(other, _)| *other == host);
     let counts = |link: &ServerLink| {
         let index = view
@@ -166,17 +173,18 @@ fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
         port: view.local.config.port,
         vote: link.vote(),
         counts: counts(link),
-        link: link_report(link, &view.local.config, wall),
+        link: link_report(link, view.local, wall),
         same_as: same_as(link.host()).map(|(_, connected)| connected.to_owned()),
     };
-    let shown = view.servers.in_use().filter(|_| view.names_servers());
-    shown.map(report).collect()
+    view.servers.in_use().map(report).collect()
 }
 
-fn link_report(link: &ServerLink, config: &ClientConfig, wall: Wall<'_>) -> LinkReport {
-    let session = link.session().filter(|_| link.is_running());
+fn link_report(link: &ServerLink, local: &Local, wall: Wall<'_>) -> LinkReport {
+    let session = link
+        .session()
+        .filter(|session| session.running_since().is_some());
     let lease = session.map(Session::lease);
-    let round_trip = session.map(|session| session.round_trip(config));
+    let round_trip = session.map(|session| session.round_trip(&local.config));
     LinkReport {
         round_trip_ms: round_trip.map(|(measured, _)| measured),
         round_trip_limit_ms: round_trip.map(|(_, limit)| limit.0.into()),
@@ -187,6 +195,7 @@ fn link_report(link: &ServerLink, config: &ClientConfig, wall: Wall<'_>) -> Link
         lease_ends_at_ms: lease.map(|lease| wall(lease.end())),
         heartbeat_ms: lease.map(|lease| lease.announced().0.into()),
         has_lease: session.map(|session| session.server().lease),
+        replaces_server: link.replaces_server(local),
         connects: link.log().connects(),
         last_failure: link.log().last_failure().map(|(at, reason)| LinkFailure {
             at_ms: wall(*at),
@@ -225,6 +234,7 @@ fn cast_report(view: &View<'_>, wall: Wall<'_>) -> CastReport {
 /// Returns the vote of this node.
 pub(super) fn current_vote(view: &View<'_>) -> Vote {
     match view.names_servers() {
+        _ if view.is_forced() => Vote::Ack,
         false => view.servers[0].vote(),
         true if view.is_cast() => Vote::Ack,
         true => Vote::Nack,

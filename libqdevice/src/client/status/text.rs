@@ -1,7 +1,7 @@
 //! Text of `corosync-qdevice-tool -s`. It is the same as in C, including the tabs. [C: qdevice-ipc-cmd.c,
 //! qdevice-net-ipc-cmd.c]
 
-use super::report::current_vote;
+use super::report::{current_vote, typical_link};
 use crate::base::{
     Algorithm, KeepActivePartition, NodeState, Protection, Quorate, TieBreaker, Time, Verbosity,
     Vote,
@@ -33,6 +33,12 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let cast = cast_vote(view.is_cast());
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
+        // Proxmox VE shows the last line with this key.
+        let _ = writeln!(text, "State:\t\t\t{}", state_text(combined_state(view)));
+    }
+    if let Some(at) = view.forced.starts_at() {
+        let when = if view.is_forced() { "since" } else { "from" };
+        let _ = writeln!(text, "\nForced vote:\t\t{when} {}", wall(at));
     }
     if let Some(agreement) = view.agreement().filter(|one| !one.is_configured) {
         let (agreed, configured) = (
@@ -47,6 +53,26 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         text.push('\n');
     }
     text
+}
+
+/// Returns the state of several servers as a whole. They are connected if enough of those that count are.
+fn combined_state(view: &View<'_>) -> ConnectionState {
+    match typical_link(view).state() {
+        ConnectionState::Connected if !view.reaches_majority() => ConnectionState::Disconnected,
+        state @ (ConnectionState::Connected
+        | ConnectionState::Connecting
+        | ConnectionState::ConnectFailed
+        | ConnectionState::Disconnected) => state,
+    }
+}
+
+const fn state_text(state: ConnectionState) -> &'static str {
+    match state {
+        ConnectionState::Disconnected => "Disconnected",
+        ConnectionState::Connecting => "Connecting",
+        ConnectionState::ConnectFailed => "Connect failed",
+        ConnectionState::Connected => "Connected",
+    }
 }
 
 /// Returns the status text of the node and one link. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
@@ -74,6 +100,7 @@ pub(in crate::client) fn link_text(
 pub fn summary(node: &Node) -> String {
     let view = node.view();
     let vote = match current_vote(&view) {
+        Vote::Ack if view.is_forced() => "voting yes, forced by an administrator",
         Vote::Ack => "voting yes",
         Vote::Nack => "voting no",
         Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "not voting",
@@ -199,13 +226,7 @@ impl Report<'_> {
             let vote = cast_vote(self.link.vote() == Vote::Ack);
             writeln!(out, "Poll timer running:\t{}{vote}", yes_no(is_active))?;
         }
-        let state = match self.link.state() {
-            ConnectionState::Disconnected => "Disconnected",
-            ConnectionState::Connecting => "Connecting",
-            ConnectionState::ConnectFailed => "Connect failed",
-            ConnectionState::Connected => "Connected",
-        };
-        writeln!(out, "State:\t\t\t{state}")?;
+        writeln!(out, "State:\t\t\t{}", state_text(self.link.state()))?;
         self.heuristics(out)?;
         if self.verbose {
             self.connection(out)

@@ -23,6 +23,8 @@ pub(super) struct Node {
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
+    /// Nodes whose device votequorum calls alive.
+    pub(super) alive: BTreeSet<NodeId>,
     /// Sequence number of the last message.
     seq: u32,
 }
@@ -45,6 +47,7 @@ impl Node {
             server_run: 9,
             texts: Vec::new(),
             votes: Vec::new(),
+            alive: BTreeSet::new(),
             seq: 0,
         };
         let nodes = NodeList::of_ids([1]);
@@ -71,7 +74,7 @@ impl Node {
     }
 
     fn perform(&mut self, actions: Vec<(usize, Action)>) {
-        let mut storing = None;
+        let (mut storing, mut is_reading) = (None, false);
         for (server, action) in actions {
             match action {
                 Action::StoreAgreement(state) => storing = Some(state),
@@ -81,10 +84,12 @@ impl Node {
                     assert_eq!(text.agreement, self.stored.agreement, "not stored");
                     self.texts.push((server, text));
                 }
+                Action::ReadDevices => is_reading = true,
                 Action::Cast { vote, .. } => self.votes.push(vote),
                 Action::Send(message) => self.seq = message.seq().unwrap_or(self.seq),
                 Action::Connect
                 | Action::StartTls
+                | Action::CancelWaitForAll
                 | Action::Confirm(_)
                 | Action::SendGoodbye(_)
                 | Action::Limit { .. }
@@ -97,6 +102,9 @@ impl Node {
                 | Action::Tell(_)
                 | Action::Exit { .. } => {}
             }
+        }
+        if is_reading {
+            self.handle(Event::Corosync(Corosync::DevicesAlive(self.alive.clone())));
         }
         if let Some(state) = storing {
             if !self.is_disk_full {

@@ -1,9 +1,11 @@
 //! Tests of a name that leads to another server than before.
 
-use crate::base::{NodeId, TlsSupport, Vote};
+use crate::base::{NodeId, TlsSupport, Verbosity, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::config_with_servers;
-use crate::client::{ClientConfig, Corosync, Event, Link, LinkFault};
+use crate::client::{
+    ClientConfig, Corosync, Event, Link, LinkFault, StoredAgreement, servers_text,
+};
 use crate::wire::{Announcement, Arbiter};
 
 fn with_tls() -> Node {
@@ -113,4 +115,34 @@ fn stalled_connection_is_replaced_at_once() {
     node.connect(0, 5);
     assert!(node.servers.view().reaches_majority());
     assert!(casts(&node));
+}
+
+#[test]
+fn foreign_server_is_left_for_other_address() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 6);
+    assert!(node.servers.view().is_foreign(0));
+    node.link(0, Link::OtherAddress("192.0.2.1".into()));
+    node.server_run = 10;
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert!(!node.servers.view().is_foreign(0));
+    assert!(casts(&node));
+}
+
+/// Proxmox VE shows only the last line with this key.
+#[test]
+fn last_state_line_is_that_of_all_servers() {
+    let is_connected = |node: &Node| {
+        let text = servers_text(&node.servers, Verbosity::Verbose, &|_| String::new());
+        let last = text.lines().rfind(|line| line.starts_with("State:"));
+        last == Some("State:\t\t\tConnected")
+    };
+    for [first, second] in [[2, 1], [0, 1]] {
+        let mut node = Node::new(&["a", "b", "c"], StoredAgreement::default());
+        node.connect(first, 5);
+        assert!(!is_connected(&node));
+        node.connect(second, 5);
+        assert!(is_connected(&node));
+    }
 }

@@ -469,3 +469,25 @@ fn kept_lease_allows_no_poll_with_longer_timeout() {
     bench.wait(100);
     assert_eq!(bench.cast(), [(OTHER_RING, false)]);
 }
+
+/// The other node has been off since it ran the C program, so the nodes have no agreement.
+#[test]
+fn take_over_ends_wait_of_new_server() {
+    let start = StartFacts {
+        last_server: Some(5),
+        ..StartFacts::default()
+    };
+    let mut bench = Bench::started(config(), start, 7);
+    bench.membership(RING, &[1]);
+    bench.link(Link::Up);
+    bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+    accept_by(Some(6), &mut bench, 2);
+    assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::OtherServer));
+    assert_eq!(crate::report::check_take_over(&bench.report()), Ok(()));
+    bench.handle(Event::TakeOver);
+    bench.wait_with_server(26_399);
+    assert_eq!(reported_lease(&mut bench), None);
+    bench.wait_with_server(1);
+    assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::SameServer));
+    assert!(!bench.report().link.replaces_server);
+}

@@ -182,6 +182,8 @@ impl World {
                 | Action::RememberServer(_)
                 | Action::ForgetServers
                 | Action::StoreAgreement(_)
+                | Action::CancelWaitForAll
+                | Action::ReadDevices
                 | Action::Tell(_) => {}
             }
         }

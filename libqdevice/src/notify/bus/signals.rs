@@ -69,6 +69,10 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
             "QuorumChanged",
             vec![cluster(), node(), old.into(), new.into()],
         ),
+        EventKind::ForceChanged => (
+            "ForceChanged",
+            vec![cluster(), node(), old.into(), new.into(), reason()],
+        ),
         EventKind::ClientRejected { address } => {
             ("ClientRejected", vec![text(address), cluster(), reason()])
         }

@@ -1,14 +1,34 @@
 //! Advice while the nodes count other arbiters than those in corosync.conf.
 
-use super::{Case, TAKE_OVER};
+use super::{Case, Problem, TAKE_OVER};
 use crate::base::NodeId;
 use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
-use crate::report::health::NoTakeOver;
+use crate::report::health::{HealthState, NoTakeOver};
 use crate::report::phrases::sentence;
 
 impl Case<'_> {
+    /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still give them the vote.
+    pub(super) fn earlier_server(&self) -> Problem {
+        let hosts = self.hosts(|one| one.link.replaces_server);
+        if hosts.is_empty() || self.absent.is_empty() || self.has_vote() {
+            return None;
+        }
+        let finding = Finding::error(
+            Code::EarlierServer,
+            format!(
+                "{hosts} replaces another arbiter, so it waits for all nodes. But {}",
+                self.down()
+            ),
+            format!(
+                "{}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}",
+                self.start_absent()
+            ),
+        );
+        Some((HealthState::Waiting, finding))
+    }
+
     /// Says why the arbiters in corosync.conf do not count yet.
     pub(super) fn unfinished(&self, code: Code, change: &AgreementReport) -> Finding {
         let (old, new) = (change.servers.join(", "), change.configured.join(", "));
@@ -97,6 +117,9 @@ impl Case<'_> {
             return present.map_or(Ok(()), |node| {
                 Err(NoTakeOver::OtherName(self.names.phrase(*node)))
             });
+        }
+        if self.servers.iter().any(|one| one.link.replaces_server) {
+            return Ok(());
         }
         let Some(change) = self.change else {
             return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));

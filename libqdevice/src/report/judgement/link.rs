@@ -1,8 +1,10 @@
-//! Advice for servers that are not connected.
+//! Advice for servers that are not connected, or that reply too late.
 
-use super::Case;
+use super::{Case, Problem};
+use crate::report::checks::{Finding, Severity};
 use crate::report::code::Code;
 use crate::report::device::{BackingServer, FailureCause};
+use crate::report::health::HealthState;
 
 /// Why servers are not connected, and the fix.
 pub(super) struct Lost {
@@ -12,6 +14,37 @@ pub(super) struct Lost {
 }
 
 impl Case<'_> {
+    pub(super) fn slow_link(&self) -> Problem {
+        let is_slow = |one: &BackingServer| one.counts && one.link.is_too_slow();
+        let link = &self.servers.iter().find(|one| is_slow(one))?.link;
+        let (round_trip, limit) = (link.round_trip_ms?, link.round_trip_limit_ms?);
+        let mut finding = Finding::error(
+            Code::SlowLink,
+            format!(
+                "The link to {} is too slow: the arbiter needs {round_trip} ms to reply, and this node can cast its vote \
+                 only up to {limit} ms",
+                self.hosts(is_slow)
+            ),
+            format!(
+                "relieve the network to the arbiter. Or set timeout: {} in section quorum.device of corosync.conf on every \
+                 node, and run corosync-cfgtool -R",
+                round_trip.saturating_mul(4).next_multiple_of(1_000)
+            ),
+        );
+        let counting = self.servers.iter().filter(|one| one.counts);
+        let fast = counting
+            .clone()
+            .filter(|one| one.is_connected() && !is_slow(one));
+        if fast.count() * 2 > counting.count() {
+            if !self.has_vote() || !self.report.quorate {
+                // The other arbiters suffice, so the cause is another one.
+                return None;
+            }
+            finding.severity = Severity::Warning;
+        }
+        Some((HealthState::SlowLink, finding))
+    }
+
     /// Describes the servers that match. `None` if there are none.
     ///
     /// `unexplained` is the code if the first of them may simply be down.

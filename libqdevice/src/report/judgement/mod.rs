@@ -1,6 +1,7 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 
 mod change;
+mod forced;
 mod link;
 
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
@@ -28,6 +29,7 @@ pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
 pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
     let case = Case::new(report, votequorum);
     let rules = [
+        Case::forced,
         Case::other_name,
         Case::named_twice,
         Case::unsafe_votes,
@@ -35,6 +37,7 @@ pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Healt
         Case::vote_not_counted,
         Case::no_arbiter,
         Case::slow_link,
+        Case::earlier_server,
         Case::no_vote,
         Case::no_quorum,
         Case::node_apart,
@@ -232,41 +235,14 @@ impl<'a> Case<'a> {
         } else {
             format!("start {}, or {}", self.nodes(&self.absent), lost.remedy)
         };
+        let remedy = match self.force_as_last_resort(lost.code) {
+            Some(last_resort) => format!("{remedy}. {last_resort}"),
+            None => remedy,
+        };
         Some((
             HealthState::NoArbiter,
             Finding::error(lost.code, lost.text, remedy),
         ))
-    }
-
-    fn slow_link(&self) -> Problem {
-        let is_slow = |one: &BackingServer| one.counts && one.link.is_too_slow();
-        let link = &self.servers.iter().find(|one| is_slow(one))?.link;
-        let (round_trip, limit) = (link.round_trip_ms?, link.round_trip_limit_ms?);
-        let mut finding = Finding::error(
-            Code::SlowLink,
-            format!(
-                "The link to {} is too slow: the arbiter needs {round_trip} ms to reply, and this node can cast its vote \
-                 only up to {limit} ms",
-                self.hosts(is_slow)
-            ),
-            format!(
-                "relieve the network to the arbiter. Or set timeout: {} in section quorum.device of corosync.conf on every \
-                 node, and run corosync-cfgtool -R",
-                round_trip.saturating_mul(4).next_multiple_of(1_000)
-            ),
-        );
-        let counting = self.servers.iter().filter(|one| one.counts);
-        let fast = counting
-            .clone()
-            .filter(|one| one.is_connected() && !is_slow(one));
-        if fast.count() * 2 > counting.count() {
-            if !self.has_vote() || !self.report.quorate {
-                // The other arbiters suffice, so the cause is another one.
-                return None;
-            }
-            finding.severity = Severity::Warning;
-        }
-        Some((HealthState::SlowLink, finding))
     }
 
     fn no_vote(&self) -> Problem {

@@ -219,3 +219,20 @@ fn late_replies_are_named_although_arbiter_gives_vote() {
     changes["link"]["round_trip_ms"] = json!(4_600);
     expect(&changes, HealthState::SlowLink, "set timeout: 19000");
 }
+
+#[test]
+fn last_node_without_arbiter_learns_of_force_quorum() {
+    let mut changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
+    let advice = "n2 is certainly off, run corosync-qdevice-tool force-quorum";
+    expect(&changes, HealthState::NoArbiter, advice);
+    changes["forced"] = json!({"is_cast": false, "starts_at_ms": 70_000});
+    expect(&changes, HealthState::Forced, "waits until the leases");
+}
+
+#[test]
+fn new_arbiter_without_agreement_allows_take_over() {
+    let mut changes = json!({"link": link("connected"), "cast": cast("nack"), "membership": [1], "quorate": false});
+    changes["link"]["replaces_server"] = json!(true);
+    expect(&changes, HealthState::Waiting, "take-over");
+    assert_eq!(check_take_over(&report(&changes)), Ok(()));
+}

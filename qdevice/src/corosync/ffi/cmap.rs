@@ -80,6 +80,12 @@ impl Cmap {
         Err(CsError::TRY_AGAIN)
     }
 
+    /// Sets a key of type `u8`.
+    pub fn set_u8(&mut self, key: &CStr, value: u8) -> Result<(), CsError> {
+        // SAFETY: the handle is live. The key is a string, which cmap_set_uint8 only reads.
+        CsError::check(unsafe { (self.functions.set_uint8)(self.handle, key.as_ptr(), value) })
+    }
+
     /// Returns the names of all keys that start with `prefix`.
     pub fn keys(&mut self, prefix: &str) -> Result<Vec<String>, CsError> {
         let prefix = CString::new(prefix).map_err(|_| CsError::INVALID_PARAM)?;
@@ -173,6 +179,7 @@ library! {
         fd_get = b"cmap_fd_get\0" (u64, *mut c_int);
         dispatch = b"cmap_dispatch\0" (u64, c_int);
         get = b"cmap_get\0" (u64, *const c_char, *mut c_void, *mut usize, *mut c_int);
+        set_uint8 = b"cmap_set_uint8\0" (u64, *const c_char, u8);
         iter_init = b"cmap_iter_init\0" (u64, *const c_char, *mut u64);
         iter_next = b"cmap_iter_next\0" (u64, u64, *mut c_char, *mut usize, *mut c_int);
         iter_finalize = b"cmap_iter_finalize\0" (u64, u64);

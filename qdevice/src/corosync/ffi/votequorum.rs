@@ -154,6 +154,17 @@ pub struct Info {
     pub qdevice_name: String,
 }
 
+/// Bits of [`Info::flags`]. [C: votequorum.h, `VOTEQUORUM_INFO_*`]
+impl Info {
+    pub const QUORATE: u32 = 2;
+    /// votequorum has started with `wait_for_all`.
+    pub const WAIT_FOR_ALL: u32 = 4;
+    pub const DEVICE_REGISTERED: u32 = 64;
+    /// The node's device has polled within its timeout.
+    pub const DEVICE_ALIVE: u32 = 128;
+    pub const DEVICE_CASTS_VOTE: u32 = 256;
+}
+
 impl From<RawInfo> for Info {
     fn from(raw: RawInfo) -> Self {
         Self {

@@ -2,6 +2,8 @@ use super::thread::Connection;
 use crate::corosync::ffi::{Cmap, ConnectFault, Track};
 use crate::corosync::{CsError, Event, FollowFault, Service};
 use libqdevice::client::{CmapSnapshot, CmapValue};
+use libqdevice::io::log::tell;
+use std::ffi::CStr;
 use std::os::fd::BorrowedFd;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -70,6 +72,14 @@ impl CmapClient {
             }
         }
         Ok(snapshot)
+    }
+
+    /// Sets the key that ends the wait for all nodes. votequorum resets it at once. [votequorum(5)]
+    pub(super) fn cancel_wait_for_all(&mut self) {
+        const KEY: &CStr = c"quorum.cancel_wait_for_all";
+        if let Err(error) = self.connected().and_then(|cmap| cmap.set_u8(KEY, 1)) {
+            tell!(Error, "Can't cancel wait_for_all. Error {error}");
+        }
     }
 
     /// Returns the new configuration, if a tracked key has changed and no reload is in progress.

@@ -19,6 +19,7 @@ use cmap::CmapClient;
 use group::GroupClient;
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, VoteFacts};
+use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::time::Duration;
 use thread::{ConnectionThread, JobResult};
@@ -134,6 +135,12 @@ impl Corosync for Library {
         }
     }
 
+    async fn alive_devices(&mut self, nodes: Vec<NodeId>) -> Result<BTreeSet<NodeId>, CsError> {
+        self.votequorum
+            .run(move |client| client.alive_devices(&nodes))
+            .await?
+    }
+
     /// Casts or withdraws the vote, and waits until votequorum has confirmed it.
     ///
     /// Retries for a moment while corosync is busy.
@@ -158,6 +165,10 @@ impl Corosync for Library {
             Some(answer) => answer.get().await?,
             None => Ok(()),
         }
+    }
+
+    fn cancel_wait_for_all(&mut self) {
+        drop(self.cmap.submit(CmapClient::cancel_wait_for_all));
     }
 
     fn set_text(&mut self, text: String) {

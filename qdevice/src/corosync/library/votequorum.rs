@@ -6,6 +6,7 @@ use crate::corosync::{
 use libqdevice::base::NodeId;
 use libqdevice::client::{NodeVotes, RunningVotes, VoteFacts};
 use libqdevice::vote::WaitForAll;
+use std::collections::BTreeSet;
 use std::ffi::{CStr, CString};
 use std::os::fd::BorrowedFd;
 use tokio::sync::mpsc::UnboundedSender;
@@ -53,18 +54,12 @@ impl Connection for VotequorumClient {
     }
 }
 
-/// Flag of a node whose device votes for its partition. [C: votequorum.h, `VOTEQUORUM_INFO_QDEVICE_CAST_VOTE`]
-const DEVICE_CASTS_VOTE: u32 = 256;
-
-/// Flag of a votequorum that has started with `wait_for_all`. [C: votequorum.h, `VOTEQUORUM_INFO_WAIT_FOR_ALL`]
-const WAIT_FOR_ALL: u32 = 4;
-
 const fn running_votes(info: &Info) -> RunningVotes {
     RunningVotes {
         expected_votes: info.expected_votes,
         quorum: info.quorum,
         device_votes: info.qdevice_votes,
-        wait_for_all: match info.flags & WAIT_FOR_ALL {
+        wait_for_all: match info.flags & Info::WAIT_FOR_ALL {
             0 => WaitForAll::No,
             _ => WaitForAll::Yes,
         },
@@ -103,7 +98,7 @@ impl VotequorumClient {
         connection.track().map_err(RegisterFault::Track)?;
         Ok(Registration {
             expected_votes: info.expected_votes,
-            has_vote: info.flags & DEVICE_CASTS_VOTE != 0,
+            has_vote: info.flags & Info::DEVICE_CASTS_VOTE != 0,
         })
     }
 
@@ -138,6 +133,20 @@ impl VotequorumClient {
                 },
             )
             .collect()
+    }
+
+    pub(super) fn alive_devices(&mut self, nodes: &[NodeId]) -> Result<BTreeSet<NodeId>, CsError> {
+        let connection = self.connected()?;
+        let mut is_alive = |node| {
+            connection
+                .info(node)
+                .is_ok_and(|info| info.flags & Info::DEVICE_ALIVE != 0)
+        };
+        Ok(nodes
+            .iter()
+            .copied()
+            .filter(|node| is_alive(*node))
+            .collect())
     }
 
     /// Casts the vote. Registers the device again if votequorum has lost the registration.

@@ -13,7 +13,7 @@ use corosync_qdevice::corosync::{
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, CmapValue, NodeVotes, VoteFacts};
 use rustix::time::{ClockId, clock_gettime};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Write;
 use tokio::sync::mpsc::UnboundedReceiver;
 use votequorum::{Outcome, Votequorum};
@@ -139,6 +139,11 @@ impl Corosync for FakeCorosync {
         nodes.into_iter().map(|node| (node, Ok(one_each))).collect()
     }
 
+    /// Each fake stands alone.
+    async fn alive_devices(&mut self, _: Vec<NodeId>) -> Result<BTreeSet<NodeId>, CsError> {
+        Ok(BTreeSet::new())
+    }
+
     async fn cast(&mut self, poll: Poll) -> Result<(), CsError> {
         if self.frozen {
             return std::future::pending().await;
@@ -165,6 +170,9 @@ impl Corosync for FakeCorosync {
             None => std::future::pending().await,
         }
     }
+
+    /// The fake never waits for all nodes.
+    fn cancel_wait_for_all(&mut self) {}
 
     fn set_text(&mut self, text: String) {
         if self.text.as_ref() != Some(&text) {

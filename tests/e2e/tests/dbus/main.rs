@@ -9,6 +9,7 @@ mod bus;
 mod clusters;
 mod cockpit;
 mod flood;
+mod forced;
 mod inside;
 mod introspection;
 mod libraries;

@@ -71,6 +71,7 @@ fn kinds() -> Vec<EventKind> {
         EventKind::ServerDisconnected,
         EventKind::ServerUnavailable,
         EventKind::QuorumChanged,
+        EventKind::ForceChanged,
         EventKind::CertificateExpiring {
             subject: text(),
             not_after: 0,

@@ -76,8 +76,10 @@ fn default_timeout(stage: &Stage<'_>) -> Result<Outcome> {
         }
         let stopped = Moment::now();
         cluster.restart_qdevice(1, Duration::from_secs(1))?;
-        let quorate = wait_until_quorate_alone(cluster)?;
-        outcome.add("quorate after a new start", quorate.since(stopped));
+        // The handshake and the decision take as long as the lease.
+        interrupt::pause(Duration::from_secs(15))?;
+        wait_until_quorate_alone(cluster)?;
+        outcome.add("at a restart", time_without_quorum(cluster, 1, stopped));
         stay_quorate(cluster, link, 3_000, outcome)
     })
 }

@@ -13,6 +13,7 @@ mod device_section;
 mod doctor;
 mod expected_votes;
 mod failure;
+mod forced;
 mod forecast;
 mod frozen;
 mod heuristics;
@@ -32,6 +33,7 @@ mod reload;
 mod removed_device;
 mod replayed;
 mod restart;
+mod returning;
 mod service;
 mod several_arbiters;
 mod signals;
@@ -125,12 +127,14 @@ pub fn all() -> Vec<Scenario> {
         lease::scenarios(),
         bad_links::scenarios(),
         two_networks::scenarios(),
+        forced::scenarios(),
         one_fault::scenarios(),
         frozen::scenarios(),
         no_arbiter::scenarios(),
         random_changes::scenarios(),
         stored::scenarios(),
         moved_arbiter::scenarios(),
+        returning::scenarios(),
         split::scenarios(),
         removed_device::scenarios(),
         isolation::scenarios(),

@@ -1,21 +1,21 @@
 //! The node: routes each event to its links and arbiters, then lets the voter decide.
-//!
-//! [C: qdevice-votequorum.c, qdevice-cmap.c]
+
+mod corosync;
 
 use super::arbiters::{Agreeing, Quorum, ReturnPlan, Servers, StoredAgreement};
-use super::config::{ClientConfig, ClusterConfig, ConfigFault, same_nodes};
-use super::event::{Action, CastFault, Corosync, Event, Link};
+use super::config::ClientConfig;
+use super::event::{Action, Event, Link};
+use super::forced::{self, Forced};
 use super::heuristics::{Outcome, Purpose, Runs};
 use super::left_vote::LeftVote;
-use super::link::{Backing, News, ServerLink};
+use super::link::{News, ServerLink};
 use super::membership::Membership;
-use super::notice::Notice;
 use super::observer::{Observer, View};
 use super::reason::Reason;
 use super::running_votes::RunningVotes;
 use super::turn::{Actions, Local, Turn};
 use super::voter::{Backers, Voter};
-use crate::base::{Diagnostic, NodeList, Quorate, RingId, Time, Vote};
+use crate::base::{Diagnostic, Time, Vote};
 use crate::vote::{StrategyFault, VoteFacts};
 
 /// One cluster node with the links to its servers.
@@ -23,7 +23,7 @@ use crate::vote::{StrategyFault, VoteFacts};
 /// Call [`handle`](Self::handle), [`handle_link`](Self::handle_link) and [`handle_timeout`](Self::handle_timeout), and perform
 /// the actions in order. Each action comes with the index of its server, which is 0 for actions of the whole node.
 ///
-/// The first [`Corosync::Membership`] makes the node connect. After [`Action::Exit`] all events are ignored.
+/// The first [`Corosync::Membership`](super::Corosync::Membership) makes the node connect. After [`Action::Exit`] all events are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Node {
     local: Local,
@@ -34,6 +34,7 @@ pub struct Node {
     /// `None` if this node counts the servers in its corosync.conf and does not talk to the others.
     agreeing: Option<Agreeing>,
     return_plan: ReturnPlan,
+    forced: Forced,
     voter: Voter,
     observer: Diagnostic<Observer>,
 }
@@ -100,6 +101,7 @@ impl Node {
             servers,
             agreeing: None,
             return_plan: ReturnPlan::default(),
+            forced: Forced::default(),
             voter: Voter::default(),
             observer: Diagnostic::default(),
         })
@@ -112,8 +114,9 @@ impl Node {
         let mut agreeing = Agreeing::new(self.local.config.node, number, stored);
         let (now, actions) = (Time::default(), &mut Vec::new());
         agreeing.update(&mut self.servers, &mut Turn::new(now, &self.local, actions));
+        self.local.agreed = Some(agreeing.agreed());
         self.agreeing = Some(agreeing);
-        self.update_local(&self.quorum());
+        self.note_several_servers(&self.quorum());
         self
     }
 
@@ -135,6 +138,7 @@ impl Node {
             servers: &self.servers,
             agreeing: self.agreeing.as_ref(),
             quorum: self.quorum(),
+            forced: &self.forced,
             voter: &self.voter,
             observer: &self.observer,
         }
@@ -142,53 +146,25 @@ impl Node {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.
     pub fn next_deadline(&self) -> Option<Time> {
-        let agreeing = self.agreeing.as_ref().and_then(Agreeing::next_deadline);
+        if self.servers.end().is_some() {
+            return None;
+        }
         let own = [
             self.heuristics.next_deadline(),
             self.return_plan.next_deadline(),
+            self.forced.next_deadline(),
             self.voter.next_deadline(),
-            agreeing,
+            self.agreeing.as_ref().and_then(Agreeing::next_deadline),
         ];
         let links = self.servers.iter().map(ServerLink::next_deadline);
-        links
-            .chain(own)
-            .flatten()
-            .min()
-            .filter(|_| self.end().is_none())
+        links.chain(own).flatten().min()
     }
 
     /// Handles an event of the connection to one server.
     pub fn handle_link(&mut self, now: Time, server: usize, event: Link, out: &mut Actions) {
         self.call(now, out, |node, actions| {
-            let turn = &mut Turn::new(now, &node.local, actions);
-            let link = node.servers.get_mut(server);
-            match link.and_then(|link| link.on_event(event, &mut turn.of(server))) {
-                Some(News::Accepted) => {
-                    node.servers.on_init_reply(None, &mut turn.of(server));
-                    let outcome = node.heuristics.request(Purpose::Connect, turn);
-                    report(outcome, &mut node.servers, turn);
-                }
-                Some(News::Refused { duplicate_at }) => {
-                    node.servers
-                        .on_init_reply(duplicate_at, &mut turn.of(server));
-                }
-                Some(News::Vote {
-                    vote: vote @ (Vote::Ack | Vote::Nack),
-                    is_pushed,
-                    ..
-                }) => {
-                    // As in C, even if the vote is unchanged.
-                    node.voter.repeat(now);
-                    if is_pushed && vote == Vote::Ack {
-                        node.return_plan.on_vote(now);
-                    }
-                }
-                Some(News::Relay(relay)) => {
-                    if let Some(agreeing) = &mut node.agreeing {
-                        agreeing.on_relay(server, &relay, &mut node.servers, turn);
-                    }
-                }
-                Some(News::Vote { .. } | News::ConnectFailed(_) | News::Echo) | None => {}
+            if let Some(news) = node.on_link(now, server, event, actions) {
+                node.on_news(now, server, news, actions);
             }
             Ok(())
         });
@@ -209,13 +185,19 @@ impl Node {
                 }
                 Event::HeuristicsRequested => _ = node.heuristics.start_regular(turn),
                 Event::AgreementStored(is_stored) => {
-                    node.agreeing
-                        .iter_mut()
-                        .for_each(|one| one.on_stored(is_stored));
+                    if let Some(agreeing) = &mut node.agreeing {
+                        agreeing.on_stored(is_stored);
+                    }
                 }
                 Event::TakeOver => {
                     if let Some(agreeing) = &mut node.agreeing {
                         agreeing.take_over(now);
+                    }
+                    node.servers.each(turn, ServerLink::start_take_over);
+                }
+                Event::ForceQuorum => {
+                    if let Ok(ring) = forced::check(&node.local, &node.servers, &node.quorum()) {
+                        node.forced.order(ring, turn);
                     }
                 }
                 Event::Restart => {
@@ -245,7 +227,8 @@ impl Node {
             node.servers.each(turn, ServerLink::on_timeout);
             node.heuristics.on_timeout(turn);
             let is_settled = node.agreeing.iter().all(|one| one.consensus().is_settled());
-            (node.return_plan).on_timeout(is_settled, &quorum, &mut node.servers, turn);
+            node.return_plan
+                .on_timeout(is_settled, &quorum, &mut node.servers, turn);
             Ok(())
         });
     }
@@ -259,63 +242,71 @@ impl Node {
         out: &mut Actions,
         route: impl FnOnce(&mut Self, &mut Actions) -> Result<(), Reason>,
     ) {
-        if self.end().is_some() {
+        if self.servers.end().is_some() {
             return;
         }
         let actions = &mut Vec::new();
-        self.servers.each(
-            &mut Turn::new(now, &self.local, actions),
-            ServerLink::expire,
-        );
+        let turn = &mut Turn::new(now, &self.local, actions);
+        self.servers.each(turn, ServerLink::expire);
         let routed = route(self, actions);
         if matches!(actions.last(), Some((_, Action::LeaveVote(_)))) {
             return out.append(actions);
         }
-        let turn = &mut Turn::new(now, &self.local, actions);
         if let Err(reason) = routed {
-            (self.servers).each(turn, |link, turn| link.disconnect(reason.clone(), turn));
-            if reason == Reason::DeviceRemoved {
-                turn.act(Action::ForgetServers);
-            }
-            // The result of this poll determines the exit code.
-            self.voter.repeat(now);
+            self.disconnect_all(now, &reason, actions);
         }
-        let end = self.end();
+        self.update_arbiters(now, actions);
+        self.vote(now, actions);
+        if let Some(ok) = self.servers.end() {
+            actions.push((0, Action::Exit { ok }));
+        }
+        out.append(actions);
+    }
+
+    fn disconnect_all(&mut self, now: Time, reason: &Reason, actions: &mut Actions) {
+        let turn = &mut Turn::new(now, &self.local, actions);
+        self.servers
+            .each(turn, |link, turn| link.disconnect(reason.clone(), turn));
+        if *reason == Reason::DeviceRemoved {
+            turn.act(Action::ForgetServers);
+        }
+        // The result of this poll determines the exit code.
+        self.voter.repeat(now);
+    }
+
+    /// Follows the agreement of the nodes, and ends the votes that the event has left without a basis.
+    fn update_arbiters(&mut self, now: Time, actions: &mut Actions) {
+        let turn = &mut Turn::new(now, &self.local, actions);
         self.servers.rest_other_names(turn);
-        if let Some(agreeing) = self.agreeing.as_mut().filter(|_| end.is_none()) {
+        if let (Some(agreeing), None) = (&mut self.agreeing, self.servers.end()) {
             agreeing.update(&mut self.servers, turn);
             agreeing.step(turn);
             self.local.agreed = Some(agreeing.agreed());
         }
         let turn = &mut Turn::new(now, &self.local, actions);
-        // The event may have ended the proof that a vote needs no lease.
-        self.servers.each(turn, ServerLink::expire);
-        let (quorum, next_echo) = (self.quorum(), self.next_echo());
-        self.servers.revoke_other_names(&quorum, turn);
-        let backings: Vec<Backing> = self
-            .servers
-            .iter()
-            .map(|link| link.backing(turn.local))
-            .collect();
-        // A revoked vote may have been the reason why a link stood for its arbiter.
+        self.servers.each(turn, ServerLink::expire_unproved_vote);
         let quorum = self.quorum();
-        let backers = Backers {
-            quorum: &quorum,
-            servers: &backings,
-        };
-        self.voter.settle(&backers, next_echo, turn);
-        let has_withdrawn = !self.voter.is_due() && self.voter.cast_at().is_none();
-        (self.return_plan).update(has_withdrawn, &quorum, &mut self.servers, turn);
-        self.update_local(&quorum);
-        let turn = &mut Turn::new(now, &self.local, actions);
-        (self.observer).observe(&self.servers, self.agreeing.as_ref(), &quorum, turn);
-        actions.extend(end.map(|ok| (0, Action::Exit { ok })));
-        out.append(actions);
+        self.servers.revoke_other_names(&quorum, turn);
     }
 
-    /// Returns whether the daemon exits without a failure. `None` while it runs.
-    fn end(&self) -> Option<bool> {
-        self.servers[0].end()
+    /// Lets the voter decide, and records the result.
+    fn vote(&mut self, now: Time, actions: &mut Actions) {
+        let quorum = self.quorum();
+        let turn = &mut Turn::new(now, &self.local, actions);
+        self.forced.update(&self.servers, &quorum, turn);
+        let backers = Backers {
+            quorum: &quorum,
+            servers: &self.servers.backings(turn.local),
+            is_forced: self.forced.is_cast(),
+        };
+        self.voter.settle(&backers, self.next_echo(), turn);
+        let has_withdrawn = !self.voter.is_due() && self.voter.cast_at().is_none();
+        self.return_plan
+            .update(has_withdrawn, &quorum, &mut self.servers, turn);
+        self.note_several_servers(&quorum);
+        let turn = &mut Turn::new(now, &self.local, actions);
+        self.observer
+            .observe(&self.servers, self.agreeing.as_ref(), &quorum, turn);
     }
 
     fn quorum(&self) -> Quorum {
@@ -327,138 +318,67 @@ impl Node {
         self.servers.iter().filter_map(ServerLink::next_echo).min()
     }
 
-    fn update_local(&mut self, quorum: &Quorum) {
-        self.local.agreed = self.agreeing.as_ref().map(Agreeing::agreed);
+    fn note_several_servers(&mut self, quorum: &Quorum) {
         // Also if the name of the only server has led to another one.
         self.local.config.has_several_servers |=
             self.servers.len() > 1 || !quorum.suffice(|_| true);
     }
 
-    fn on_corosync(
+    fn on_link(
         &mut self,
         now: Time,
-        event: Corosync,
+        server: usize,
+        event: Link,
         actions: &mut Actions,
-    ) -> Result<(), Reason> {
-        let Local {
-            config, membership, ..
-        } = &mut self.local;
-        match event {
-            Corosync::Votequorum(running) => membership.running = running,
-            Corosync::Membership { ring, nodes } => self.on_membership(now, ring, nodes, actions),
-            Corosync::Quorum { quorate, nodes } => {
-                let is_lost = (membership.quorate, quorate) == (Quorate::Yes, Quorate::No);
-                (membership.forming, membership.quorate) = (false, quorate);
-                membership.quorum_nodes = nodes;
-                let turn = &mut Turn::new(now, &self.local, actions);
-                (self.servers).each(turn, |link, turn| link.on_quorum(is_lost, turn));
-                self.voter.on_quorum(now);
+    ) -> Option<News> {
+        let is_foreign = matches!(event, Link::OtherAddress(_)) && self.view().is_foreign(server);
+        let turn = &mut Turn::new(now, &self.local, actions);
+        let link = self.servers.get_mut(server)?;
+        if let (Link::OtherAddress(address), true) = (&event, is_foreign) {
+            link.disconnect(Reason::ForeignServer(address.clone()), &mut turn.of(server));
+            return None;
+        }
+        link.on_event(event, &mut turn.of(server))
+    }
+
+    fn on_news(&mut self, now: Time, server: usize, news: News, actions: &mut Actions) {
+        let turn = &mut Turn::new(now, &self.local, actions);
+        match news {
+            News::Accepted => {
+                self.servers.on_init_reply(None, &mut turn.of(server));
+                let outcome = self.heuristics.request(Purpose::Connect, turn);
+                report(outcome, &mut self.servers, turn);
             }
-            Corosync::ExpectedVotes { votes, facts } => {
-                let checked = config.strategy.check_votes(&config.nodes, &facts);
-                membership.running.expected_votes = votes;
-                self.servers.each(
-                    &mut Turn::new(now, &self.local, actions),
-                    ServerLink::lengthen_heartbeat,
-                );
-                // The device may have been removed from corosync.conf. The reload that follows shows it.
-                if !matches!(checked, Err(StrategyFault::DeviceVotes { votes: 0, .. })) {
-                    checked?;
-                }
+            News::Refused { duplicate_at } => {
+                self.servers
+                    .on_init_reply(duplicate_at, &mut turn.of(server));
             }
-            Corosync::Reloaded {
-                config: Ok(config),
-                facts,
-            } => self.on_reload(now, config, &facts, actions)?,
-            Corosync::Reloaded {
-                config: Err(ConfigFault::NoModel),
+            News::Vote {
+                vote: Vote::Ack,
+                is_pushed,
                 ..
-            } => return Err(Reason::DeviceRemoved),
-            Corosync::Reloaded {
-                config: Err(fault), ..
             } => {
-                actions.push((0, Action::Tell(Notice::ConfigRefused(fault))));
-                return Err(Reason::NoNodeList);
-            }
-            Corosync::CastFailed(CastFault::TryAgain) => self.voter.on_busy(now),
-            Corosync::CastFailed(CastFault::OldRing) => {
-                actions.push((0, Action::Tell(Notice::OldRingPolled)));
-                self.voter.on_old_ring();
-            }
-            Corosync::CastFailed(CastFault::Refused(error)) => {
-                return Err(Reason::PollFailed(error));
-            }
-            Corosync::Group(members) => {
-                if let Some(agreeing) = &mut self.agreeing {
-                    agreeing.on_group(members);
+                // As in C, the node polls even if the vote is unchanged.
+                self.voter.repeat(now);
+                if is_pushed {
+                    self.return_plan.on_vote(now);
                 }
             }
-            Corosync::Announced { node, text } => {
-                if let Some(agreeing) = &mut self.agreeing {
-                    agreeing.on_text(node, &text);
+            News::Vote {
+                vote: Vote::Nack, ..
+            } => {
+                self.voter.repeat(now);
+                if self.quorum().counts(&[server]) {
+                    self.forced.overrule();
                 }
             }
-            Corosync::Closed(text) => return Err(Reason::CorosyncLost(text)),
-        }
-        Ok(())
-    }
-
-    /// Handles a new membership. corosync blocks until this node has polled.
-    fn on_membership(&mut self, now: Time, ring: RingId, nodes: NodeList, actions: &mut Actions) {
-        let membership = &mut self.local.membership;
-        let is_first = membership.ring.replace(ring).is_none();
-        (membership.forming, membership.nodes) = (true, nodes);
-        self.voter.on_membership(now, &self.local);
-        self.return_plan.restart(now);
-        let turn = &mut Turn::new(now, &self.local, actions);
-        if is_first {
-            let left = self.start.left_vote.take();
-            self.servers.each(turn, |link, turn| {
-                let lease = left.as_ref().and_then(|left| left.lease(link.host(), turn));
-                link.on_first_membership(lease, self.start.has_old_vote, turn);
-            });
-            if let Some(left) =
-                left.filter(|_| self.quorum().suffice(|one| self.servers[one].is_backing()))
-            {
-                self.voter.take_over(left.cast_at());
+            News::Relay(relay) => {
+                if let Some(agreeing) = &mut self.agreeing {
+                    agreeing.on_relay(server, &relay, &mut self.servers, turn);
+                }
             }
-        } else {
-            self.servers.each(turn, ServerLink::on_membership);
+            News::Vote { .. } | News::ConnectFailed(_) | News::Echo => {}
         }
-        let outcome = self.heuristics.request(Purpose::Membership, turn);
-        report(outcome, &mut self.servers, turn);
-    }
-
-    /// Applies a reload of corosync.conf: nodes, timeouts and heuristics.
-    fn on_reload(
-        &mut self,
-        now: Time,
-        new: ClusterConfig,
-        facts: &VoteFacts,
-        actions: &mut Actions,
-    ) -> Result<(), Reason> {
-        let withheld_vote = self.local.withholds_vote();
-        let config = &mut self.local.config;
-        let has_new_nodes = !same_nodes(&config.nodes, &new.nodes);
-        let votes = config.strategy.check_votes(&new.nodes, facts);
-        if has_new_nodes || matches!(votes, Err(StrategyFault::DeviceVotes { .. })) {
-            votes?;
-        }
-        let commands = config.heuristics.commands.clone();
-        let restart_needed = self.observer.restart_needed(config, &new.start_keys);
-        let notices = config.reload(new).into_iter().chain(restart_needed);
-        actions.extend(notices.map(|notice| (0, Action::Tell(notice))));
-        let has_new_commands = commands != config.heuristics.commands;
-        self.local.votes = config.configured_votes();
-        let turn = &mut Turn::new(now, &self.local, actions);
-        self.servers
-            .each(turn, |link, turn| link.on_reload(has_new_nodes, turn));
-        if withheld_vote != self.local.withholds_vote() {
-            self.servers.each(turn, ServerLink::on_withholding_changed);
-        }
-        let outcome = self.heuristics.on_reload(has_new_commands, turn);
-        report(outcome, &mut self.servers, turn);
-        Ok(())
     }
 }
 

@@ -2,12 +2,13 @@
 //!
 //! It makes no decisions, and never waits for anything that could delay a vote.
 
+mod requests;
+
 use crate::corosync::{Corosync, CsError, Event as CorosyncEvent, Poll};
 use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::{Heuristics, RunRequest};
-use crate::ipc::{self, Answer, State};
 use crate::keys::Keys;
 use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
@@ -17,22 +18,19 @@ use crate::service_manager::{feed_watchdog, report_ready};
 use crate::signals::Signals;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
-    Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event,
-    HeuristicsMode, LeftVote, Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport,
-    unresolved_names, vote_text,
+    Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote,
+    Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport, unresolved_names, vote_text,
 };
-use libqdevice::events::Source;
 use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::detach::Readiness;
-use libqdevice::io::ipc_server::{Ipc, IpcEvent, Question, Then};
+use libqdevice::io::ipc_server::{Ipc, IpcEvent};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::Watchdog;
-use libqdevice::ipc::Reply;
-use libqdevice::notify::{Incoming, Requests, lines};
+use libqdevice::notify::{Incoming, Requests};
 use libqdevice::tls::Connector;
 use libqdevice::wire::Message;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -124,7 +122,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Resolved(snapshot) => self.on_config(&snapshot).await,
                 Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
-                    (self.event_publisher)
+                    self.event_publisher
                         .publish(|builder, events| builder.heuristics(result, events));
                     self.handle(Event::Heuristics { run, result }).await
                 }
@@ -137,17 +135,7 @@ impl<C: Corosync> Hub<'_, C> {
                     self.handle(Event::AgreementStored(is_stored)).await
                 }
                 Wakeup::Link(server, event) => self.handle_for(server, Event::Link(event)).await,
-                Wakeup::Request(Incoming::Request(HubRequest::Report(answer))) => {
-                    // The receiver may have been dropped.
-                    let _ = answer.send(ipc::report(self.state()));
-                    None
-                }
-                Wakeup::Request(Incoming::Request(HubRequest::RunHeuristics(answer))) => {
-                    let is_on = self.node.config().heuristics.mode != HeuristicsMode::Off;
-                    // The receiver may have been dropped.
-                    let _ = answer.send(is_on);
-                    self.handle(Event::HeuristicsRequested).await
-                }
+                Wakeup::Request(Incoming::Request(request)) => self.on_request(request).await,
                 Wakeup::Request(Incoming::Event(event)) => {
                     self.event_publisher.publish_one(event);
                     None
@@ -161,6 +149,7 @@ impl<C: Corosync> Hub<'_, C> {
             if let Some(ended) = ended {
                 return ended;
             }
+            self.links.avoid_foreign_servers(&self.node);
             self.corosync.set_text(vote_text(&self.node));
             self.log_health();
             feed_watchdog(&mut self.watchdog, &self.node);
@@ -239,7 +228,7 @@ impl<C: Corosync> Hub<'_, C> {
         actions
     }
 
-    /// Performs the actions. If an action fails, also performs the actions with which the node
+    /// Performs the actions. If an action fails or has an answer, also performs the actions with which the node
     /// responds.
     ///
     /// Messages to the server stay queued until all actions are done. If corosync rejects a vote,
@@ -317,6 +306,8 @@ impl<C: Corosync> Hub<'_, C> {
                 let failure = self.last_vote.record(poll, result);
                 failures.extend(failure.map(|event| (server, event)));
             }
+            Action::CancelWaitForAll => self.corosync.cancel_wait_for_all(),
+            Action::ReadDevices => failures.push_back((0, self.read_devices().await)),
             Action::RunHeuristics { run, timeout } => self.run_heuristics(run, timeout, failures),
             Action::Ready => report_ready(self.readiness),
             Action::RememberServer(id) => {
@@ -335,6 +326,16 @@ impl<C: Corosync> Hub<'_, C> {
             Action::Exit { .. } => return Some(Ended::Failed),
         }
         None
+    }
+
+    async fn read_devices(&mut self) -> Event {
+        let nodes = self.node.config().nodes.ids().collect();
+        let alive = wait_for(&mut self.signals, self.corosync.alive_devices(nodes)).await;
+        Event::Corosync(FromCorosync::DevicesAlive(alive.unwrap_or_else(|error| {
+            // The node draws conclusions only from devices that are alive.
+            tracing::debug!("votequorum_getinfo: {error}");
+            BTreeSet::new()
+        })))
     }
 
     /// Runs the heuristics. If they cannot be started, their result is "fail".
@@ -360,12 +361,13 @@ impl<C: Corosync> Hub<'_, C> {
         let event = match event {
             CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
             CorosyncEvent::Membership { ring, nodes } => {
-                (self.event_publisher)
+                self.event_publisher
                     .publish(|builder, events| builder.membership(ring, &nodes, events));
                 FromCorosync::Membership { ring, nodes }
             }
             CorosyncEvent::Quorum { quorate, nodes } => {
-                (self.event_publisher).publish(|builder, events| builder.quorum(quorate, events));
+                self.event_publisher
+                    .publish(|builder, events| builder.quorum(quorate, events));
                 FromCorosync::Quorum { quorate, nodes }
             }
             CorosyncEvent::ExpectedVotes(votes) => {
@@ -412,38 +414,6 @@ impl<C: Corosync> Hub<'_, C> {
                 nodes.into_iter().map(failed).collect()
             }
         }
-    }
-
-    fn state(&self) -> State<'_> {
-        State {
-            node: &self.node,
-            last_run: self.heuristics.last(),
-            certificates: &self.keys.certificates,
-            server_file: &self.settings.server_file,
-            store_error: self.last_servers.error(),
-        }
-    }
-
-    fn log_health(&mut self) {
-        if let Some(health) = ipc::report(self.state()).health {
-            (self.health_log).update(clock::now(), &health, self.node.config().timeout);
-        }
-    }
-
-    async fn answer(&mut self, question: Question) -> Option<Ended> {
-        match ipc::answer(self.state(), question.line()) {
-            Answer::Reply(reply, then) => question.answer(reply, then),
-            Answer::Events => {
-                let records = self.event_publisher.feed().subscribe();
-                question.answer_lines(lines(Source::Qdevice, records));
-            }
-            Answer::TakeOver => {
-                tell!(Notice, "An administrator requested a take-over");
-                question.answer(Reply::done(), Then::Close);
-                return self.handle(Event::TakeOver).await;
-            }
-        }
-        None
     }
 }
 

@@ -1,0 +1,47 @@
+//! Finds the members of the ring whose device runs the C program, if no server of ours reports them.
+//!
+//! Our daemon joins the process group before its first poll, and votequorum calls a device alive for `timeout` after a poll. So
+//! a device runs another program if it is alive twice, more than `timeout` apart, and outside the group all that time.
+
+use crate::base::{Millis, NodeId, Time};
+use crate::client::event::Action;
+use crate::client::turn::Turn;
+use std::collections::BTreeSet;
+
+/// Members of the ring from which this node hears nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(super) struct Outsiders {
+    nodes: BTreeSet<NodeId>,
+    /// Those whose device was alive at the last reading.
+    alive: BTreeSet<NodeId>,
+    read_at: Option<Time>,
+}
+
+impl Outsiders {
+    pub(super) const fn next_deadline(&self) -> Option<Time> {
+        self.read_at
+    }
+
+    /// Watches these nodes. Any change of them begins anew.
+    pub(super) fn watch(&mut self, nodes: BTreeSet<NodeId>, turn: &mut Turn<'_>) {
+        if nodes != self.nodes {
+            self.read_at = (!nodes.is_empty()).then(|| turn.now.after(MARGIN));
+            self.nodes = nodes;
+            self.alive.clear();
+        }
+        if self.read_at.is_some_and(|at| at <= turn.now) {
+            self.read_at = Some(turn.now.after(turn.local.config.timeout).after(MARGIN));
+            turn.act(Action::ReadDevices);
+        }
+    }
+
+    /// Handles a reading. Returns the nodes that run another program.
+    pub(super) fn on_alive(&mut self, alive: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        let alive_twice = &self.alive & alive;
+        self.alive = &self.nodes & alive;
+        alive_twice
+    }
+}
+
+/// Time within which corosync has told all nodes of a change.
+const MARGIN: Millis = Millis(2_000);

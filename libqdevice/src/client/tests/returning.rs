@@ -1,0 +1,74 @@
+//! Tests of a node that returns with the agreement from before the device was set up again.
+
+use crate::base::{NodeId, NodeList, Quorate, Vote};
+use crate::client::tests::agreeing_node::{Node, agreed_on, set};
+use crate::client::tests::harness::{OTHER_RING, quorum_nodes};
+use crate::client::{Corosync, Event, StoredAgreement};
+
+fn report_quorum(node: &mut Node, quorate: Quorate) {
+    let nodes = quorum_nodes();
+    node.handle(Event::Corosync(Corosync::Quorum { quorate, nodes }));
+}
+
+/// Returns a node without an agreement that has the vote of the arbiter `new`.
+fn set_up_again(quorate: Quorate) -> Node {
+    let mut node = Node::new(&["new"], StoredAgreement::default());
+    node.connect(0, 6);
+    node.vote(0, Vote::Ack);
+    report_quorum(&mut node, quorate);
+    node.votes.clear();
+    node
+}
+
+#[test]
+fn serving_node_replaces_unused_agreement() {
+    for old in ["old", "new"] {
+        let mut node = set_up_again(Quorate::Yes);
+        let brought = agreed_on(&[&[(old, 5)]]).agreement;
+        node.hear_agreement(0, &[("new", 6)], brought.clone());
+        assert!(node.stored.agreement.number() > brought.number());
+        assert_eq!(node.sets(), []);
+        assert!(!node.votes.contains(&false));
+    }
+}
+
+#[test]
+fn node_follows_unless_it_serves_and_other_wants_its_arbiter() {
+    for (quorate, wanted) in [(Quorate::No, ("new", 6)), (Quorate::Yes, ("old", 5))] {
+        let mut node = set_up_again(quorate);
+        node.hear_agreement(0, &[wanted], agreed_on(&[&[("old", 5)]]).agreement);
+        assert_eq!(node.sets()[0], set(&[("old", 5)]));
+    }
+}
+
+/// Returns a node with an old agreement, in a ring with a node that is not in the process group.
+fn beside_outsider() -> Node {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1, 2]));
+    node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+    report_quorum(&mut node, Quorate::Yes);
+    node.handle(Event::Corosync(Corosync::Group([NodeId(1)].into())));
+    node.alive = [NodeId(1), NodeId(2)].into();
+    node.wait(2_000);
+    node
+}
+
+#[test]
+fn c_node_ends_agreement_without_any_server() {
+    let mut node = beside_outsider();
+    node.wait(11_999);
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+    node.wait(1);
+    assert_eq!(node.sets(), []);
+}
+
+/// votequorum calls the device of a killed daemon alive for its timeout.
+#[test]
+fn killed_daemon_keeps_agreement() {
+    let mut node = beside_outsider();
+    node.alive.remove(&NodeId(2));
+    for _ in 0..5 {
+        node.wait(12_000);
+    }
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+}

@@ -1,0 +1,46 @@
+//! Advice on a vote that an administrator has forced, or could force.
+
+use super::{Case, Problem};
+use crate::report::checks::Finding;
+use crate::report::code::Code;
+use crate::report::device::BackingServer;
+use crate::report::health::HealthState;
+use crate::report::phrases::verb;
+
+impl Case<'_> {
+    pub(super) fn forced(&self) -> Problem {
+        let text = if self.report.forced?.is_cast {
+            "An administrator has forced the vote of this node, so no arbiter prevents split brain"
+        } else {
+            "An administrator has forced the vote of this node. It waits until the leases of the absent nodes must have ended"
+        };
+        let remedy = "bring an arbiter back. Start a missing node only when it can reach this one";
+        Some((
+            HealthState::Forced,
+            Finding::error(Code::Forced, text, remedy),
+        ))
+    }
+
+    /// Proposes `force-quorum` if it can end the lack of quorum. `cause` says why no arbiter is connected.
+    pub(super) fn force_as_last_resort(&self, cause: Code) -> Option<String> {
+        let answers = |one: &BackingServer| one.counts && one.is_connected();
+        let may_help = cause == Code::NoArbiter
+            && !self.report.quorate
+            && !self.absent.is_empty()
+            && !self.servers.iter().any(answers)
+            && self.has_enough_votes_with_device();
+        may_help.then(|| {
+            format!(
+                "If no arbiter is left and {} {} certainly off, run corosync-qdevice-tool force-quorum",
+                self.nodes(&self.absent),
+                verb(&self.absent, "is", "are")
+            )
+        })
+    }
+
+    /// Assumes one vote for each node. The daemon checks the real votes when it gets the command.
+    fn has_enough_votes_with_device(&self) -> bool {
+        let expected = u64::from(self.report.expected_votes);
+        expected.saturating_sub(self.absent.len() as u64) > expected / 2
+    }
+}

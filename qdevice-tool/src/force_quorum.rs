@@ -1,0 +1,88 @@
+//! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter answers.
+
+use crate::outcome::{self, problem};
+use crate::reports;
+use anyhow::bail;
+use libqdevice::base::NodeId;
+use libqdevice::ipc::Command;
+use libqdevice::report::DeviceReport;
+use tool_common::answer::TextRequest;
+use tool_common::change::{self, Change, ChangeOptions};
+use tool_common::cli::Context;
+use tool_common::tool::Exit;
+use tool_common::words;
+
+pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
+    change::run(context, "force-quorum", options, |change| {
+        let daemon = context.daemon();
+        let status = reports::status(daemon)?;
+        daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
+        change.confirm(&danger(&status))?;
+        let request = TextRequest::brief(Command::ForceQuorum);
+        let action = "Cast the vote of the device without an arbiter";
+        if change
+            .step(action, || Ok(daemon.text(&request)?))?
+            .is_none()
+        {
+            return Ok(());
+        }
+        let ordered = reports::status(daemon)?;
+        if let Some(forced) = ordered.forced.filter(|forced| !forced.is_cast) {
+            let millis = forced
+                .starts_at_ms
+                .0
+                .saturating_sub(ordered.heading.at_ms.0);
+            change.note(&format!(
+                "Waiting {} s, until the leases of the absent nodes must have ended.",
+                millis.div_ceil(1_000)
+            ));
+        }
+        let status = outcome::wait(daemon, |now| {
+            now.forced
+                .is_none_or(|forced| forced.is_cast && now.quorate)
+        })?;
+        report_result(&status, change)
+    })
+}
+
+fn danger(status: &DeviceReport) -> String {
+    let absent = status.absent();
+    if absent.is_empty() {
+        return "This node will vote without an arbiter. That causes split brain if a node outside corosync.conf still runs."
+            .to_owned();
+    }
+    format!(
+        "{} must be switched off, and must stay off until {} can reach this node. Otherwise this command causes split brain.",
+        words::sentence(&words::nodes(&status.names(), &absent)),
+        words::verb(&absent, "it", "they"),
+    )
+}
+
+fn report_result(status: &DeviceReport, change: &mut Change) -> anyhow::Result<()> {
+    change.detail("quorate", status.quorate);
+    change.detail("forced", status.forced.is_some());
+    match (status.forced, status.quorate) {
+        (Some(_), true) => change.note(
+            "This node is quorate. The forced vote ends by itself when a node joins or leaves, when corosync-qdevice \
+             stops, or when an arbiter decides.",
+        ),
+        (Some(_), false) => bail!(
+            "The device casts its vote, but votequorum reports no quorum. Fix: run corosync-quorumtool -s, and compare \
+             the votes with corosync.conf"
+        ),
+        (None, true) => change.note("This node is quorate, and no longer needs the forced vote."),
+        (None, false) => bail!(
+            "The vote is not forced, because the membership has changed or an arbiter answers again. {}",
+            problem(status)
+        ),
+    }
+    let members = status.membership.iter().copied();
+    let others: Vec<NodeId> = members.filter(|node| *node != status.node).collect();
+    if status.forced.is_some() && !others.is_empty() {
+        change.note(&format!(
+            "Each node counts only the vote of its own device. Run this command on {} too.",
+            words::nodes(&status.names(), &others)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,40 @@
+//! Waits for the result of a request that takes effect only when the old leases have ended.
+
+use crate::reports;
+use libqdevice::io::clock;
+use libqdevice::report::{DeviceReport, judge};
+use std::thread;
+use std::time::Duration;
+use tool_common::answer::{Failed, Source};
+
+/// Returns the first status that `is_final`, or the last one within the time that the daemon and its arbiter may need.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the conditions are states, and not all of them have an event"
+)]
+pub(crate) fn wait(
+    daemon: Source<'_>,
+    is_final: impl Fn(&DeviceReport) -> bool,
+) -> Result<DeviceReport, Failed> {
+    let started = clock::now();
+    loop {
+        let status = reports::status(daemon)?;
+        let limit = status.server.heartbeat_ms * HEARTBEATS;
+        // Another node may have a longer heartbeat.
+        let is_pending = status.forced.is_some_and(|forced| !forced.is_cast);
+        if is_final(&status) || clock::now().since(started) > limit && !is_pending {
+            return Ok(status);
+        }
+        thread::sleep(PAUSE);
+    }
+}
+
+/// Describes the most urgent problem of the node, and its fix.
+pub(crate) fn problem(status: &DeviceReport) -> String {
+    judge(status, None).to_string()
+}
+
+/// The node waits up to 3.3 heartbeats for a C node, and an arbiter that has just started 2.3.
+const HEARTBEATS: u64 = 6;
+
+const PAUSE: Duration = Duration::from_millis(250);

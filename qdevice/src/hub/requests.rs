@@ -1,0 +1,71 @@
+//! Requests of administrators, from the local socket and from D-Bus.
+
+use super::{Ended, Hub};
+use crate::corosync::Corosync;
+use crate::event_publisher::HubRequest;
+use crate::ipc::{self, Answer, State};
+use libqdevice::client::{Event, HeuristicsMode};
+use libqdevice::events::Source;
+use libqdevice::io::clock;
+use libqdevice::io::ipc_server::{Question, Then};
+use libqdevice::io::log::tell;
+use libqdevice::ipc::Reply;
+use libqdevice::notify::lines;
+
+impl<C: Corosync> Hub<'_, C> {
+    fn state(&self) -> State<'_> {
+        State {
+            node: &self.node,
+            last_run: self.heuristics.last(),
+            certificates: &self.keys.certificates,
+            server_file: &self.settings.server_file,
+            store_error: self.last_servers.error(),
+        }
+    }
+
+    pub(super) fn log_health(&mut self) {
+        if let Some(health) = ipc::report(self.state()).health {
+            self.health_log
+                .update(clock::now(), &health, self.node.config().timeout);
+        }
+    }
+
+    /// Handles a request from D-Bus. Its receiver may have been dropped.
+    pub(super) async fn on_request(&mut self, request: HubRequest) -> Option<Ended> {
+        match request {
+            HubRequest::Report(answer) => {
+                let _ = answer.send(ipc::report(self.state()));
+                None
+            }
+            HubRequest::RunHeuristics(answer) => {
+                let is_on = self.node.config().heuristics.mode != HeuristicsMode::Off;
+                let _ = answer.send(is_on);
+                self.handle(Event::HeuristicsRequested).await
+            }
+            HubRequest::ForceQuorum(answer) => {
+                let _ = answer.send(self.node.view().check_force());
+                self.handle(Event::ForceQuorum).await
+            }
+        }
+    }
+
+    pub(super) async fn answer(&mut self, question: Question) -> Option<Ended> {
+        match ipc::answer(self.state(), question.line()) {
+            Answer::Reply(reply, then) => question.answer(reply, then),
+            Answer::Events => {
+                let records = self.event_publisher.feed().subscribe();
+                question.answer_lines(lines(Source::Qdevice, records));
+            }
+            Answer::TakeOver => {
+                tell!(Notice, "An administrator requested a take-over");
+                question.answer(Reply::done(), Then::Close);
+                return self.handle(Event::TakeOver).await;
+            }
+            Answer::ForceQuorum => {
+                question.answer(Reply::done(), Then::Close);
+                return self.handle(Event::ForceQuorum).await;
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,125 @@
+//! Tests nodes whose stored state is older than their set-up.
+
+use super::administrator::{shell, type_on_node};
+use super::partitions::{ensure_served, wait_for_service, wait_for_status};
+use super::random_changes::reload;
+use super::stored::{NEW, OLD, boot, with_arbiter};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::{Arbiters, addresses};
+use crate::clock::Moment;
+use crate::cluster::Cluster;
+use crate::conf::{Conf, Device, Tls};
+use crate::daemon::Daemon;
+use crate::interrupt;
+use crate::keys::NODE_DB;
+use crate::program::{Program, Side};
+use anyhow::{Result, anyhow, ensure};
+use libqdevice::base::Algorithm;
+use libqdevice::client::QdeviceSettings;
+use std::fs;
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "returning-node",
+            "the device gets a new arbiter while node 3 is off; node 3 returns with its old agreement, and node 1 keeps serving",
+            only_ours(beside_last_node),
+        ),
+        Scenario::new(
+            "returning-beside-c",
+            "a node with an old agreement gets the vote of a new C arbiter beside a C node",
+            only_ours(beside_c_programs),
+        )
+        .against_c(),
+        Scenario::new(
+            "empty-database",
+            "tls: on, an empty certificate database and a server without TLS give the vote",
+            empty_database,
+        ),
+    ]
+}
+
+fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = |arbiter| {
+        let device = Device {
+            algorithm: Algorithm::Lms,
+            ..with_arbiter(arbiter, Tls::Off).device
+        };
+        Conf::of_nodes(3, device)
+    };
+    stage.with_cluster(conf(OLD), |cluster, _| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        boot(cluster)?;
+        cluster.stop_node(3)?;
+        wait_for_service(cluster, &[1, 2])?;
+        replace_arbiter(cluster, conf(NEW))?;
+        arbiters.kill(OLD)?;
+        for node in [1, 2] {
+            // The removal of the device deletes the agreement.
+            let file = QdeviceSettings::default().server_file;
+            type_on_node(cluster, node, &format!("rm {file}"))?;
+            cluster.start_qdevice(node)?;
+        }
+        wait_for_service(cluster, &[1, 2])?;
+        cluster.stop_node(2)?;
+        let began = wait_for_service(cluster, &[1])?;
+
+        cluster.start_node(3)?;
+        wait_for_service(cluster, &[1, 3])?;
+        wait_for_status(cluster, 3, "has dropped its agreement", |status| {
+            status["agreement"].is_null() && status["cast"]["vote"] == "ack"
+        })?;
+        ensure_served(cluster, 1, began)
+    })
+}
+
+fn beside_c_programs(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(with_arbiter(OLD, Tls::Off), |cluster, outcome| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        boot(cluster)?;
+        replace_arbiter(cluster, with_arbiter(NEW, Tls::Off))?;
+        arbiters.kill(OLD)?;
+        arbiters.kill(NEW)?;
+        let address = addresses(2)[NEW].to_string();
+        let _arbiter = cluster.run_qnetd(Side::C, "c-arbiter", &["-l", &address])?;
+        let program = cluster.programs().path(Side::C, Program::Qdevice);
+        let program = program.map_err(|why| anyhow!(why))?;
+        let c_node = Daemon::start(cluster.node(1)?.host(), &program, &["-f"])?;
+        let started = Moment::now();
+        cluster.start_qdevice(2)?;
+        outcome.add("all votes", cluster.wait_for_all_votes()?.since(started));
+        c_node.kill()
+    })
+}
+
+/// Stops the daemons of nodes 1 and 2, and lets corosync load another configuration.
+fn replace_arbiter(cluster: &mut Cluster, conf: Conf) -> Result<()> {
+    for node in [1, 2] {
+        type_on_node(cluster, node, "systemctl stop corosync-qdevice")?;
+    }
+    cluster.configure(conf)?;
+    reload(cluster, 1)?;
+    interrupt::pause(Duration::from_secs(1))
+}
+
+fn empty_database(stage: &Stage<'_>) -> Result<Outcome> {
+    let device = Device {
+        tls: Tls::On,
+        ..Device::default()
+    };
+    stage.with_cluster(Conf::of_nodes(2, device), |cluster, _| {
+        let create = format!("mkdir -p {NODE_DB} && certutil -N -d sql:{NODE_DB} --empty-password");
+        for node in cluster.ids() {
+            shell(cluster, cluster.node(node)?.host(), &create)?;
+        }
+        cluster.start_qnetd(&["-s", "off"])?;
+        cluster.start_cluster()?;
+        cluster.wait_for_all_votes()?;
+        if stage.pairing.qdevice == Side::Ours {
+            let log = fs::read_to_string(cluster.node(1)?.qdevice()?.output())?;
+            ensure!(log.contains("trusts no server"), "no warning");
+        }
+        Ok(())
+    })
+}
