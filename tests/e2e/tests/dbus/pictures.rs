@@ -5,11 +5,13 @@
 //! `COCKPIT_CLUSTERS` is the number of clusters in the last picture. The time until the page shows them is printed.
 
 use crate::browser::Browser;
-use crate::bus::{has_owner, start, start_bus, wait_for};
+use crate::bus::{Running, has_owner, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::cockpit::{is_inside, open};
 use crate::{QDEVICE, QNETD, testbed};
 use e2e::authority::create_database;
+use e2e::stage::Testbed;
+use libqdevice::base::RingId;
 use libqdevice::certs::{
     Authority, CertifiedName, Credential, Key, KeyKind, Request, SERVER_NAME, generate_key,
 };
@@ -19,7 +21,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
-use test_support::process::Process;
+use test_support::namespaces::empty;
 
 /// Folder for the pictures. `None` if nobody wants any.
 fn folder(test: &str) -> Option<PathBuf> {
@@ -56,7 +58,7 @@ fn key() -> Key {
     generate_key(KeyKind::P256).unwrap()
 }
 
-fn arbiter() -> Process {
+fn arbiter() -> Running {
     let mut command = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
     command.args(["qnetd", "-f", "-s", "on", "-c", "on"]);
     for setting in [
@@ -67,7 +69,7 @@ fn arbiter() -> Process {
     ] {
         command.args(["-S", setting]);
     }
-    let arbiter = start(&mut command);
+    let arbiter = Running::start(&mut command);
     wait_for("the name", || has_owner(QNETD));
     arbiter
 }
@@ -176,28 +178,20 @@ fn of_a_node() {
 
     let mut testbed = testbed();
     testbed.start_arbiter().unwrap();
+    empty(&["/etc/corosync"]);
+    // The doctor looks for this node in its node list.
+    let address = ["address", "add", "192.0.2.1/32", "dev", "lo"];
+    assert!(Command::new("ip").args(address).status().unwrap().success());
     for id in [1, 2] {
         let cluster = ["--set", "totem.cluster_name=prod-west"];
         testbed.start_node(id, &[1, 2], &cluster).unwrap();
         testbed.send_event(id, "ring 1/4 sees 1 2").unwrap();
     }
     wait_for("the name", || has_owner(QDEVICE));
-    // The checks need a real corosync.
-    let warning = json!({"severity": "warning", "text": "The certificate of this node expires in 12 days",
-        "remedy": "run corosync-qdevice-net-certutil --check, then corosync-qnetd-certutil --renew on the server"});
-    let passed = json!({"severity": "ok", "text": "/etc/corosync/corosync.conf is valid"});
-    answer(
-        "--doctor",
-        &json!({"findings": [warning, passed, passed, passed]}),
-    );
-    let sentences = [
-        "If node1 fails: node2 goes on after about 12 s",
-        "If node2 fails: node1 goes on after about 12 s",
-        "If the arbiter fails: both go on; the next failure stops the cluster",
-        "If the nodes lose sight: node1 goes on after about 2 s, node2 stops",
-    ];
-    answer("--forecast", &json!({"sentences": sentences}));
-    answer("-s", &json!({"heuristics": {"mode": "off"}}));
+    testbed
+        .until_cast(&[1, 2], RingId::new(1, 4), true)
+        .unwrap();
+    record_answers(&testbed, &[1, 2]);
     browser.call("Page.reload", json!({}));
     browser.until("document.getElementById('why')?.textContent.includes('has the vote') === true");
     browser.until("document.querySelectorAll('#forecast li').length === 4");
@@ -208,27 +202,59 @@ fn of_a_node() {
     style(&mut browser, "light");
     save(&mut browser, "phone", PHONE);
 
-    let now = "Now: No quorum";
-    answer("--forecast", &json!({"sentences": [now], "quorate": false}));
-    let error = json!({"severity": "error",
-        "text": "No quorum: node1 has 1 of 2 necessary votes, and the arbiter does not answer",
-        "remedy": "start node2, or repair the connection to the arbiter (see below)"});
-    answer("--doctor", &json!({"findings": [error, warning, passed]}));
     testbed.kill_arbiter().unwrap();
     testbed.send_event(1, "ring 1/12 sees 1").unwrap();
     testbed.send_event(1, "quorum no 1").unwrap();
     testbed.send_event(2, "ring 2/12 sees 2").unwrap();
     testbed.send_event(2, "quorum no 2").unwrap();
     browser.until("document.getElementById('quorum').textContent === 'No quorum'");
-    browser.until("document.getElementById('why').textContent.startsWith('This node is not')");
+    browser.until("document.getElementById('why').textContent.includes('This node is not')");
+    record_answers(&testbed, &[1]);
     browser.run("document.getElementById('again').click()");
     browser.until("document.querySelector('#findings .error') !== null");
     save(&mut browser, "blocked", LOW);
 }
 
-/// Sets the answer of corosync-qdevice-tool to an option.
-fn answer(option: &str, answer: &Value) {
-    fs::write(format!("/run/answer{option}"), answer.to_string()).unwrap();
+/// Runs the real tool for node 1, whose partition has these members. The page, which does not run as root, gets its answers.
+fn record_answers(testbed: &Testbed, members: &[u32]) {
+    let status: Value = serde_json::from_str(&testbed.ask(1, "json status").unwrap()).unwrap();
+    let (host, port) = (
+        status["server"]["host"].as_str().unwrap(),
+        &status["server"]["port"],
+    );
+    let node =
+        |id| format!("node {{\nname: node{id}\nnodeid: {id}\nring0_addr: 192.0.2.{id}\n}}\n");
+    let conf = format!(
+        "totem {{\nversion: 2\ncluster_name: prod-west\n}}\nnodelist {{\n{}{}}}\nquorum {{\nprovider: corosync_votequorum\n\
+         device {{\nmodel: net\nvotes: 1\ntimeout: {}\nnet {{\nhost: {host}\nport: {port}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
+        node(1),
+        node(2),
+        status["timeout_ms"]
+    );
+    fs::write("/etc/corosync/corosync.conf", conf).unwrap();
+    let voter = |id| {
+        let state = if members.contains(&id) {
+            "member"
+        } else {
+            "dead"
+        };
+        json!({"id": id, "state": state, "votes": 1, "device": ["registered", "alive", "cast-vote"]})
+    };
+    let quorate = members.len() == 2;
+    let view = json!({"schema": 1, "report": "qdevice-quorum", "version": "1", "at_ms": 1, "node": 1, "quorate": quorate,
+        "expected_votes": 3, "highest_expected": 3, "quorum": 2, "total_votes": if quorate { 3 } else { 1 }, "flags": [],
+        "nodes": [voter(1), voter(2)], "device_votes": 1, "token_ms": 3000, "consensus_ms": 3600});
+    for option in ["--doctor", "--forecast", "-s"] {
+        let mut tool = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
+        tool.env("VOTEQUORUM", view.to_string());
+        tool.args(["qdevice-tool", option, "--json", "-p"])
+            .arg(testbed.node_socket(1));
+        fs::write(
+            format!("/run/answer{option}"),
+            tool.output().unwrap().stdout,
+        )
+        .unwrap();
+    }
     let tool = "#!/bin/sh\ncat \"/run/answer$1\"\n";
     fs::write("/run/corosync-qdevice-tool", tool).unwrap();
 }
