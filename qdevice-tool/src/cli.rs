@@ -73,19 +73,7 @@ impl Commands for Command {
         unanswered: 3,
     };
     const ABOUT: &str = "Shows and manages the quorum device corosync-qdevice on this node.";
-    const EXAMPLES: &str = "\
-# Set up this node with the line that corosync-qnetd-tool token prints
-corosync-qdevice-tool join TOKEN
-# Is the cluster quorate, and does it survive the next failure?
-corosync-qdevice-tool status
-# What is wrong on this node, and how is it fixed?
-corosync-qdevice-tool doctor
-# Which nodes continue if a node, the arbiter or the network fails?
-corosync-qdevice-tool forecast
-# Why does this node have no vote?
-corosync-qdevice-tool explain
-# Continue a script when every node has the vote, or fail after a minute
-corosync-qdevice-tool wait 60";
+    const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {
         Self::Status

@@ -94,7 +94,22 @@ pub(crate) fn parse(
 
 pub(crate) const NAME: &str = "corosync-qdevice-tool";
 
-/// Returns the options of the tool. The parser, `--help`, the completions and the manual page use them.
+/// Examples for `--help` and the manual page.
+pub(crate) const EXAMPLES: &str = "\
+# Set up this node with the line that corosync-qnetd-tool token prints
+corosync-qdevice-tool join TOKEN
+# Is the cluster quorate, and does it survive the next failure?
+corosync-qdevice-tool status
+# What is wrong on this node, and how is it fixed?
+corosync-qdevice-tool doctor
+# Which nodes continue if a node, the arbiter or the network fails?
+corosync-qdevice-tool forecast
+# Why does this node have no vote?
+corosync-qdevice-tool explain
+# Continue a script when every node has the vote, or fail after a minute
+corosync-qdevice-tool wait 60";
+
+/// Returns the options of the tool. The parser, the completions and the manual page use them.
 pub fn options() -> clap::Command {
     let about = "Shows the state and the vote of corosync-qdevice, and finds problems.";
     let reports = program(NAME, about)
@@ -121,20 +136,6 @@ pub fn options() -> clap::Command {
         .arg(word(TAKE_OVER, "Replace an arbiter that no longer runs"));
     with_common_options(reports)
 }
-
-const EXAMPLES: &str = "\
-# Show the connection to corosync-qnetd and the vote
-corosync-qdevice-tool -s -v
-# What is wrong on this node, and how is it fixed?
-corosync-qdevice-tool --doctor
-# Which nodes go on if a node, the arbiter or the network fails?
-corosync-qdevice-tool --forecast
-# Why does this node have no vote?
-corosync-qdevice-tool --explain
-# Continue a script when every node has the vote, at the latest after a minute
-corosync-qdevice-tool --wait 60
-# Why did the heuristics fail?
-corosync-qdevice-tool --heuristics";
 
 const HEURISTICS: &str = "heuristics";
 const TAKE_OVER: &str = "take-over";

@@ -26,10 +26,15 @@ pub(super) fn device(report: &DeviceReport) -> String {
             format!("it is in ring {ring} with nodes {members}")
         },
     );
-    let since = report.history.last();
-    let since = since.map(|last| format!(" since {}", words::local(last.at_ms)));
-    let failure = report.link.last_failure.as_ref();
-    let failure = failure.map(|failure| words::failure(failure, report.heading.at_ms) + ".\n");
+    let since = report
+        .history
+        .last()
+        .map(|last| format!(" since {}", words::local(last.at_ms)));
+    let failure = report
+        .link
+        .last_failure
+        .as_ref()
+        .map(|failure| words::failure(failure, report.heading.at_ms) + ".\n");
     let health = judge(report, None).finding;
     let fix = health.remedy.map(|remedy| format!("Fix: {remedy}\n"));
     let mut text = format!(

@@ -128,19 +128,7 @@ impl Commands for Command {
         unanswered: 2,
     };
     const ABOUT: &str = "Shows and manages the arbiter corosync-qnetd on this machine.";
-    const EXAMPLES: &str = "\
-# Add a cluster: prints the line to run on each of its nodes
-corosync-qnetd-tool token CLUSTER
-# Is every cluster quorate, and does it survive the next failure?
-corosync-qnetd-tool status
-# What is wrong on the server, and how is it fixed?
-corosync-qnetd-tool doctor
-# Why does this partition have the vote?
-corosync-qnetd-tool explain CLUSTER
-# Who gets the vote if nodes 1 and 2 lose db3 and db4? Ids and names work
-corosync-qnetd-tool what-if 1,2/db3,db4 -c CLUSTER
-# Follow the votes of all clusters
-corosync-qnetd-tool watch";
+    const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {
         Self::Status { cluster: None }

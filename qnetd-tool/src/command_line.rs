@@ -102,7 +102,22 @@ pub(crate) fn parse(
 
 pub(crate) const NAME: &str = "corosync-qnetd-tool";
 
-/// Returns the options of the tool. The parser, `--help`, the completions and the manual page use them.
+/// Examples for `--help` and the manual page.
+pub(crate) const EXAMPLES: &str = "\
+# Add a cluster: prints the line to run on each of its nodes
+corosync-qnetd-tool token CLUSTER
+# Is every cluster quorate, and does it survive the next failure?
+corosync-qnetd-tool status
+# What is wrong on the server, and how is it fixed?
+corosync-qnetd-tool doctor
+# Why does this partition have the vote?
+corosync-qnetd-tool explain CLUSTER
+# Who gets the vote if nodes 1 and 2 lose db3 and db4? Ids and names work
+corosync-qnetd-tool what-if 1,2/db3,db4 -c CLUSTER
+# Follow the votes of all clusters
+corosync-qnetd-tool watch";
+
+/// Returns the options of the tool. The parser, the completions and the manual page use them.
 pub fn options() -> clap::Command {
     let about = "Shows the clusters of corosync-qnetd, who has the vote, and why.";
     let reports = program(NAME, about)
@@ -138,18 +153,6 @@ pub fn options() -> clap::Command {
         ));
     with_common_options(reports)
 }
-
-const EXAMPLES: &str = "\
-# List clusters, nodes and votes
-corosync-qnetd-tool -l -v
-# What is wrong on the server, and how is it fixed?
-corosync-qnetd-tool --doctor
-# Why does this partition have the vote?
-corosync-qnetd-tool --explain -c CLUSTER
-# Who gets the vote if nodes 1 and 2 lose db3 and db4? Ids and names work
-corosync-qnetd-tool --what-if 1,2/db3,db4 -c CLUSTER
-# Follow the votes of all clusters
-corosync-qnetd-tool --watch";
 
 const SECURITY: &str = "security";
 const TAKE_OVER: &str = "take-over";

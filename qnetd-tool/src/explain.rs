@@ -170,13 +170,18 @@ fn partitions(names: &NodeNames, inputs: &[Input]) -> Vec<String> {
 /// Lists the heuristics results of a partition; empty if there are none.
 fn heuristics(names: &NodeNames, inputs: &[&Input]) -> String {
     let nodes_with = |result| {
-        let nodes = inputs.iter().filter(|input| input.heuristics == result);
-        let nodes: Vec<NodeId> = nodes.map(|input| input.node).collect();
+        let nodes: Vec<NodeId> = inputs
+            .iter()
+            .filter(|input| input.heuristics == result)
+            .map(|input| input.node)
+            .collect();
         (!nodes.is_empty())
             .then(|| format!("{} on {}", words::heuristics(result), names.list(&nodes)))
     };
-    let results = [Heuristics::Pass, Heuristics::Fail].into_iter();
-    let results: Vec<String> = results.filter_map(nodes_with).collect();
+    let results: Vec<String> = [Heuristics::Pass, Heuristics::Fail]
+        .into_iter()
+        .filter_map(nodes_with)
+        .collect();
     if results.is_empty() {
         String::new()
     } else {
@@ -251,8 +256,11 @@ fn failures(names: &NodeNames, history: &History) -> String {
 /// Explains the answer to `--what-if`, and asks for nodes of the cluster that the split leaves out.
 pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> String {
     let names = &cluster.map(ClusterReport::names).unwrap_or_default();
-    let partitions = answer.parts.iter().map(|part| words::nodes(names, part));
-    let partitions: Vec<String> = partitions.collect();
+    let partitions: Vec<String> = answer
+        .parts
+        .iter()
+        .map(|part| words::nodes(names, part))
+        .collect();
     let mut lines = vec![format!(
         "If cluster \"{}\" split into {}{}:",
         answer.cluster,

@@ -98,8 +98,9 @@ pub(crate) fn clusters(list: &ClusterList, width: u16) -> String {
 /// Shows the decisions about a cluster.
 pub(crate) fn history(names: &NodeNames, history: &History, width: u16) -> String {
     let row = |decision: &Decision| {
-        let sent = decision.told.iter();
-        let sent: Vec<String> = sent
+        let sent: Vec<String> = decision
+            .told
+            .iter()
             .map(|sent| format!("{} {}", names.label(sent.node), sent.vote.as_str()))
             .collect();
         let partition = match &decision.finding {

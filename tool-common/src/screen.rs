@@ -37,11 +37,11 @@ impl Screen {
         Self {
             width: width(given.as_deref(), size.as_ref().map(|size| size.ws_col)),
             height: size.map_or(24, |size| size.ws_row),
-            colours: colours(
-                is_terminal,
-                std::env::var_os("NO_COLOR"),
-                std::env::var_os("TERM"),
-            ),
+            colours: if is_terminal {
+                colours(std::env::var_os("NO_COLOR"), std::env::var_os("TERM"))
+            } else {
+                Colours::Off
+            },
             is_terminal,
         }
     }
@@ -103,11 +103,11 @@ fn width(given: Option<&str>, terminal: Option<u16>) -> u16 {
     known.unwrap_or(80).max(40)
 }
 
-/// Decides whether output is coloured. A non-empty `NO_COLOR` disables colours. [no-color.org]
-fn colours(is_terminal: bool, no_color: Option<OsString>, term: Option<OsString>) -> Colours {
+/// Decides whether a terminal gets colours. A non-empty `NO_COLOR` disables colours. [no-color.org]
+fn colours(no_color: Option<OsString>, term: Option<OsString>) -> Colours {
     let disabled = no_color.is_some_and(|value| !value.is_empty());
     let is_dumb = term.is_none_or(|term| term == "dumb");
-    if is_terminal && !disabled && !is_dumb {
+    if !disabled && !is_dumb {
         Colours::On
     } else {
         Colours::Off
@@ -121,11 +121,10 @@ mod tests {
     #[test]
     fn no_color_and_dumb_terminals_disable_colours() {
         let xterm = || Some(OsString::from("xterm"));
-        assert_eq!(colours(true, None, xterm()), Colours::On);
-        assert_eq!(colours(true, Some(OsString::new()), xterm()), Colours::On);
-        assert_eq!(colours(false, None, xterm()), Colours::Off);
-        assert_eq!(colours(true, Some("1".into()), xterm()), Colours::Off);
-        assert_eq!(colours(true, None, Some("dumb".into())), Colours::Off);
+        assert_eq!(colours(None, xterm()), Colours::On);
+        assert_eq!(colours(Some(OsString::new()), xterm()), Colours::On);
+        assert_eq!(colours(Some("1".into()), xterm()), Colours::Off);
+        assert_eq!(colours(None, Some("dumb".into())), Colours::Off);
     }
 
     #[test]

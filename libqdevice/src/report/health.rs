@@ -38,7 +38,7 @@ words! {
         Forced = "forced";
         /// A node cannot store which arbiters count.
         CannotStore = "cannot-store";
-        /// The nodes have different cluster names. Only those with the name of the lowest node cast a vote.
+        /// The nodes have different cluster names. Only the nodes that have the same name as the node with the lowest id cast a vote.
         OtherName = "other-name";
         /// Two names in corosync.conf lead to the same arbiter.
         NamedTwice = "named-twice";

@@ -1,51 +1,94 @@
-use crate::programs::{CLUSTERS, hinted};
+use crate::programs::{CLUSTERS, NODES, front_end_of, hinted, names_of, subcommands};
 use clap::Command;
 use clap_complete::{Shell, generate};
+use std::fmt::Write as _;
 
-/// Returns the completion script of a program. The script asks the running daemon for cluster
-/// names.
-///
-/// It leaves out names with special characters, because shells expand completed words. Any client
-/// without a certificate could choose such a name.
+/// Returns the completion script of a program. The script asks the running server for the names of clusters and nodes.
 pub(crate) fn of(shell: Shell, program: &Command) -> String {
-    let name = program.get_name().to_owned();
-    let mut script = Vec::new();
-    generate(shell, &mut hinted(program), &name, &mut script);
-    let script = String::from_utf8_lossy(&script).into_owned();
-    if !script.contains(CLUSTERS) {
-        return with_note(shell, &script);
+    let name = program.get_name();
+    let mut bytes = Vec::new();
+    generate(shell, &mut hinted(program), name, &mut bytes);
+    let mut script = String::from_utf8_lossy(&bytes).into_owned();
+    if shell == Shell::Fish {
+        // An option that still lacks its value must not end the completion of the options before a subcommand.
+        script = script.replacen(" or return\n", " or return 0\n", 1) + &operands_for_fish(program);
+    } else if shell == Shell::Bash {
+        // clap_complete spells a program name with hyphens in two ways, so that its subcommands never match.
+        script = script.replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"));
     }
-    let function = format!("_{}_clusters", name.replace('-', "_"));
-    let (declared, placeholder, call) = if shell == Shell::Fish {
-        (
-            format!("function {function}\n    {LIST}\nend\n\n"),
-            format!("\"{CLUSTERS}\\t''\""),
-            format!("\"({function})\""),
-        )
-    } else if shell == Shell::Zsh {
-        (
-            format!("{function}() {{\n    compadd -- ${{(f)\"$({LIST})\"}}\n}}\n\n"),
-            format!("({CLUSTERS})"),
-            function,
-        )
-    } else {
-        (
-            format!("{function}() {{\n    {LIST}\n}}\n\n"),
-            CLUSTERS.to_owned(),
-            format!("$({function})"),
-        )
-    };
-    let script = script.replace(&placeholder, &call);
-    match script.split_once("\n\n") {
-        // zsh needs `#compdef` on the first line.
-        Some((first, rest)) if shell == Shell::Zsh => {
-            with_note(shell, &format!("{first}\n\n{declared}{rest}"))
+    for (placeholder, kind, list) in LISTS {
+        if script.contains(placeholder) {
+            let function = format!("_{}_{kind}", name.replace('-', "_"));
+            script = with_function(shell, &script, placeholder, &function, list);
         }
-        _ => with_note(shell, &format!("{declared}{script}")),
+    }
+    with_note(shell, &script)
+}
+
+/// Placeholder, kind of names, and the command that lists them.
+///
+/// The commands leave out names with special characters, because shells expand completed words. Any client without a
+/// certificate could choose such a name.
+const LISTS: [(&str, &str, &str); 2] = [
+    (
+        CLUSTERS,
+        "clusters",
+        r#"corosync-qnetd-tool -l 2>/dev/null | LC_ALL=C sed -n 's/^Cluster "\([A-Za-z0-9_.:@+-]*\)":$/\1/p'"#,
+    ),
+    (
+        NODES,
+        "nodes",
+        r#"corosync-qnetd-tool nodes --json 2>/dev/null | LC_ALL=C grep -o '"id":[0-9]*,"name":"[A-Za-z0-9_.-]*"' | cut -d '"' -f 6 | sort -u"#,
+    ),
+];
+
+/// Replaces a placeholder with the call of a new function that runs `list`.
+fn with_function(
+    shell: Shell,
+    script: &str,
+    placeholder: &str,
+    function: &str,
+    list: &str,
+) -> String {
+    if shell == Shell::Fish {
+        let body = script.replace(
+            &format!("\"{placeholder}\\t''\""),
+            &format!("\"({function})\""),
+        );
+        format!("function {function}\n    {list}\nend\n\n{body}")
+    } else if shell == Shell::Zsh {
+        let declared = format!("\n\n{function}() {{\n    compadd -- ${{(f)\"$({list})\"}}\n}}\n\n");
+        // zsh needs `#compdef` on the first line.
+        script
+            .replace(&format!("({placeholder})"), function)
+            .replacen("\n\n", &declared, 1)
+    } else {
+        let body = script.replace(placeholder, &format!("$({function})"));
+        format!("{function}() {{\n    {list}\n}}\n\n{body}")
     }
 }
 
-const LIST: &str = r#"corosync-qnetd-tool -l 2>/dev/null | LC_ALL=C sed -n 's/^Cluster "\([A-Za-z0-9_.:@+-]*\)":$/\1/p'"#;
+/// Returns the rules for the operands of subcommands, which `clap_complete` leaves out for fish.
+fn operands_for_fish(program: &Command) -> String {
+    let (name, mut rules) = (program.get_name(), String::new());
+    let Some(front_end) = front_end_of(program) else {
+        return rules;
+    };
+    for (_, command) in subcommands(&front_end) {
+        for placeholder in command
+            .get_positionals()
+            .filter_map(|operand| names_of(name, operand))
+        {
+            let word = command.get_name();
+            // Writing to a string cannot fail.
+            let _ = writeln!(
+                rules,
+                "complete -c {name} -n \"__fish_seen_subcommand_from {word}\" -f -a \"{placeholder}\\t''\""
+            );
+        }
+    }
+    rules
+}
 
 /// Adds a note that the file is generated.
 fn with_note(shell: Shell, script: &str) -> String {

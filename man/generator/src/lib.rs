@@ -1,4 +1,4 @@
-//! Generates manual pages and completions from the declared options and the tables of settings.
+//! Generates manual pages and completions from the declared commands and options, and the tables of settings.
 //!
 //! ```text
 //! programs    the six programs and the values of their options
@@ -16,7 +16,8 @@ mod page;
 mod programs;
 mod roff;
 
-pub use programs::{CLUSTERS, programs};
+pub use page::{Mistake, PageError};
+pub use programs::{CLUSTERS, front_ends, programs, subcommands};
 
 use clap_complete::Shell;
 use std::path::PathBuf;
@@ -34,8 +35,8 @@ pub struct File {
 ///
 /// # Errors
 ///
-/// A page describes an option that the program does not have.
-pub fn files() -> Result<Vec<File>, String> {
+/// A page describes an option or a command that the program does not have.
+pub fn files() -> Result<Vec<File>, PageError> {
     let mut files = Vec::new();
     for (name, text) in page::all()? {
         let path = PathBuf::from("man").join(name);

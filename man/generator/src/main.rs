@@ -1,30 +1,19 @@
 //! `cargo xtask man`: writes manual pages and completions to the repository.
 
+use anyhow::{Context as _, Result};
+use std::fs;
 use std::path::Path;
-use std::process::ExitCode;
-use std::{fs, io};
 
-fn main() -> ExitCode {
-    match write() {
-        Ok(count) => {
-            println!("{count} files written to man/ and completions/");
-            ExitCode::SUCCESS
-        }
-        Err(why) => {
-            eprintln!("{why}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn write() -> Result<usize, String> {
+fn main() -> Result<()> {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let files = manuals::files()?;
     for file in &files {
         let path = top.join(&file.path);
-        let done = path.parent().map_or(Ok(()), fs::create_dir_all);
-        let written = done.and_then(|()| fs::write(&path, &file.text));
-        written.map_err(|error: io::Error| format!("{}: {error}", path.display()))?;
+        if let Some(folder) = path.parent() {
+            fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
+        }
+        fs::write(&path, &file.text).with_context(|| path.display().to_string())?;
     }
-    Ok(files.len())
+    println!("{} files written to man/ and completions/", files.len());
+    Ok(())
 }

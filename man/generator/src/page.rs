@@ -1,19 +1,39 @@
 use crate::bus::members;
-use crate::programs::{programs, takes_value, value_of};
+use crate::programs::{front_end_of, programs, subcommands, takes_value, value_of};
 use crate::roff::{literal, sentence, text, variable};
 use clap::{Arg, Command};
 use libqdevice::client::QdeviceSettings;
+use libqdevice::report::{Code, HealthState};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings;
 
+/// Mistake in the source of a page.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Mistake {
+    #[error("this placeholder needs a page of a program that has such a part")]
+    NoProgram,
+    #[error("unknown placeholder @{0}@")]
+    Placeholder(String),
+    #[error("there is no option or command {0}")]
+    NoSubject(String),
+    #[error("'{0}' does not belong to an option or a command")]
+    Stray(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("man/pages/{page}: {mistake}")]
+pub struct PageError {
+    page: &'static str,
+    mistake: Mistake,
+}
+
 /// Returns the file name and the text of every page.
-pub(crate) fn all() -> Result<Vec<(&'static str, String)>, String> {
-    let page = |&(name, source): &(&'static str, &str)| {
-        filled(name, source)
-            .map(|text| (name, text))
-            .map_err(|why| format!("man/pages/{name}: {why}"))
+pub(crate) fn all() -> Result<Vec<(&'static str, String)>, PageError> {
+    let fill = |&(page, source): &(&'static str, &str)| match filled(page, source) {
+        Ok(text) => Ok((page, text)),
+        Err(mistake) => Err(PageError { page, mistake }),
     };
-    SOURCES.iter().map(page).collect()
+    SOURCES.iter().map(fill).collect()
 }
 
 macro_rules! sources {
@@ -22,11 +42,11 @@ macro_rules! sources {
 
 /// Sources of the pages, with placeholders for generated text.
 ///
-/// - `@SYNOPSIS@`, `@OPTIONS@`, `@EXAMPLES@`, `@MEMBERS@`, `@QNETD SETTINGS@`, `@QDEVICE
-///   SETTINGS@`: replaced by generated text.
-/// - `@-c@` or `@--json@`, after `@OPTIONS@`: the lines below are added to the description of this
-///   option.
-/// - `@END@`: end of the lines added to options.
+/// - `@SYNOPSIS@`, `@COMMANDS@`, `@OPTIONS@`, `@EXAMPLES@`, `@HEALTH@`, `@CODES@`, `@MEMBERS@`, `@QNETD SETTINGS@` and
+///   `@QDEVICE SETTINGS@` are replaced by generated text.
+/// - `@-c@` or `@--json@` after `@OPTIONS@`, and `@certs renew@` after `@COMMANDS@`, add the lines below them to the
+///   description of that option or command.
+/// - `@END@` ends these additions.
 const SOURCES: &[(&str, &str)] = sources![
     "corosync-qnetd.8",
     "corosync-qdevice.8",
@@ -40,11 +60,11 @@ const SOURCES: &[(&str, &str)] = sources![
     "org.corosync.Qdevice1.7",
 ];
 
-fn filled(name: &str, source: &str) -> Result<String, String> {
+fn filled(name: &str, source: &str) -> Result<String, Mistake> {
     let program = programs()
         .into_iter()
         .find(|program| name.strip_suffix(".8") == Some(program.get_name()));
-    let of_program = || program.as_ref().ok_or("unknown program");
+    let of_program = || program.as_ref().ok_or(Mistake::NoProgram);
     let mut page = HEAD.to_owned();
     let mut lines = source.lines();
     while let Some(line) = lines.next() {
@@ -58,11 +78,20 @@ fn filled(name: &str, source: &str) -> Result<String, String> {
                 let added: Vec<&str> = lines.by_ref().take_while(|line| *line != "@END@").collect();
                 page += &options(of_program()?, &added)?;
             }
+            Some("COMMANDS") => {
+                let added: Vec<&str> = lines.by_ref().take_while(|line| *line != "@END@").collect();
+                page += &commands(
+                    &front_end_of(of_program()?).ok_or(Mistake::NoProgram)?,
+                    &added,
+                )?;
+            }
+            Some("HEALTH") => page += &words(HealthState::TABLE),
+            Some("CODES") => page += &words(Code::TABLE),
             Some("EXAMPLES") => page += &examples(of_program()?),
             Some("MEMBERS") => page += &members(interfaces(name)),
             Some("QNETD SETTINGS") => page += &settings::<QnetdSettings>(),
             Some("QDEVICE SETTINGS") => page += &settings::<QdeviceSettings>(),
-            Some(other) => return Err(format!("unknown placeholder @{other}@")),
+            Some(other) => return Err(Mistake::Placeholder(other.to_owned())),
         }
     }
     Ok(page)
@@ -98,7 +127,74 @@ fn examples(program: &Command) -> String {
     format!(".EX\n{}\n.EE\n", text(&examples.unwrap_or_default()))
 }
 
-fn options(program: &Command, added: &[&str]) -> Result<String, String> {
+/// Describes each subcommand with its own options and operands.
+fn commands(front_end: &Command, added: &[&str]) -> Result<String, Mistake> {
+    let mut page = String::new();
+    let mut added = sections(added)?;
+    for (words, command) in subcommands(front_end) {
+        page.extend([".TP\n", &literal(&words)]);
+        for operand in command.get_positionals() {
+            if operand.is_required_set() {
+                page.extend([" ", &operand_name(operand)]);
+            } else {
+                page.extend([" [", &operand_name(operand), "]"]);
+            }
+        }
+        let about = command.get_about().map(ToString::to_string);
+        page.extend(["\n", &sentence(&about.unwrap_or_default()), "\n"]);
+        if let Some(at) = added.iter().position(|(of, _)| *of == words) {
+            page += &added.swap_remove(at).1;
+        }
+        let arguments: String = options_of(command).map(argument).collect();
+        if !arguments.is_empty() {
+            page.extend([".RS\n", &arguments, ".RE\n"]);
+        }
+    }
+    match added.first() {
+        Some((of, _)) => Err(Mistake::NoSubject((*of).to_owned())),
+        None => Ok(page),
+    }
+}
+
+/// Describes an option or an operand of a subcommand.
+fn argument(argument: &Arg) -> String {
+    let name = if argument.is_positional() {
+        operand_name(argument)
+    } else if let (Some(_), Some(long)) = (argument.get_short(), argument.get_long()) {
+        format!("{}, {}", literal(&format!("--{long}")), usage(argument))
+    } else {
+        usage(argument)
+    };
+    let help = argument.get_help().map(ToString::to_string);
+    let default = match argument.get_default_values() {
+        [value] if takes_value(argument) => {
+            format!(" The default is {}.", literal(&value.to_string_lossy()))
+        }
+        _ => String::new(),
+    };
+    format!(
+        ".TP\n{name}\n{}{default}\n",
+        sentence(&help.unwrap_or_default())
+    )
+}
+
+fn operand_name(operand: &Arg) -> String {
+    let name = value_of(operand).unwrap_or_else(|| operand.get_id().as_str().to_uppercase());
+    let is_repeated = operand
+        .get_num_args()
+        .is_some_and(|count| count.max_values() > 1);
+    variable(&name) + if is_repeated { "..." } else { "" }
+}
+
+/// Lists words with their meanings.
+fn words(table: &[(&str, &str)]) -> String {
+    let row = |(word, meaning): &(&str, &str)| {
+        format!(".TP\n{}\n{}\n", literal(word), sentence(meaning.trim()))
+    };
+    table.iter().map(row).collect::<Vec<_>>().concat()
+}
+
+fn options(program: &Command, added: &[&str]) -> Result<String, Mistake> {
     let mut text = String::new();
     let mut added = sections(added)?;
     let mut heading = None;
@@ -116,13 +212,13 @@ fn options(program: &Command, added: &[&str]) -> Result<String, String> {
         }
     }
     match added.first() {
-        Some((of, _)) => Err(format!("there is no option {of}")),
+        Some((of, _)) => Err(Mistake::NoSubject((*of).to_owned())),
         None => Ok(text),
     }
 }
 
 /// Returns the text that a page adds to the description of each option.
-fn sections<'a>(lines: &[&'a str]) -> Result<Vec<(&'a str, String)>, String> {
+fn sections<'a>(lines: &[&'a str]) -> Result<Vec<(&'a str, String)>, Mistake> {
     let mut sections: Vec<(&str, String)> = Vec::new();
     for line in lines {
         let option = line
@@ -131,7 +227,7 @@ fn sections<'a>(lines: &[&'a str]) -> Result<Vec<(&'a str, String)>, String> {
         match (option, sections.last_mut()) {
             (Some(option), _) => sections.push((option, String::new())),
             (None, Some((_, text))) => text.extend([line, "\n"]),
-            (None, None) => return Err(format!("'{line}' does not belong to an option")),
+            (None, None) => return Err(Mistake::Stray((*line).to_owned())),
         }
     }
     Ok(sections)
@@ -155,9 +251,11 @@ fn typed(option: &Arg) -> String {
 
 /// Formats the option with its value.
 fn usage(option: &Arg) -> String {
-    let value = value_of(option).filter(|_| takes_value(option));
-    let value = value.map(|value| format!(" {}", variable(&value)));
-    literal(&typed(option)) + &value.unwrap_or_default()
+    let name = literal(&typed(option));
+    match value_of(option) {
+        Some(value) if takes_value(option) => format!("{name} {}", variable(&value)),
+        Some(_) | None => name,
+    }
 }
 
 fn settings<S: Settings + Default>() -> String {
@@ -193,7 +291,7 @@ mod tests {
     fn rejects_text_for_unknown_option() {
         let program = corosync_qnetd_tool::options();
         let error = options(&program, &["@--gone@", "More."]).unwrap_err();
-        assert_eq!(error, "there is no option --gone");
+        assert_eq!(error, Mistake::NoSubject("--gone".to_owned()));
     }
 
     #[test]

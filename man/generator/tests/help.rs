@@ -19,3 +19,18 @@ fn help_names_every_option() {
         }
     }
 }
+
+#[test]
+fn every_command_and_option_is_explained() {
+    for mut tool in manuals::front_ends() {
+        tool.clone().debug_assert();
+        for (words, command) in manuals::subcommands(&tool) {
+            assert!(command.get_about().is_some(), "{words}");
+            for option in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
+                assert!(option.get_help().is_some(), "{words}: {}", option.get_id());
+            }
+        }
+        let text = tool.render_help().to_string();
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    }
+}

@@ -1,5 +1,7 @@
 use super::conf::Edit;
-use libqdevice::client::{ClientConfig, HeuristicsMode, HeuristicsPlan, split_command};
+use libqdevice::client::{
+    ClientConfig, HeuristicsMode, HeuristicsPlan, QdeviceSettings, split_command,
+};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{CommandEnd, HeuristicsRun};
@@ -11,11 +13,9 @@ use std::path::Path;
 use tool_common::doctor::{is_denied, no_permission};
 
 /// Checks that the heuristics commands can be executed, and that they ended in the last run.
-///
-/// `use_path` is the setting `heuristics_use_execvp`.
 pub(crate) fn check(
     config: &ClientConfig,
-    use_path: bool,
+    settings: &QdeviceSettings,
     last_run: Option<&HeuristicsRun>,
     edit: Edit,
 ) -> Vec<Finding> {
@@ -38,7 +38,12 @@ pub(crate) fn check(
         if fs::metadata(path).is_err_and(|error| is_denied(&error)) {
             return no_permission(format_args!("heuristics command {name}"));
         }
-        match fault(path, use_path) {
+        let fault = if settings.heuristics_use_execvp {
+            fault_with_search(path)
+        } else {
+            fault(path)
+        };
+        match fault {
             None if last_run.is_some_and(|run| is_endless(name, run, plan)) => {
                 let command = String::from_utf8_lossy(command);
                 let command = command.escape_debug();
@@ -90,13 +95,21 @@ fn is_endless(name: &str, run: &HeuristicsRun, plan: &HeuristicsPlan) -> bool {
     })
 }
 
-fn fault(path: &Path, use_path: bool) -> Option<&'static str> {
-    if use_path && path.components().count() == 1 {
-        let dirs = std::env::var_os("PATH").unwrap_or_default();
-        let mut places = std::env::split_paths(&dirs).map(|dir| dir.join(path));
-        let is_found = places.any(|place| fault(&place, false).is_none());
-        return (!is_found).then_some("is in no directory of PATH");
+/// Like [`fault`], but looks for a bare name in `PATH`, as `execvp` does.
+fn fault_with_search(path: &Path) -> Option<&'static str> {
+    if path.components().count() != 1 {
+        return fault(path);
     }
+    let dirs = std::env::var_os("PATH").unwrap_or_default();
+    if std::env::split_paths(&dirs).any(|dir| fault(&dir.join(path)).is_none()) {
+        None
+    } else {
+        Some("is in no directory of PATH")
+    }
+}
+
+/// Returns why a program cannot be executed.
+fn fault(path: &Path) -> Option<&'static str> {
     if !path.is_absolute() {
         return Some("is not an absolute path");
     }
@@ -112,7 +125,6 @@ fn fault(path: &Path, use_path: bool) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::doctor::cmap_of;
-    use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
     use libqdevice::report::checks;
 
@@ -125,7 +137,15 @@ mod tests {
         let mut config = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()).unwrap();
         let mut run = crate::fixture::run();
         let found = |config: &ClientConfig, run: &HeuristicsRun| {
-            checks::text(&check(config, false, Some(run), Edit::EachNode), "Fix")
+            checks::text(
+                &check(
+                    config,
+                    &QdeviceSettings::default(),
+                    Some(run),
+                    Edit::EachNode,
+                ),
+                "Fix",
+            )
         };
         let text = found(&config, &run);
         assert!(!text.contains("WARNING"), "{text}");
@@ -140,7 +160,15 @@ mod tests {
             text.contains("exec_ping: /usr/bin/timeout 2 /bin/cat x"),
             "{text}"
         );
-        let text = checks::text(&check(&config, false, Some(&run), Edit::Proxmox), "Fix");
+        let text = checks::text(
+            &check(
+                &config,
+                &QdeviceSettings::default(),
+                Some(&run),
+                Edit::Proxmox,
+            ),
+            "Fix",
+        );
         assert!(text.contains("/bin/cat x\" into a script"), "{text}");
         config.heuristics.mode = HeuristicsMode::Sync;
         let text = found(&config, &run);
@@ -149,13 +177,14 @@ mod tests {
 
     #[test]
     fn command_must_be_absolute_and_executable() {
-        let fault = |path, use_path| fault(Path::new(path), use_path);
-        assert_eq!(fault("/bin/sh", false), None);
-        assert_eq!(fault("sh", false), Some("is not an absolute path"));
-        assert_eq!(fault("sh", true), None);
-        assert_eq!(fault("no-such", true), Some("is in no directory of PATH"));
-        assert_eq!(fault("/no/such", true), Some("does not exist"));
-        assert_eq!(fault("/etc", false), Some("is not a file"));
-        assert_eq!(fault("/etc/passwd", false), Some("is not executable"));
+        let fault = |path| fault(Path::new(path));
+        let searched = |path| fault_with_search(Path::new(path));
+        assert_eq!(fault("/bin/sh"), None);
+        assert_eq!(fault("sh"), Some("is not an absolute path"));
+        assert_eq!(searched("sh"), None);
+        assert_eq!(searched("no-such"), Some("is in no directory of PATH"));
+        assert_eq!(searched("/no/such"), Some("does not exist"));
+        assert_eq!(fault("/etc"), Some("is not a file"));
+        assert_eq!(fault("/etc/passwd"), Some("is not executable"));
     }
 }

@@ -210,11 +210,8 @@ fn check_configuration(
         findings.insert(0, Finding::ok(text));
     }
     findings.extend(watchdog(places, &config));
-    let (use_path, last_run) = (
-        settings.heuristics_use_execvp,
-        situation.heuristics.as_ref(),
-    );
-    findings.extend(commands::check(&config, use_path, last_run, edit));
+    let last_run = situation.heuristics.as_ref();
+    findings.extend(commands::check(&config, settings, last_run, edit));
     findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
     if edit == Edit::Proxmox {
         findings.extend(proxmox::check_lines(conf));

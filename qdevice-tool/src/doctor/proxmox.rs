@@ -8,8 +8,9 @@ use std::path::Path;
 
 /// Finds the lines of `corosync.conf` that Proxmox cannot read.
 pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
-    let lines = conf.lines_unfit_for_proxmox().into_iter();
-    let lines: Vec<String> = lines
+    let lines: Vec<String> = conf
+        .lines_unfit_for_proxmox()
+        .into_iter()
         .map(|(number, reason)| format!("line {number}: {reason}"))
         .collect();
     (!lines.is_empty()).then(|| {

@@ -100,8 +100,9 @@ fn stalled_tls_names_the_mtu() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let conf = conf_with_port(listener.local_addr().unwrap().port());
     let node = Node::new(&conf.replace("tls: off", "tls: on"));
-    let script = fs::read_to_string(node.0.path().join("certutil")).unwrap();
-    let script = script.replace(r#""text""#, r#""code":"tls-stalls","text""#);
+    let script = fs::read_to_string(node.0.path().join("certutil"))
+        .unwrap()
+        .replace(r#""text""#, r#""code":"tls-stalls","text""#);
     test_support::script::install(&node.0.path().join("certutil"), 0o755, &script);
     let (text, _) = node.examined();
     assert!(text.contains("Fix: lower the MTU"), "{text}");

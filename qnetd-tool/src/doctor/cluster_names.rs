@@ -42,8 +42,11 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
         let is_connected = |id: &NodeId| cluster.nodes.iter().any(|node| node.id == *id);
         let sees_others = |node: &&NodeReport| !node.membership.iter().all(is_connected);
         for node in cluster.nodes.iter().filter(sees_others) {
-            let names = node.configured.iter().map(|one| one.name.as_ref());
-            let names: Option<Vec<&NodeName>> = names.collect();
+            let names: Option<Vec<&NodeName>> = node
+                .configured
+                .iter()
+                .map(|one| one.name.as_ref())
+                .collect();
             // Without names, different clusters look the same.
             if let Some(names) = names.filter(|names| !names.is_empty()) {
                 let partition = (node.ring, &node.membership[..], names);

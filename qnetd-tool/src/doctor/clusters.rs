@@ -72,8 +72,12 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
         .values()
         .map(|part| words::nodes(&cluster.names(), part))
         .collect();
-    let voters = cluster.nodes.iter().filter(|node| node.may_cast);
-    let voters: Vec<NodeId> = voters.map(|node| node.id).collect();
+    let voters: Vec<NodeId> = cluster
+        .nodes
+        .iter()
+        .filter(|node| node.may_cast)
+        .map(|node| node.id)
+        .collect();
     Some(Finding::error(
         Code::Split,
         format!(
@@ -175,8 +179,10 @@ fn is_current(failure: &Failure, now: Moment, clusters: &[ClusterReport]) -> boo
 }
 
 fn rejected(failure: &Failure) -> Finding {
-    let cluster = failure.cluster.as_ref();
-    let cluster = cluster.map(|name| format!(" of cluster \"{}\"", name.escape_debug()));
+    let cluster = failure
+        .cluster
+        .as_ref()
+        .map(|name| format!(" of cluster \"{}\"", name.escape_debug()));
     let text = format!(
         "{}{} failed at {}: {}",
         words::address(&failure.address),

@@ -117,6 +117,25 @@ fn completes_names_of_known_clusters() {
             assert_eq!(completions, ["loopback"], "{shell}");
         }
     }
+    for (command, prefix, name) in [
+        ("explain", "lo", "loopback"),
+        ("take-over", "lo", "loopback"),
+        ("what-if", "node2", "node2"),
+    ] {
+        for shell in ["bash", "fish"] {
+            if let Some(completions) =
+                tool.completions(shell, &["corosync-qnetd-tool", command], prefix)
+            {
+                assert_eq!(completions, [name], "{shell} {command}");
+            }
+        }
+    }
+    if let Some(calls) = tool.typed_in_zsh("corosync-qnetd-tool hist\\tlo\\t") {
+        assert!(
+            calls.lines().any(|call| call == "history loopback"),
+            "{calls}"
+        );
+    }
     if let Some(calls) = tool.typed_in_zsh("corosync-qnetd-tool -v -c lo\\t -l") {
         assert!(
             calls.lines().any(|call| call == "-v -c loopback -l"),

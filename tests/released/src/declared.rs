@@ -11,6 +11,7 @@ use test_support::bus::{actions, top};
 
 pub(crate) fn names() -> Names {
     let mut names = options();
+    names.extend(commands());
     names.extend(settings::<QnetdSettings>("corosync-qnetd"));
     names.extend(settings::<QdeviceSettings>("corosync-qdevice"));
     for (program, commands) in COMMANDS {
@@ -120,6 +121,31 @@ fn options() -> Names {
                 };
                 names.extend(words.iter().map(|word| format!("{name} {word}")));
             }
+        }
+    }
+    names
+}
+
+/// Returns the subcommands of the tools with their options.
+fn commands() -> Names {
+    let mut names = Names::new();
+    for tool in manuals::front_ends() {
+        let below = manuals::subcommands(&tool).into_iter();
+        let all = below.map(|(words, command)| (format!("{} {words}", tool.get_name()), command));
+        for (words, command) in all.chain([(tool.get_name().to_owned(), &tool)]) {
+            for option in command.get_arguments() {
+                names.extend(
+                    option
+                        .get_long()
+                        .map(|long| format!("command {words} --{long}")),
+                );
+                names.extend(
+                    option
+                        .get_short()
+                        .map(|letter| format!("command {words} -{letter}")),
+                );
+            }
+            names.insert(format!("command {words}"));
         }
     }
     names

@@ -78,8 +78,11 @@ fn read_request(stream: impl Read) -> io::Result<Request> {
     if words.next() != Some(b"GET") {
         return Ok(Request::NotGet);
     }
-    let path = words.next().unwrap_or_default();
-    let path = path.split(|&byte| byte == b'?').next();
+    let path = words
+        .next()
+        .unwrap_or_default()
+        .split(|&byte| byte == b'?')
+        .next();
     if path == Some(b"/metrics") {
         Ok(Request::Metrics)
     } else {

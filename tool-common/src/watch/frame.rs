@@ -12,8 +12,11 @@ pub struct Frame<'a> {
 impl Frame<'_> {
     /// Returns the text of the frame, with escape sequences that make it overwrite the previous frame.
     pub fn drawn(self) -> String {
-        let lines = self.lines().into_iter();
-        let lines: String = lines.map(|line| line + "\x1b[K\r\n").collect();
+        let lines: String = self
+            .lines()
+            .into_iter()
+            .map(|line| line + "\x1b[K\r\n")
+            .collect();
         format!("\x1b[H{lines}\x1b[J")
     }
 

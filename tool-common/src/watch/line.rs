@@ -48,8 +48,10 @@ pub(super) fn event(text: &str) -> Option<String> {
     for key in ["schema", "source", "sequence"] {
         event.remove(key);
     }
-    let first = FIRST.iter();
-    let first: Vec<(String, Value)> = first.filter_map(|key| event.remove_entry(*key)).collect();
+    let first: Vec<(String, Value)> = FIRST
+        .iter()
+        .filter_map(|key| event.remove_entry(*key))
+        .collect();
     for (key, value) in first.into_iter().chain(event) {
         let text = shown(&value);
         let text = if key == "address" {

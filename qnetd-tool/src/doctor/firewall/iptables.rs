@@ -22,15 +22,16 @@ pub(super) fn chains(text: &str, prefix: &str, port: u16) -> Vec<Chain> {
             chains.push(Chain {
                 table: table.clone(),
                 name,
-                policy: policy.filter(|_| is_called),
+                policy: if is_called { policy } else { None },
                 rules: Vec::new(),
                 has_hidden_parts: false,
             });
         } else if let Some(rule) = line.strip_prefix("-A ") {
-            let words = split_command(rule.as_bytes());
-            let words = words.iter().map(|word| String::from_utf8_lossy(word));
-            let words: Vec<String> = words.map(std::borrow::Cow::into_owned).collect();
-            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            let owned: Vec<String> = split_command(rule.as_bytes())
+                .iter()
+                .map(|word| String::from_utf8_lossy(word).into_owned())
+                .collect();
+            let words: Vec<&str> = owned.iter().map(String::as_str).collect();
             let Some((name, rest)) = words.split_first() else {
                 continue;
             };

@@ -61,8 +61,9 @@ impl Firewall {
 
     fn judge(&self, port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
         let chains = self.chains.iter();
-        let results = chains.filter_map(|chain| Some((chain, outcome(&self.chains, chain)?)));
-        let results: Vec<(&Chain, Outcome)> = results.collect();
+        let results: Vec<(&Chain, Outcome)> = chains
+            .filter_map(|chain| Some((chain, outcome(&self.chains, chain)?)))
+            .collect();
         let first = |wanted| results.iter().find(|(_, outcome)| *outcome == wanted);
         if let Some((Chain { table, name, .. }, _)) = first(Outcome::Blocks) {
             return Some(Finding::warning(
@@ -122,8 +123,11 @@ const LEGACY: &str = "legacy";
 
 /// Returns the output of a program. `None` if the program is missing or fails.
 fn output(program: &str, args: &[&str]) -> Option<String> {
-    let output = Command::new(program).args(args).output();
-    let output = output.ok().filter(|output| output.status.success())?;
+    let output = Command::new(program)
+        .args(args)
+        .output()
+        .ok()
+        .filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

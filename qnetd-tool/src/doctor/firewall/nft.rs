@@ -27,8 +27,9 @@ pub(super) fn chains(json: &[u8], port: u16) -> Option<Vec<Chain>> {
             port,
         };
         let rules = objects.iter().filter_map(|object| object.get("rule"));
-        let own = rules.filter(|rule| rule["chain"] == chain["name"] && is_same_table(rule, chain));
-        let own: Vec<&Value> = own.collect();
+        let own: Vec<&Value> = rules
+            .filter(|rule| rule["chain"] == chain["name"] && is_same_table(rule, chain))
+            .collect();
         let mut statements = own
             .iter()
             .filter_map(|rule| rule["expr"].as_array())
@@ -116,9 +117,10 @@ impl Reader<'_> {
     fn elements(&self, value: &Value) -> Vec<Value> {
         let named = value.as_str().and_then(|name| name.strip_prefix('@'));
         let list = if let Some(name) = named {
-            let sets = self.objects.iter();
-            let mut sets =
-                sets.filter_map(|object| object.get("set").or_else(|| object.get("map")));
+            let mut sets = self
+                .objects
+                .iter()
+                .filter_map(|object| object.get("set").or_else(|| object.get("map")));
             let set = sets.find(|set| set["name"] == name && is_same_table(set, self.table));
             set.map_or(&Value::Null, |set| &set["elem"])
         } else if value["set"].is_array() {
