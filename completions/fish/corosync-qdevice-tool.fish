@@ -9,7 +9,7 @@ function __fish_corosync_qdevice_tool_needs_command
     set -l cmd (commandline -opc)
     set -e cmd[1]
     argparse -s (__fish_corosync_qdevice_tool_global_optspecs) -- $cmd 2>/dev/null
-    or return
+    or return 0
     if set -q argv[1]
         # Also print the command, so this can be used to figure out what it is.
         echo $argv[1]
@@ -55,7 +55,11 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "wait" -d 'Wait until every node has the vote of its device'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "join" -d 'Set up the quorum device on this node. Run it on every node'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "arbiters" -d 'Show or change the arbiters'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "remove" -d 'Remove the quorum device. Run it on every node'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "take-over" -d 'Count a new arbiter in place of one that no longer runs'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "force-quorum" -d 'Continue although nodes are off and no arbiter answers'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l json -d 'Print JSON'
@@ -91,11 +95,40 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l algorithm -d 'Algorithm of a new device. Default for an even number of nodes: ffsplit' -r -f -a "ffsplit\t''
+lms\t''"
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l renew -d 'Get a new certificate and key, even if the old ones work'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l take-over -d 'Do not wait for nodes that are down. The earlier arbiter must be off'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -f -a "set" -d 'Add, replace or move arbiters. Run it on every node'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l take-over -d 'Do not wait for nodes that are down. The earlier arbiter must be off'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do, and change nothing'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -l dry-run -d 'Show what the command would do, and change nothing'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s y -l yes -d 'Do not ask before a dangerous step'

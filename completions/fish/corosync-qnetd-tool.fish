@@ -17,7 +17,7 @@ function __fish_corosync_qnetd_tool_needs_command
     set -l cmd (commandline -opc)
     set -e cmd[1]
     argparse -s (__fish_corosync_qnetd_tool_global_optspecs) -- $cmd 2>/dev/null
-    or return
+    or return 0
     if set -q argv[1]
         # Also print the command, so this can be used to figure out what it is.
         echo $argv[1]
@@ -63,6 +63,10 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "security" -d 'Show how many clients use TLS and certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the line with which the nodes of a cluster join'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Write the keys and certificates of this server to a file'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Take the keys and certificates from a backup'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Replace a cluster\'s earlier server that no longer runs'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
@@ -99,6 +103,51 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l prometheus -d 'Use the format that node_exporter and promtool read'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l host -d 'Address at which the nodes reach this server, with :PORT if needed' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l ttl -d 'Lifetime of the token, such as 30m or 2d' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l uses -d 'Number of nodes that can use the token' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l add -d 'Allow a cluster that is already enrolled'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List the certificates of the server and of all clusters'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "renew" -d 'Renew the server\'s certificate, or those of a cluster'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "revoke" -d 'Lock out a cluster, a node or one certificate'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l host -d 'Address at which the nodes reach this server, with :PORT if needed' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l ttl -d 'Lifetime of the token, such as 30m or 2d' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l uses -d 'Number of nodes that can use the token' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l node -d 'Revoke only the certificates of this node, and all tokens' -r -f -a "(_corosync_qnetd_tool_nodes)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l fingerprint -d 'Revoke the certificate with this SHA-256, as certs list shows it' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l tokens -d 'Revoke only the tokens'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l move -d 'Stop this server for good, so that another machine can take its place'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -l dry-run -d 'Show what the command would do, and change nothing'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do, and change nothing'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask before a dangerous step'
@@ -114,4 +163,7 @@ complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from nodes" -f -a "(_
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from explain" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from history" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from what-if" -f -a "(_corosync_qnetd_tool_nodes)"
+complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from token" -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from renew" -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from revoke" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from take-over" -f -a "(_corosync_qnetd_tool_clusters)"

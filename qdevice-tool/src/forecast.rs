@@ -51,11 +51,13 @@ fn text(names: &NodeNames, forecast: &Forecast) -> String {
         .map(|label| label.chars().count())
         .max()
         .unwrap_or_default();
-    let rows = labels.iter().zip(&forecast.predictions);
-    let rows = rows.map(|(label, prediction)| {
-        format!("{label:width$}  {}\n", effect(names, forecast, prediction))
-    });
-    let rows: String = rows.collect();
+    let rows: String = labels
+        .iter()
+        .zip(&forecast.predictions)
+        .map(|(label, prediction)| {
+            format!("{label:width$}  {}\n", effect(names, forecast, prediction))
+        })
+        .collect();
     let findings = checks::text(&forecast.findings, "Fix");
     let now: String = now(names, forecast)
         .into_iter()
@@ -96,9 +98,10 @@ fn sentences(names: &NodeNames, forecast: &Forecast) -> Vec<String> {
 fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
     let health = &forecast.health.as_ref()?.finding;
     let remedy = health.remedy.as_ref()?;
-    let fatal = forecast.predictions.iter();
-    let fatal = fatal.filter(|one| one.go_on.is_empty() && !one.stop.is_empty());
-    let fatal: Vec<String> = fatal
+    let fatal: Vec<String> = forecast
+        .predictions
+        .iter()
+        .filter(|one| one.go_on.is_empty() && !one.stop.is_empty())
         .filter_map(|one| subject(names, forecast, &one.failure))
         .collect();
     let fatal = match &fatal[..] {
@@ -241,8 +244,8 @@ mod tests {
             "cluster": "K", "quorate": true, "has_vote": true, "absent": absent, "unreachable": [],
             "predictions": predictions, "sentences": [], "findings": []});
         // Node 3 has the name of node 4.
-        let names = [(1, "db1"), (3, "db3"), (4, "db3")];
-        let names = names.map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
+        let names = [(1, "db1"), (3, "db3"), (4, "db3")]
+            .map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
         let mut forecast = serde_json::from_value(forecast).unwrap();
         change(&mut forecast);
         text(&NodeNames::from_iter(names), &forecast)

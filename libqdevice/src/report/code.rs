@@ -5,7 +5,7 @@ use crate::base::words::words;
 words! {
     /// Kind of a finding. Programs match its word, never the English text.
     ///
-    /// A new code needs a row in docs/troubleshooting.md, and a row in tests/cures.md that names the test of its fix.
+    /// A new code needs a row in docs/troubleshooting.md, and an entry in tests/data/cures.txt that tests its fix.
     pub enum Code {
         /// The check has found no problem.
         Passed = "passed";
@@ -165,5 +165,46 @@ impl Code {
     /// Returns the code of a finding from a release without codes.
     pub(super) const fn of_earlier_release() -> Self {
         Self::Unknown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_list_every_code() {
+        let guide = include_str!("../../../docs/troubleshooting.md");
+        let (symptoms, table) = guide.split_once("\n## Codes\n").unwrap();
+        let listed: Vec<&str> = table
+            .lines()
+            .filter(|line| line.starts_with("| `"))
+            .collect();
+        let mut known = Code::TABLE.to_vec();
+        known.sort_unstable();
+        let row = |(word, meaning): &(&str, &str)| format!("| `{word}` | {} |", meaning.trim());
+        assert_eq!(listed, known.iter().map(row).collect::<Vec<_>>());
+
+        let first_cells = symptoms
+            .lines()
+            .filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+        for word in first_cells.flat_map(|(cell, _)| cell.split("`, `")) {
+            let is_code = word
+                .chars()
+                .all(|letter| letter.is_ascii_lowercase() || letter == '-');
+            assert!(
+                !is_code || Code::ALL.map(Code::word).contains(&word),
+                "{word}"
+            );
+        }
+
+        let schema: serde_json::Value =
+            serde_json::from_str(include_str!("../../../docs/json-schema.json")).unwrap();
+        let words = schema["$defs"]["code"]["anyOf"][0]["enum"]
+            .as_array()
+            .unwrap();
+        for code in Code::ALL {
+            assert!(words.contains(&code.word().into()), "{code:?}");
+        }
     }
 }

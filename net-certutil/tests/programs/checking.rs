@@ -131,6 +131,20 @@ fn valid_node_is_accepted_by_both_servers() {
 }
 
 #[test]
+fn node_needs_no_certificate_that_nobody_asks_for() {
+    let Some(host) = configured() else {
+        return;
+    };
+    host.run_ok(OURS.node, &["-i", "--replace", "-c", AUTHORITY]);
+    for server in servers() {
+        let result = check_beside(&host, &server, "req -c off");
+        assert_output(&result, 0, &["has no certificate of its own"]);
+        let result = check_beside(&host, &server, "req");
+        assert_output(&result, 2, &["has no certificate \"Cluster Cert\""]);
+    }
+}
+
+#[test]
 fn checks_each_of_several_servers() {
     let Some(host) = configured() else {
         return;
@@ -458,6 +472,9 @@ fn finds_keys_that_the_policy_refuses() {
     assert_output(&check(OURS.node), 2, &[refused]);
     let server = check(OURS.server);
     assert_output(&server, 2, &[refused, "refuses the certificate CN=c "]);
+    let policy = "OPENSSL_CONF=/etc/corosync/policy";
+    let report = host.run("env", &[policy, OURS.server, "--check", "--json"]);
+    assert_output(&report, 2, &[r#""code":"weak-key""#]);
     follow(&host, &server.out);
     assert_output(&check(OURS.server), 0, &[]);
 }

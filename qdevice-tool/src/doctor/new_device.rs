@@ -69,7 +69,8 @@ fn steps(conf: &CorosyncConf, view: Option<&QuorumView>, edit: Edit) -> String {
     let cluster = conf.text("totem.cluster_name");
     // Without --add, the server refuses a name that another cluster has.
     lines.push(format!(
-        "run corosync-qnetd-tool token {} on the server, and the command that it prints on every node",
+        "run corosync-qnetd-tool token {} on the server, and the command that it prints on every node. If the \
+         server knows this cluster from before, add --add",
         shell_word(cluster.as_deref().unwrap_or("CLUSTER"))
     ));
     lines.join("\n")

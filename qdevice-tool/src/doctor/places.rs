@@ -3,6 +3,7 @@
 use super::conf::Edit;
 use super::corosync;
 use libqdevice::base::NodeId;
+use libqdevice::client::JOINING_FILE;
 use libqdevice::io::corosync_conf::{self, TestResult};
 use std::path::PathBuf;
 
@@ -44,7 +45,7 @@ impl Default for Places {
             ],
             certificate_program: "corosync-qdevice-net-certutil".into(),
             corosync_test: corosync_conf::test,
-            joining: "/var/lib/corosync/qdevice-joining".into(),
+            joining: JOINING_FILE.into(),
             corosync_process: corosync::process,
             corosync_log: corosync::log,
             last_version: corosync::last_version,

@@ -58,6 +58,17 @@ mod tests {
     use test_support::script::apply;
 
     #[test]
+    fn script_replaces_command_with_blanks() {
+        let found = |command: &str| {
+            let heuristics = format!("heuristics {{\nexec_ping: {command}\n}}\nnet {{");
+            let text = include_str!("example.conf").replace("net {", &heuristics);
+            check_lines(&CorosyncConf::parse(text.as_bytes())).map(|finding| finding.code)
+        };
+        assert_eq!(found("/bin/ping -c 1 gateway"), Some(Code::ProxmoxSyntax));
+        assert_eq!(found("/usr/local/bin/ping-gateway"), None);
+    }
+
+    #[test]
     fn proposed_command_saves_hooks_from_pvecm() {
         // Root must own the hooks.
         if test_support::skip::without_root() {

@@ -1,5 +1,6 @@
 use super::conf::Edit;
 use libqdevice::base::{Millis, TlsSupport, shell_word};
+use libqdevice::certs::host_text;
 use libqdevice::client::{AddressFamily, ClientConfig, CmapSnapshot};
 use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
@@ -219,21 +220,20 @@ fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> V
 
 /// Checks the certificates of this node. Returns a warning if TLS is off.
 fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edit) -> Vec<Finding> {
-    let cluster = config.cluster_name.to_text().0;
     if config.tls == TlsSupport::Unsupported {
         return vec![Finding::warning(
             Code::TlsOff,
             "corosync.conf says tls: off: anybody on the network path can change votes",
             format!(
                 "{}. Then {}",
-                enrol(&cluster, "on every node"),
+                enrol(config, "on every node"),
                 edit.remedy_for_device("set quorum.device.net.tls to required")
             ),
         )];
     }
     let mut findings = check_certificates(program, database);
     for finding in &mut findings {
-        if let Some(remedy) = remedy_with_tools(finding.code, &cluster) {
+        if let Some(remedy) = remedy_with_tools(finding, config, database) {
             finding.remedy = Some(remedy);
         }
     }
@@ -245,12 +245,14 @@ fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edi
     clippy::wildcard_enum_match_arm,
     reason = "all other findings keep their fix"
 )]
-fn remedy_with_tools(code: Code, cluster: &str) -> Option<String> {
-    Some(match code {
-        Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => enrol(cluster, "on this node"),
+fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -> Option<String> {
+    Some(match finding.code {
+        // A wrong password has no fix of this kind, because the database may be intact.
+        Code::DatabaseUnusable if finding.remedy.is_some() => format!("run mv {0} {0}.damaged, then {1}", shell_word(database), enrol(config, "on this node")),
+        Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => enrol(config, "on this node"),
         Code::ClusterCertificateExpiry => format!(
             "run corosync-qnetd-tool certs renew {} on the server, and the command that it prints on every node",
-            shell_word(cluster)
+            token_words(config)
         ),
         Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server".to_owned(),
         Code::TlsFailed | Code::TlsOff | Code::NotQnetd => "run corosync-qnetd-tool doctor on the server".to_owned(),
@@ -262,10 +264,21 @@ fn remedy_with_tools(code: Code, cluster: &str) -> Option<String> {
 }
 
 /// Returns the instruction that gives nodes a certificate. `place` says which, such as `on every node`.
-fn enrol(cluster: &str, place: &str) -> String {
+fn enrol(config: &ClientConfig, place: &str) -> String {
     format!(
         "run corosync-qnetd-tool token {} --add on the server, and the command that it prints {place}",
-        shell_word(cluster)
+        token_words(config)
+    )
+}
+
+/// Returns the arguments for a token of this cluster. With another name of the server in it, `join` would change the arbiter.
+fn token_words(config: &ClientConfig) -> String {
+    let cluster = shell_word(&config.cluster_name.to_text().0);
+    let servers = config.each_server();
+    let host = servers.first().map_or(&config.host, |first| &first.host);
+    format!(
+        "{cluster} --host {}",
+        shell_word(&host_text(host, config.port))
     )
 }
 

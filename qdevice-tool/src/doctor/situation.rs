@@ -166,13 +166,8 @@ impl<'a> Situation<'a> {
     /// Finds a daemon that has no socket yet, because it waits for the devices of the other nodes.
     fn joining(&self, fault: &Failed) -> Option<Finding> {
         let view = self.quorum.as_ref().ok()?;
-        let is_registered = |id: NodeId| {
-            let mut voters = view.nodes.iter();
-            voters
-                .any(|voter| voter.id == id && voter.device.iter().any(|flag| flag == "registered"))
-        };
         let mut awaited = self.nodes();
-        awaited.retain(|node| !is_registered(*node));
+        awaited.retain(|node| !view.is_device_registered(*node));
         if !is_stopped(fault)
             || !self.places.joining.exists()
             || awaited.is_empty()

@@ -17,7 +17,7 @@ impl Node {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("conf"), conf).unwrap();
         let answer = r#"{"schema":1,"side":"node","result":"error","findings":[
-            {"severity":"error","text":"It has ended","remedy":"renew it"}]}"#;
+            {"severity":"error","text":"It has ended","remedy":"renew"}]}"#;
         let script = format!("#!/bin/sh\ncat <<'END'\n{answer}\nEND\n");
         test_support::script::install(&dir.path().join("certutil"), 0o755, &script);
         Self(dir)
@@ -261,7 +261,7 @@ fn tls_includes_findings_of_certificate_program() {
     let node = Node::new(&conf().replace("tls: off", "tls: required"));
     let (text, _) = node.examined();
     assert!(
-        text.contains("ERROR    It has ended\n         Fix: renew it"),
+        text.contains("ERROR    It has ended\n         Fix: run renew"),
         "{text}"
     );
     let usage = "#!/bin/sh\necho usage\n";
@@ -283,7 +283,7 @@ fn json_matches_text_and_schema() {
     let of_program = findings
         .iter()
         .find(|found| found["text"] == "It has ended");
-    assert_eq!(of_program.unwrap()["remedy"], "renew it");
+    assert_eq!(of_program.unwrap()["remedy"], "run renew");
     assert_eq!(findings[0]["code"], "server-unreachable");
     let passed = findings.last().unwrap();
     assert_eq!(passed["severity"], "ok");

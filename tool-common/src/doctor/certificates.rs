@@ -25,7 +25,7 @@ pub fn check_certificates(program: &Path, database: &str) -> Vec<Finding> {
         Ok(output) => output,
         Err(error) => return unchecked(format!(": {}", Plain(&error))),
     };
-    let Ok(Report { findings }) = serde_json::from_slice(&output.stdout) else {
+    let Ok(Report { mut findings }) = serde_json::from_slice(&output.stdout) else {
         // The script of the C package has no --check.
         return unchecked(" does not support --check".to_owned());
     };
@@ -33,6 +33,12 @@ pub fn check_certificates(program: &Path, database: &str) -> Vec<Finding> {
         return vec![no_permission(format_args!(
             "the certificates in {database}"
         ))];
+    }
+    for finding in &mut findings {
+        // The fixes of the certificate programs are bare commands.
+        if let Some(remedy) = &mut finding.remedy {
+            remedy.insert_str(0, "run ");
+        }
     }
     findings
 }

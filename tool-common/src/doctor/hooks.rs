@@ -49,7 +49,12 @@ mod tests {
         assert!(refused.contains("/open: it must be owned"), "{refused}");
         assert!(runs.ends_with("/mail runs for every event"), "{runs}");
         assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
-        let fix = found[0].remedy.as_deref().unwrap();
-        assert!(fix.starts_with("run chown root:root "), "{fix}");
+        assert_eq!(found[0].code, Code::HookRefused);
+        test_support::script::apply(found[0].remedy.as_deref());
+        assert!(
+            check_hooks(dir.path())
+                .iter()
+                .all(|one| one.code == Code::Passed)
+        );
     }
 }

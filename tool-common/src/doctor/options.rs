@@ -140,7 +140,9 @@ mod tests {
             let line = format!("COROSYNC_QNETD_OPTIONS=\"{value}\"\n");
             let text = [b"# B\xfcro\n", line.as_bytes()].concat();
             fs::write(etc.join(dir).join("corosync-qnetd"), text).unwrap();
-            check_option_files(etc, "corosync-qnetd").map(|finding| finding.text)
+            let finding = check_option_files(etc, "corosync-qnetd")?;
+            assert_eq!(finding.code, Code::OptionsReplaced);
+            Some(finding.text)
         };
         let alone = write("default", "-p 7 \\\n -s req");
         let replaced = write("sysconfig", "-p7");

@@ -157,7 +157,7 @@ impl<'a> Case<'a> {
                  expects too few votes"
             ),
             format!(
-                "{}. When all nodes are up, set expected_votes: {needed} in section quorum of corosync.conf on every \
+                "{}. When all nodes are up, set quorum.expected_votes to {needed} in corosync.conf on every \
                  node, and run corosync-cfgtool -R",
                 self.start_absent()
             ),
@@ -249,8 +249,8 @@ impl<'a> Case<'a> {
         if self.has_vote() {
             return None;
         }
-        let refusing = |one: &BackingServer| one.counts && one.vote == Vote::Nack;
-        let refusing = |one: &BackingServer| refusing(one) && one.is_connected();
+        let refusing =
+            |one: &BackingServer| one.counts && one.vote == Vote::Nack && one.is_connected();
         if !self.servers.iter().any(refusing) {
             let hosts = self.hosts(|one| one.counts && one.is_connected());
             let finding = Finding::warning(
@@ -342,12 +342,15 @@ impl<'a> Case<'a> {
     }
 
     fn node_missing(&self) -> Problem {
+        if self.absent.is_empty() {
+            return None;
+        }
         let finding = Finding::warning(
             Code::NodeMissing,
             sentence(&self.down()),
             self.start_absent(),
         );
-        (!self.absent.is_empty()).then_some((HealthState::NodeMissing, finding))
+        Some((HealthState::NodeMissing, finding))
     }
 
     fn arbiter_missing(&self) -> Problem {
@@ -360,13 +363,15 @@ impl<'a> Case<'a> {
 
     /// The result of a passive node is undefined.
     fn heuristics_fail(&self) -> Problem {
+        if self.report.heuristics.latest != Heuristics::Fail {
+            return None;
+        }
         let finding = Finding::warning(
             Code::HeuristicsFail,
             "The heuristics of this node fail. In a split, a half whose nodes pass goes on instead",
             "run corosync-qdevice-tool heuristics to see which command fails",
         );
-        let fails = self.report.heuristics.latest == Heuristics::Fail;
-        fails.then_some((HealthState::HeuristicsFail, finding))
+        Some((HealthState::HeuristicsFail, finding))
     }
 
     fn restart_corosync(&self) -> Problem {
@@ -405,8 +410,11 @@ impl<'a> Case<'a> {
     /// Whether more than half of the servers in corosync.conf are connected, during a change.
     fn reaches_configured(&self) -> bool {
         let configured = self.change.map_or(&[][..], |change| &change.configured);
-        let connected = self.servers.iter().filter(|one| one.is_connected());
-        let connected = connected.filter(|one| configured.contains(&one.host));
+        let connected = self
+            .servers
+            .iter()
+            .filter(|one| one.is_connected())
+            .filter(|one| configured.contains(&one.host));
         connected.count() * 2 > configured.len()
     }
 

@@ -157,7 +157,7 @@ fn node_page_shows_vote_and_problems() {
     wait_for("the name", || has_owner(QDEVICE));
     let (mut browser, _cockpit) = open("qdevice", "");
     browser.until(&why("This node has the vote of 127."));
-    browser.until("document.querySelector('#findings .error .fix') !== null");
+    browser.until("document.querySelector('#findings .fix') !== null");
 
     let arbiter = |host: &str, state: &str, vote: &str| json!({"host": host, "port": 5403, "vote": vote, "link": {"state": state}});
     let mut servers = json!([

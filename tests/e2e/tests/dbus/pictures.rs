@@ -5,7 +5,7 @@
 //! `COCKPIT_CLUSTERS` is the number of clusters in the last picture. The time until the page shows them is printed.
 
 use crate::browser::Browser;
-use crate::bus::{Running, has_owner, start_bus, wait_for};
+use crate::bus::{has_owner, start, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::cockpit::{is_inside, open};
 use crate::{QDEVICE, QNETD, testbed};
@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 use test_support::namespaces::empty;
+use test_support::process::Process;
 
 /// Folder for the pictures. `None` if nobody wants any.
 fn folder(test: &str) -> Option<PathBuf> {
@@ -58,7 +59,7 @@ fn key() -> Key {
     generate_key(KeyKind::P256).unwrap()
 }
 
-fn arbiter() -> Running {
+fn arbiter() -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
     command.args(["qnetd", "-f", "-s", "on", "-c", "on"]);
     for setting in [
@@ -69,7 +70,7 @@ fn arbiter() -> Running {
     ] {
         command.args(["-S", setting]);
     }
-    let arbiter = Running::start(&mut command);
+    let arbiter = start(&mut command);
     wait_for("the name", || has_owner(QNETD));
     arbiter
 }
@@ -196,7 +197,7 @@ fn of_a_node() {
     browser.until("document.getElementById('why')?.textContent.includes('has the vote') === true");
     browser.until("document.querySelectorAll('#forecast li').length === 4");
     browser.until("document.querySelector('#findings .warning') !== null");
-    save(&mut browser, "fine", LOW);
+    save(&mut browser, "fine", (1080, 640));
     style(&mut browser, "dark");
     save(&mut browser, "dark", LOW);
     style(&mut browser, "light");

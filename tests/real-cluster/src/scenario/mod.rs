@@ -9,6 +9,7 @@ mod bad_links;
 mod changed_arbiters;
 mod claims;
 mod commands;
+mod cures;
 mod device_section;
 mod doctor;
 mod expected_votes;
@@ -34,6 +35,7 @@ mod removed_device;
 mod replayed;
 mod restart;
 mod returning;
+mod samples;
 mod service;
 mod several_arbiters;
 mod signals;
@@ -116,6 +118,8 @@ pub fn all() -> Vec<Scenario> {
         forecast::scenarios(),
         replayed::scenarios(),
         commands::scenarios(),
+        cures::scenarios(),
+        samples::scenarios(),
         qnetd_loss::scenarios(),
         several_arbiters::scenarios(),
         texts::scenarios(),
