@@ -1,4 +1,4 @@
-//! Who may connect, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C: qnetd-client-msg-received.c]
+//! Limits on connections, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C: qnetd-client-msg-received.c]
 
 mod init;
 

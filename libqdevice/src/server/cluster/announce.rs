@@ -16,7 +16,7 @@ impl Cluster {
         self.judge.deferred_until().or(handover)
     }
 
-    /// Makes the decision that has waited in vain for a merge, or sends the votes that have waited for a disconnected node.
+    /// Decides after the wait for a merge has expired, or sends the votes that the grant of a disconnected node has delayed.
     pub(in crate::server) fn handle_timeout(&mut self, turn: &mut Turn<'_>) {
         if let (Some(_), Some((&node, member))) =
             (self.judge.deferred_until(), self.members.first_key_value())

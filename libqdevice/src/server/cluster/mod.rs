@@ -130,7 +130,6 @@ impl Cluster {
         self.sessions.insert(node, Box::new(session));
         self.relay.add(candidate);
         self.learn_names(node, &candidate.init.node_names);
-        self.expect_merge(turn.now, node, candidate.heartbeat);
 
         let Some(client) = self.client(node) else {
             return;
@@ -254,7 +253,7 @@ impl Cluster {
         }
     }
 
-    /// Returns what is left of a cluster whose last node has gone.
+    /// Returns name, votes and history of a cluster whose last node has disconnected.
     pub(super) fn into_remains(mut self) -> (ClusterName, VoteState, ClusterHistory) {
         let history = std::mem::take(&mut *self.history);
         (self.name, self.judge.vote_state(), history)

@@ -19,7 +19,7 @@ pub(super) struct VoteExpiry {
     earlier: Option<Time>,
 }
 
-/// What a client does with its vote when it loses the server.
+/// Behaviour of a client that has the vote and loses the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Client {
     /// It withdraws the vote when its lease ends. See [`LeaseUpdate`].

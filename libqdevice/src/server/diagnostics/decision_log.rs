@@ -36,7 +36,7 @@ impl DecisionLog {
         let stored = Stored(entry.decision(sequence, at));
         let (head, body) = match encode(&stored) {
             Ok(encoded) => encoded,
-            // The history is only shown, so the server goes on without this entry.
+            // The history is only shown, so the server continues without this entry.
             Err(error) => return debug_assert!(false, "cannot encode a decision: {error}"),
         };
         while self.len >= depth.max(1) {

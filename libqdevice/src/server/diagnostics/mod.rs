@@ -1,4 +1,4 @@
-//! What the server only shows: log lines, the history of decisions, and reports. No decision depends on them.
+//! Log lines, the history of decisions, and reports. No decision depends on them.
 
 mod decision_log;
 mod facts;

@@ -41,17 +41,24 @@ impl Parts {
             .is_some_and(|(cluster, node)| cluster.relay().is_supported_by(node))
     }
 
-    /// Postpones the timeout of a client. If a node speaks again after an outage, its ring may be about to merge.
+    /// Postpones the timeout of a client.
     fn on_heard(&mut self, now: Time, id: PeerId) {
-        let Some(connection) = self.connections.get_mut(id) else {
+        self.expect_merge_after_silence(now, id);
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.on_heard(now);
+        }
+    }
+
+    /// Notes that the process behind a connection has spoken. If it was silent, its ring may be about to merge.
+    fn expect_merge_after_silence(&mut self, now: Time, id: PeerId) {
+        let Some(connection) = self.connections.get(id) else {
             return;
         };
-        let before = connection.contact();
-        connection.on_heard(now);
+        let contact = connection.contact();
         if let Some((cluster, node)) = connection.admitted_as() {
-            if before.has_missed_echo(now) {
+            if contact.has_missed_echo(now) {
                 self.clusters.change(cluster, |cluster| {
-                    cluster.expect_merge(now, node, before.heartbeat);
+                    cluster.expect_merge(now, node, contact.heartbeat);
                 });
             }
         }
@@ -145,6 +152,7 @@ impl Parts {
         if result == Err(Refusal::DuplicateNodeId) {
             match self.holder_of_node_id(id, request, turn) {
                 Some(Holder::SameProcess(old)) => {
+                    self.expect_merge_after_silence(turn.now, old);
                     turn.close(old);
                     self.on_connection_end(old, ConnectionEnd::Broken, turn);
                     result = self.admit(id, request, turn);

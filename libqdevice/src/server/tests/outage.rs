@@ -191,6 +191,24 @@ fn rebooted_node_delays_only_partition_without_it() {
     assert_eq!(announced(&merged), [(2, Some(Vote::Ack))]);
 }
 
+/// The other nodes may be near the end of their `sync_timeout`.
+#[test]
+fn rebooted_node_starts_no_wait_for_merge() {
+    let mut bench = two_nodes();
+    for _ in 0..10 {
+        bench.advance(1_000);
+        echo(&mut bench, 1);
+    }
+    alone(&mut bench, 1, 1);
+    bench.handle(Event::Lost { peer: PeerId(2) });
+    bench.connect_named(3, "K");
+    bench.send(3, Message::Init(ours(2, 2)));
+    bench.send(3, config(&[1, 2]));
+    assert_eq!(alone(&mut bench, 3, 2), [(3, Some(Vote::Nack))]);
+    let votes = announced(&bench.send(3, confirmation(1)));
+    assert_eq!(votes, [(1, Some(Vote::Ack))]);
+}
+
 #[test]
 fn c_node_is_not_probed() {
     let mut bench = one_ring(&[1, 2], init);
