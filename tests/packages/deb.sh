@@ -6,6 +6,7 @@ set -u
 tarball=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/guide.sh"
+. "$here/commands.sh"
 . "$here/guides.sh"
 . "$here/installed.sh"
 . "$here/machines.sh"
@@ -236,7 +237,7 @@ check "debug information is in a package of its own" has_debug_information
 trial_root
 c_packages
 for trial in ${TRIALS:-installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
-    guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
+    commands_pcs guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
     guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container guide_compose}; do
     "$trial" || check "the machines of $trial boot" false
 done

@@ -28,11 +28,11 @@ HOOK
         ip -n "$lan-$name" address add "10.0.0.$n/24" dev lan
         ip -n "$lan-$name" link set lan up
         ip -n "$lan-$name" route add default via 10.0.0.254
-        [[ $name = server* ]] && root=${server_root:-$work/root} || root=$work/root
+        [[ $name = server* ]] && root=${server_root:-$work/root} || root=${node_root:-$work/root}
         SB_HOOK=$work/names "$here/sysboot.sh" up "$name" "$root" "$lan-$name" || return
     done
     for name in node1 node2; do
-        two_nodes | "$here/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
+        ${cluster_conf:-two_nodes} | "$here/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
     done
 }
 
@@ -105,8 +105,14 @@ typed() {
     command=${command/%--node NODE/--node ${node:-}}
     command=${command/%-e NODES/-e 1}
     command=${command/ URL/ ${url:-}}
+    # An administrator would answer the question of these commands on the terminal.
+    case $command in
+    *-tool\ remove | *-tool\ restore\ * | *-tool\ certs\ revoke\ * | *-tool\ force-quorum | *-tool\ backup\ *--move) command+=' --yes' ;;
+    esac
     step "$1" "${command/ TOKEN/ ${token:-}}"
 }
+# Prints the token in the output of the last command.
+token_in_output() { sed -n 's/.*join \([^ "]*\/[^ "]*\).*/\1/p' "$work/output"; }
 
 # Copies the packages of one make, ours or theirs, to the machines.
 deliver() {
@@ -149,21 +155,18 @@ first_steps() {
     documented server 'apt install corosync-qnetd'
     documented node1 'apt install corosync-qdevice'
     documented node2 'apt install corosync-qdevice'
-    documented server 'corosync-qnetd-certutil --token -n CLUSTER'
-    token=$(grep -o -m 1 -- '--join .*' "$work/output" | cut -d ' ' -f 2)
-    documented node1 'corosync-qdevice-net-certutil --join TOKEN --configure'
-    documented node2 'corosync-qdevice-net-certutil --join TOKEN --configure'
-    documented node1 'corosync-cfgtool -R'
-    documented node1 'systemctl enable --now corosync-qdevice'
-    documented node2 'systemctl enable --now corosync-qdevice'
+    documented server 'corosync-qnetd-tool token CLUSTER'
+    token=$(token_in_output)
+    documented node1 'corosync-qdevice-tool join TOKEN'
+    documented node2 'corosync-qdevice-tool join TOKEN'
     have_votes "$begin"
     for name in node1 node2; do
-        documented $name 'corosync-qdevice-tool --doctor'
-        documented $name 'corosync-qdevice-tool --forecast'
+        step $name 'corosync-qdevice-tool doctor'
+        step $name 'corosync-qdevice-tool forecast'
     done
     check "server: corosync-qnetd-tool --doctor" warns_only_about_clock
-    documented server 'corosync-qnetd-tool -l -v'
-    documented server 'corosync-qnetd-tool --explain -c CLUSTER'
+    step server 'corosync-qnetd-tool status'
+    step server 'corosync-qnetd-tool explain trial'
 }
 
 # The clock belongs to the kernel of the machine that runs the trial, which may have no NTP client.
@@ -276,7 +279,7 @@ stops() { if [ "$1" = ufw ]; then echo 'ufw disable'; else echo 'systemctl stop 
 moved_server() {
     local commands=0
     say "Back up, restore and move the server"
-    documented server 'corosync-qnetd-certutil --backup qnetd.tar' docs/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/enrolment.md
     runs server 'corosync-qnetd-certutil --restore qnetd.tar'
     proposed_by_output
     check "finds its own identity" runs server 'corosync-qnetd-certutil --restore qnetd.tar'

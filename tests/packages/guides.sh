@@ -5,7 +5,6 @@ tools=docs/cluster-tools.md
 commands=0
 
 # follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the one before ran.
-# If $until is set, it ends before the line with that text.
 follow() {
     local line places=node1 name begin=$commands
     while IFS= read -r line <&3; do
@@ -13,7 +12,6 @@ follow() {
             read -r name <&3
             line=${line%\\}$name
         done
-        [[ -z ${until:-} || $line != *"$until"* ]] || break
         case $line in
         *'# on the server'*) places=server ;;
         *'# on each node'* | *'# on every node'*) places=${nodes:-node1 node2} ;;
@@ -24,9 +22,9 @@ follow() {
         line=$(sed 's/  *# .*//' <<<"$line")
         for name in $places; do
             typed "$name" "$line"
-            token=$(sed -n 's/.*--join \([^ "]*\/[^ "]*\).*/\1/p' "$work/output" | grep . || echo "${token:-}")
+            token=$(token_in_output | grep . || echo "${token:-}")
         done
-    done 3< <(sed -n "/^##* $2\$/,/^#/s/^ \{4,\}//p" "$here/../../$1")
+    done 3< <(sed -n -e '/^```/,/^```/d' -e "/^##* $2\$/,/^#/s/^ \{4,\}//p" "$here/../../$1")
     [ "$commands" -gt "$begin" ] || check "$1 has commands below $2" false
 }
 
@@ -58,17 +56,6 @@ is_removed() { # COMMAND
 }
 is_without_device() { on node1 'corosync-quorumtool -s | grep "Flags:.*Quorate" | grep -v Qdevice'; }
 
-# Installs a stand-in for nano that removes the device, as the comment behind the command says.
-nano_removes_device() {
-    local name
-    for name in node1 node2; do
-        on $name 'cat >/usr/local/bin/nano; chmod 755 /usr/local/bin/nano' <<'NANO'
-#!/bin/sh
-sed -i -e '/^  device {/,/^  }/d' -e '/^    device {/,/^    }/d' "$1"
-NANO
-    done
-}
-
 # Starts pcsd everywhere, and creates the cluster with pcs.
 pcs_cluster() {
     local name
@@ -90,10 +77,11 @@ guide_pcs() {
     pcs_cluster
     leads_to_vote $tools pcs
     is_removed 'pcs quorum device remove'
-    say "pcs, without pcsd on the server"
+    say "pcs, with a token"
     becomes_new
     on server 'systemctl stop pcsd'
-    leads_to_vote $tools 'pcs, without pcsd on the server'
+    leads_to_vote $tools 'pcs or crmsh, with a token'
+    is_removed 'pcs quorum device remove'
     lan_down
 }
 
@@ -111,24 +99,29 @@ guide_crmsh() {
     soon "pacemaker runs on both nodes" on node1 'crm_mon -1 | grep "Online:.*node1 node2"'
     leads_to_vote $tools crmsh
     is_removed 'crm cluster remove --qdevice -y'
+    say "crmsh, with a token"
+    becomes_new
+    leads_to_vote $tools 'pcs or crmsh, with a token'
+    check "crmsh shows the device" on node1 'crm corosync status qdevice | grep "State:.*Connected"'
+    follow $tools 'Remove the device'
+    soon "the cluster is quorate without a device" is_without_device
     lan_down
 }
 
 # Follows docs/several-arbiters.md. The cluster has its device, with the first server.
 two_more_arbiters() {
     local guide=docs/several-arbiters.md name
-    documented server 'corosync-qnetd-certutil --backup qnetd.tar' $guide
+    documented server 'corosync-qnetd-tool backup qnetd.tar' $guide
     for name in server2 server3; do
         step $name 'apt-get install -y -q corosync-qnetd'
         on server 'cat /root/give/qnetd.tar' | on $name 'cat >/root/give/qnetd.tar'
-        documented $name 'systemctl stop corosync-qnetd && corosync-qnetd-certutil --restore qnetd.tar && systemctl start corosync-qnetd' $guide
+        documented $name 'corosync-qnetd-tool restore qnetd.tar' $guide
     done
     for name in node1 node2; do
-        documented $name 'corosync-qdevice-net-certutil --configure qnetd1 qnetd2 qnetd3' $guide
+        documented $name 'corosync-qdevice-tool arbiters set qnetd1 qnetd2 qnetd3' $guide
     done
-    documented node1 'corosync-cfgtool -R' $guide
-    for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' $guide; done
     have_three_arbiters node1 node2
+    shows node1 'corosync-qdevice-tool arbiters' $guide
 }
 have_three_arbiters() { # NODE...: all nodes of the cluster
     local name
@@ -186,8 +179,8 @@ three_arbiters_crmsh() {
     leads_to_vote $tools crmsh
     two_more_arbiters
     step node3 'apt-get install -y -q corosync-qdevice && systemctl stop corosync'
-    step server 'corosync-qnetd-certutil --token --add -n trial'
-    step node3 "$(grep -o -m 1 'corosync-qdevice-net-certutil --join .*' "$work/output")"
+    step server 'corosync-qnetd-tool token --add trial'
+    step node3 "$(tail -n 1 "$work/output")"
     step node3 'crm cluster join -c node1 -i lan -y'
     have_three_arbiters node1 node2 node3
     step node1 'crm corosync status qnetd'
@@ -197,31 +190,21 @@ three_arbiters_crmsh() {
     lan_down
 }
 
-# The stand-in for pvecm runs Proxmox's commands. A loop copies the shared corosync.conf to the nodes, as pmxcfs does.
+# The stand-in for pvecm runs Proxmox's commands.
 guide_proxmox() {
     local name
     say "Proxmox VE"
-    mkdir -p "$work/pve"
-    two_nodes | sed -e '/two_node/d' -e 's/^totem {/&\n    config_version: 1/' >"$work/pve/corosync.conf"
-    SHARED_PVE=$work/pve fresh_machines || return
+    SHARED_PVE=$(shared_pve) cluster_conf=proxmox_conf fresh_machines || return
+    start_pmxcfs
     machine=node1 give "$here/pvecm" "$here/../../net-certutil/tests/callers/pvecm.sh"
     on node1 'install -m 755 /root/give/pvecm /usr/local/bin/'
-    for name in node1 node2; do
-        on $name 'systemd-run --quiet sh -c "while sleep 0.5; do
-            cmp -s /etc/pve/corosync.conf /etc/corosync/corosync.conf && continue
-            cp /etc/pve/corosync.conf /etc/corosync/; corosync-cfgtool -R; done"'
-    done
     leads_to_vote $tools 'Proxmox VE'
     is_removed 'pvecm qdevice remove'
-    say "Proxmox VE, without ssh access to the server"
+    say "Proxmox VE, with pvecm"
     becomes_new
-    # Does what the comment behind the command says.
-    on node1 'cat >/usr/local/bin/nano; chmod 755 /usr/local/bin/nano' <<'NANO'
-#!/bin/sh
-corosync-qdevice-net-certutil --configure qnetd.example.org | sed -n '/^  device {/,/^  }/p' >/run/section
-sed -i -e '/^quorum {/r /run/section' -e 's/config_version: 1/config_version: 2/' "$1"
-NANO
-    leads_to_vote $tools 'Proxmox VE, without ssh access to the server'
+    leads_to_vote $tools 'Proxmox VE, with pvecm'
+    follow $tools 'Remove the device'
+    soon "the cluster is quorate without a device" is_without_device
     lan_down
     rm -r "$work/pve"
 }
@@ -237,8 +220,7 @@ guide_ansible() {
     follow $tools Ansible
     check "the second run changes nothing" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
     say "Remove the device"
-    nano_removes_device
-    follow $tools 'Without these tools'
+    follow $tools 'Remove the device'
     soon "the cluster is quorate without a device" is_without_device
     lan_down
 }
@@ -296,14 +278,13 @@ guide_tasks() {
 
     on server "ip address add $address/24 dev lan"
     follow $tasks 'Change the address of the arbiter'
-    printed_steps
     soon "all nodes use the new address" votes 3
     for name in $nodes; do
         soon "$name uses it" on "$name" "corosync-qdevice-tool -s | grep 'QNetd host:.*$address:'"
     done
 
     follow $tasks 'Renew certificates'
-    name=$(grep '^corosync-qdevice-net-certutil --join' "$work/output")
+    name=$(grep '^corosync-qdevice-tool join' "$work/output")
     for node in $nodes; do step "$node" "$name"; done
     check "each node has two valid certificates" on server \
         'test "$(corosync-qnetd-certutil --list | grep -A 8 "Node:" | grep -c "State:.*valid")" = 6'
@@ -325,18 +306,9 @@ copy_conf() { # NODE...
     local name
     for name; do on node1 'cat /etc/corosync/corosync.conf' | on "$name" 'cat >/etc/corosync/corosync.conf'; done
 }
-# Runs the steps that --configure has printed: the first on one node, the others on all.
-printed_steps() {
-    local steps places=node1 line name
-    steps=$(sed -n 's/^  //p' "$work/output")
-    while IFS= read -r line <&3; do
-        for name in $places; do step "$name" "$line"; done
-        places=$nodes
-    done 3<<<"$steps"
-}
 
 guide_lost_arbiter() {
-    local lost=docs/lost-arbiter.md begin
+    local lost=docs/lost-arbiter.md begin token
     say "The arbiter is lost"
     fresh_machines || return
     first_steps
@@ -344,7 +316,7 @@ guide_lost_arbiter() {
     becomes_new
     leads_to_vote $lost 'Without a backup'
     say "From a backup, while a node is down"
-    documented server 'corosync-qnetd-certutil --backup qnetd.tar' docs/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/enrolment.md
     on node2 'systemctl stop corosync-qdevice corosync'
     soon "node1 is quorate alone" is_quorate_alone
     becomes_new
@@ -352,7 +324,9 @@ guide_lost_arbiter() {
     soon "node1 is quorate alone" is_quorate_alone
     say "Without a backup, while a node is down"
     becomes_new
-    nodes=node1 follow $lost 'Without a backup'
+    step server 'apt-get install -y -q corosync-qnetd'
+    makes_token
+    refuses node1 "corosync-qdevice-tool join $token" 'again with --take-over'
     soon "node1 is connected, without the vote" on node1 'corosync-qdevice-tool -s | grep "State:.*Connected" &&
         corosync-quorumtool -s | grep "^Quorate:.*No"'
     begin=$(date +%s)
@@ -362,8 +336,7 @@ guide_lost_arbiter() {
     say "Without another machine"
     becomes_new
     soon "node1 has stopped" on node1 'corosync-quorumtool -s | grep "^Quorate:.*No"'
-    nano_removes_device
-    nodes=node1 until='when all are back' follow $lost 'If a node is down and there is no other machine'
+    nodes=node1 follow $lost 'If a node is down and there is no other machine'
     soon "node1 is quorate alone" is_quorate_alone
     lan_down
 }
@@ -441,19 +414,17 @@ guide_compose() {
     done
     follow $guide 'With Compose'
     soon "the first arbiter serves" on server 'corosync-qnetd-tool -s'
-    documented server 'podman exec qnetd corosync-qnetd-certutil --token -n CLUSTER --host qnetd.example.org' $guide
-    token=$(grep -o -m 1 -- '--join .*' "$work/output" | cut -d ' ' -f 2)
+    documented server 'podman exec qnetd corosync-qnetd-tool token CLUSTER --host qnetd.example.org' $guide
+    token=$(token_in_output)
     step server 'podman exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar'
     for node in server2 server3; do
         on server 'cat /root/give/qnetd.tar' | on $node 'cat >/root/give/qnetd.tar'
         follow $guide 'A second and third arbiter'
     done
     for name in node1 node2; do
-        step $name "apt-get install -y -q corosync-qdevice && corosync-qdevice-net-certutil --join $token &&
-            corosync-qdevice-net-certutil --configure qnetd1 qnetd2 qnetd3"
+        step $name "apt-get install -y -q corosync-qdevice && corosync-qdevice-tool join $token"
     done
-    step node1 'corosync-cfgtool -R'
-    for name in node1 node2; do step $name 'systemctl start corosync-qdevice'; done
+    for name in node1 node2; do step $name 'corosync-qdevice-tool arbiters set qnetd1 qnetd2 qnetd3'; done
     have_three_arbiters node1 node2
     check "its health check passes" on server 'podman healthcheck run qnetd'
     step server 'podman-compose down && podman-compose up -d'

@@ -7,6 +7,8 @@ programs=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/installed.sh"
 . "$here/machines.sh"
+. "$here/guide.sh"
+. "$here/commands.sh"
 packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
@@ -51,7 +53,7 @@ for machine in installed unusual; do
     down
 done
 trap down EXIT
-for trial in ${TRIALS:-as_installed unusual_machines}; do
+for trial in ${TRIALS:-as_installed unusual_machines commands_plain commands_proxmox}; do
     "$trial" "$work/quick-root" || check "the machine of $trial boots" false
 done
 summary

@@ -106,7 +106,7 @@ fn wait_until_steady(node: &Node<'_>) -> Result<State> {
     })
 }
 
-/// Returns the present state. The error says why there is no vote, if no other node is the reason.
+/// Returns the present state. The error says why the vote is missing, unless another node is the reason.
 fn state(node: &Node<'_>) -> Result<State> {
     let view = node.votequorum.view().map_err(|why| anyhow!("{why}"))?;
     if Path::new(JOINING_FILE).exists() && view.is_device_registered(view.node) {

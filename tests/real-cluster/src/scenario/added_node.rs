@@ -1,7 +1,8 @@
 //! Adds and removes a node with the commands of docs/tasks.md, and splits the cluster between them.
 
 use super::administrator::{
-    enrol_two_nodes, section, shell, steps, type_on_node, watch_for_split_brain,
+    enrol_two_nodes, run_tool, section, shell, steps, type_on_host, type_on_node,
+    watch_for_split_brain,
 };
 use super::doctor::examine;
 use super::{Outcome, Scenario, Stage, only_ours};
@@ -74,10 +75,8 @@ fn follow(cluster: &mut Cluster, heading: &str) -> Result<()> {
             .replace("NODE", "n3")
             .replace("TOKEN", &token);
         if step.place.starts_with("on the server") {
-            let output = shell(cluster, cluster.qnetd_host(), &command)?;
-            let mut words = output
-                .split_whitespace()
-                .skip_while(|word| *word != "--join");
+            let output = type_on_host(cluster, cluster.qnetd_host(), &command)?;
+            let mut words = output.split_whitespace().skip_while(|word| *word != "join");
             words.nth(1).unwrap_or_default().clone_into(&mut token);
         } else if step.place.starts_with("on the ") {
             type_on_node(cluster, NEW, &command)?;
@@ -87,7 +86,8 @@ fn follow(cluster: &mut Cluster, heading: &str) -> Result<()> {
         } else {
             type_on_node(cluster, 1, &command)?;
         }
-        if cluster.node(NEW)?.qdevice().is_ok() {
+        let is_running = "systemctl is-active corosync-qdevice";
+        if run_tool(cluster, cluster.node(NEW)?.host(), is_running).is_ok() {
             cluster.cut(&OLD, &[Place::Node(NEW), Place::Qnetd])?;
             watch_for_split_brain(cluster)?;
             cluster.heal()?;

@@ -92,7 +92,18 @@ pub(super) fn type_on_node(cluster: &mut Cluster, id: u32, command: &str) -> Res
         }
         ["systemctl", "enable", ..] => Ok(()),
         ["systemctl", ..] => bail!("the test bed cannot run: {command}"),
-        _ => shell(cluster, cluster.node(id)?.host(), command).map(drop),
+        _ => type_on_host(cluster, cluster.node(id)?.host(), command).map(drop),
+    }
+}
+
+/// Runs a command of a guide, and answers its question with yes. Returns its output.
+pub(super) fn type_on_host(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    let asking = ["remove", "revoke", "restore", "--move", "force-quorum"];
+    let asks = command.contains("-tool ") && command.split(' ').any(|word| asking.contains(&word));
+    if asks {
+        run_tool(cluster, host, &format!("{command} --yes"))
+    } else {
+        run_tool(cluster, host, command)
     }
 }
 
@@ -107,7 +118,9 @@ fn stop(cluster: &mut Cluster, id: u32, unit: &str) -> Result<()> {
         daemon.terminate()?;
         daemon.wait(EVENT_TIMEOUT)?;
     }
-    Ok(())
+    // A tool may have started the service.
+    let command = format!("systemctl stop corosync-qdevice && systemctl stop {unit}");
+    run_tool(cluster, cluster.node(id)?.host(), &command).map(drop)
 }
 
 /// Starts a service unless it runs. corosync starts before `corosync-qdevice`.

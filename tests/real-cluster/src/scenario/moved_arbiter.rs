@@ -1,6 +1,6 @@
 //! Moves the arbiter to another machine during a split, with the commands of docs/enrolment.md.
 
-use super::administrator::{enrol_two_nodes, section, shell, steps};
+use super::administrator::{enrol_two_nodes, section, shell, steps, type_on_host};
 use super::isolation::wait_for_winner;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -53,7 +53,7 @@ fn move_in_split(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_winner(cluster, 1, 2)?;
         interrupt::pause((installed + SETTLED).left())?;
 
-        shell(cluster, cluster.qnetd_host(), command("--move")?)?;
+        type_on_host(cluster, cluster.qnetd_host(), command("--move")?)?;
         let moved = Moment::now();
         cluster.take_qnetd()?.wait(EVENT_TIMEOUT)?;
         cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
@@ -61,7 +61,7 @@ fn move_in_split(stage: &Stage<'_>) -> Result<Outcome> {
         fs::copy(cluster.qnetd_host().outside(BACKUP)?, new.outside(BACKUP)?)?;
         unused.terminate()?;
         unused.wait(EVENT_TIMEOUT)?;
-        shell(cluster, &new, command("--restore")?)?;
+        type_on_host(cluster, &new, command("tool restore")?)?;
         shell(
             cluster,
             &new,

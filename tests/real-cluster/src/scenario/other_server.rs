@@ -14,7 +14,7 @@ use crate::interrupt;
 use crate::keys::enrol;
 use crate::process::Finished;
 use crate::program::Side;
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
@@ -96,17 +96,8 @@ fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result
     })
 }
 
-/// Runs the command of docs/lost-arbiter.md on node 1.
 fn ask_node(cluster: &Cluster) -> Result<Finished> {
-    let guide = include_str!("../../../../docs/lost-arbiter.md");
-    let mut commands = guide.lines().filter_map(|line| line.strip_prefix("    "));
-    let line = commands.find(|line| line.contains("--take-over"));
-    let words = line
-        .context("the guide has no --take-over")?
-        .split_whitespace();
-    let words: Vec<&str> = words.take_while(|word| *word != "#").collect();
-    let program = cluster.programs().ours.join(words[0]);
-    cluster.node(1)?.host().run(program, &words[1..])
+    cluster.qdevice_tool(1, Side::Ours, &["--take-over"])
 }
 
 fn ask_server(cluster: &Cluster) -> Result<Finished> {
