@@ -14,31 +14,37 @@ pub(super) type Choice<'a, 'v> = Option<(&'a Partition<'v>, VoteReason)>;
 pub(super) struct WinnerLists(Vec<(NodeId, Vec<NodeId>)>);
 
 impl WinnerLists {
-    /// Follows a decision, and the lists of the winners that are connected.
+    /// Remembers the winners of a decision, and the lists that the connected ones report now.
     pub(super) fn update(&mut self, finding: &Finding, view: View<'_>) {
         if let Finding::Partition { nodes, .. } = finding {
-            let winners = || view.members().filter(|(node, _)| nodes.contains(node));
-            // A partition that gets the vote for lack of a better one does not serve.
-            if winners().any(|(_, member)| !member.cannot_use_vote) {
-                self.0.retain(|(node, _)| nodes.contains(node));
-                for (node, _) in winners() {
-                    self.add(node);
-                }
-            }
+            self.set_winners(nodes, view);
         }
-        for (node, list) in &mut self.0 {
-            let Some(reported) = view.member(*node).map(|member| member.config.ids()) else {
-                continue;
-            };
-            if !reported.is_empty() && !reported.iter().eq(list.iter()) {
-                *list = reported.iter().copied().collect();
+        self.copy_reported_lists(view);
+    }
+
+    fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
+        let connected = || view.members().filter(|(node, _)| nodes.contains(node));
+        // A partition that gets the vote for lack of a better one does not serve.
+        if connected().all(|(_, member)| member.cannot_use_vote) {
+            return;
+        }
+        self.0.retain(|(node, _)| nodes.contains(node));
+        for (node, _) in connected() {
+            if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
+                self.0.insert(at, (node, Vec::new()));
             }
         }
     }
 
-    fn add(&mut self, node: NodeId) {
-        if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
-            self.0.insert(at, (node, Vec::new()));
+    fn copy_reported_lists(&mut self, view: View<'_>) {
+        for (node, list) in &mut self.0 {
+            let Some(member) = view.member(*node) else {
+                continue;
+            };
+            let reported = member.config.ids();
+            if !reported.is_empty() && !reported.iter().eq(list.iter()) {
+                *list = reported.iter().copied().collect();
+            }
         }
     }
 
@@ -52,34 +58,45 @@ impl WinnerLists {
         view: View<'_>,
         choose: impl for<'a> Fn(&'a [Partition<'v>]) -> Choice<'a, 'v>,
     ) -> Option<(Partition<'v>, VoteReason)> {
-        let (first, reason) = choose(all)?;
-        let may_compete = |partition: &&Partition<'v>| !self.has_rival(partition, all, view);
-        if may_compete(&first) && can_use_vote(first, view) {
-            return Some((first.clone(), reason));
-        }
-        let safe: Vec<Partition<'v>> = all.iter().filter(may_compete).cloned().collect();
-        let mut usable = safe.clone();
-        usable.retain(|partition| can_use_vote(partition, view));
-        let (winner, _) = choose(&usable).or_else(|| choose(&safe))?;
-        let reason = if winner == first {
+        let (preferred, reason) = choose(all)?;
+        let may_compete = |partition: &Partition<'v>| !self.has_rival(partition, all, view);
+        let winner = if may_compete(preferred) && can_use_vote(preferred, view) {
+            preferred.clone()
+        } else {
+            let mut competing = all.to_vec();
+            competing.retain(may_compete);
+            let mut usable = competing.clone();
+            usable.retain(|partition| can_use_vote(partition, view));
+            let (winner, _) = choose(&usable).or_else(|| choose(&competing))?;
+            winner.clone()
+        };
+        // Step 8 of the argument in ARCHITECTURE.md.
+        debug_assert!(
+            !self.has_rival(&winner, all, view),
+            "no partition gets the vote if other nodes have another list and may be quorate by it"
+        );
+        let reason = if winner == *preferred {
             reason
-        } else if may_compete(&first) {
+        } else if may_compete(preferred) {
             VoteReason::Usable
         } else {
             VoteReason::NodeList
         };
-        Some((winner.clone(), reason))
+        Some((winner, reason))
     }
 
     /// Whether nodes outside a partition have another list, by which they may be quorate without the vote.
     ///
-    /// That is known of the last winners, and of a partition that has all nodes of its list.
+    /// The server knows that of the last winners, and of a partition that has all nodes of its list.
     fn has_rival(&self, partition: &Partition<'_>, all: &[Partition<'_>], view: View<'_>) -> bool {
-        let outside = |node: &NodeId| !partition.ids.contains(node);
-        let mut winners = self.0.iter().filter(|(node, _)| outside(node));
-        let mut complete = all.iter().filter(|other| is_complete(other, view));
-        winners.any(|(_, list)| is_rival(list, partition, view))
-            || complete.any(|other| is_rival(other.ids, partition, view))
+        let is_last_winner_rival = self
+            .0
+            .iter()
+            .any(|(node, list)| !partition.ids.contains(node) && is_rival(list, partition, view));
+        is_last_winner_rival
+            || all
+                .iter()
+                .any(|other| is_complete(other, view) && is_rival(other.ids, partition, view))
     }
 }
 
@@ -95,13 +112,18 @@ fn is_rival<'a>(
     let differs = |own: &BTreeSet<NodeId>| {
         !own.iter().eq(list.clone()) && list.clone().any(|node| own.contains(node))
     };
-    let may_use_list = |node: &&NodeId| match view.member(**node) {
-        _ if partition.ids.contains(node) => false,
-        Some(member) => member.config.is_empty() || member.config.ids().iter().eq(list.clone()),
-        None => true,
+    // A node that is disconnected, or has not reported its list, may have any list.
+    let may_have_list = |node: NodeId| {
+        view.member(node).is_none_or(|member| {
+            member.config.is_empty() || member.config.ids().iter().eq(list.clone())
+        })
     };
-    list.clone().filter(may_use_list).count() * 2 > list.clone().count()
-        && members(partition, view).all(|member| differs(member.config.ids()))
+    let users_outside = list
+        .clone()
+        .filter(|node| !partition.ids.contains(node) && may_have_list(**node))
+        .count();
+    let has_majority_outside = users_outside * 2 > list.clone().count();
+    has_majority_outside && members(partition, view).all(|member| differs(member.config.ids()))
 }
 
 /// Whether a partition consists of just the nodes in the lists of its members.
@@ -114,6 +136,8 @@ fn can_use_vote(partition: &Partition<'_>, view: View<'_>) -> bool {
 }
 
 fn members<'a>(partition: &'a Partition<'_>, view: View<'a>) -> impl Iterator<Item = &'a Member> {
-    let connected = partition.connected.iter();
-    connected.filter_map(move |node| view.member(*node))
+    partition
+        .connected
+        .iter()
+        .filter_map(move |node| view.member(*node))
 }

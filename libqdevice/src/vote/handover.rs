@@ -4,7 +4,7 @@
 //! may still cast the vote for a while. The server calculates when this vote expires. Until then,
 //! other partitions get no vote if they could be quorate at the same time.
 
-use super::View;
+use super::{Member, View};
 use crate::base::{NodeId, RingId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,16 @@ pub struct Grant {
     pub ring: RingId,
     /// Nodes of the ring.
     pub nodes: BTreeSet<NodeId>,
+}
+
+impl Grant {
+    /// Creates a grant for the ring that a node has reported.
+    pub(super) fn of(member: &Member) -> Self {
+        Self {
+            ring: member.ring,
+            nodes: member.membership.ids().clone(),
+        }
+    }
 }
 
 /// State of a node's vote after it disconnected.
@@ -88,8 +98,11 @@ impl Recovery {
         view: View<'_>,
         grants: &mut BTreeMap<NodeId, OutstandingGrant>,
     ) {
-        let configured = view.members().flat_map(|(_, member)| member.config.ids());
-        let configured: BTreeSet<NodeId> = configured.copied().collect();
+        let configured: BTreeSet<NodeId> = view
+            .members()
+            .flat_map(|(_, member)| member.config.ids())
+            .copied()
+            .collect();
         grants.retain(|node, grant| !grant.is_unknown() || configured.contains(node));
         for node in configured.into_iter().filter(|node| !self.knows(*node)) {
             grants.entry(node).or_insert_with(|| OutstandingGrant {
@@ -142,16 +155,17 @@ impl OutstandingGrant {
     pub fn blocks_until(&self, winner: &PendingWinner, holder: NodeId) -> Option<Time> {
         let grant = &self.grant;
         // Ring numbers only grow: a node in a newer ring has left all older ones for good.
-        let newer = winner.ring.seq > grant.ring.seq;
-        if winner.nodes.contains(&holder) && (newer || winner.ring == grant.ring) {
-            return None;
-        }
-        let moved = newer && !grant.nodes.is_disjoint(&winner.nodes);
-        Some(if moved {
-            self.until.moved
+        let is_newer_ring = winner.ring.seq > grant.ring.seq;
+        let is_holder_winner =
+            winner.nodes.contains(&holder) && (is_newer_ring || winner.ring == grant.ring);
+        let has_winner_left_ring = is_newer_ring && !grant.nodes.is_disjoint(&winner.nodes);
+        if is_holder_winner {
+            None
+        } else if has_winner_left_ring {
+            Some(self.until.moved)
         } else {
-            self.until.apart
-        })
+            Some(self.until.apart)
+        }
     }
 }
 

@@ -212,9 +212,10 @@ impl Judge {
     pub fn grants(&self) -> Vec<(NodeId, Grant)> {
         let round = &self.votes.round;
         let connected = round.grants().map(|(id, grant)| (id, grant.clone()));
-        let outstanding_grants = round.outstanding_grants().iter();
-        let outstanding_grants =
-            outstanding_grants.map(|(&id, outstanding)| (id, outstanding.grant.clone()));
+        let outstanding_grants = round
+            .outstanding_grants()
+            .iter()
+            .map(|(&id, outstanding)| (id, outstanding.grant.clone()));
         connected.chain(outstanding_grants).collect()
     }
 

@@ -11,6 +11,7 @@ mod judge;
 mod lms;
 mod merge;
 mod partition;
+mod progress;
 mod round;
 mod simulation;
 mod strategy;
@@ -25,7 +26,8 @@ pub use handover::{
 };
 pub use judge::Judge;
 pub use partition::{Configuration, Partition, configuration, partitions};
-pub use round::{Announcement, Round};
+pub use progress::Announcement;
+pub use round::Round;
 pub use simulation::Simulation;
 pub use strategy::{Persistence, Strategy};
 pub use verdict::{Finding, ReportFault, Verdict, VoteState};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Configuration<'a> {
     pub nodes: &'a BTreeSet<NodeId>,
-    /// Whether all connected nodes have the same.
+    /// Whether all connected nodes have configured the same nodes.
     pub is_common: bool,
 }
 
@@ -47,8 +47,10 @@ pub fn configuration(view: View<'_>) -> Option<Configuration<'_>> {
     let newest = members().map(|member| member.config_version).max()??;
     let has_newest = |member: &&Member| member.config_version == Some(newest);
     let nodes = common_nodes(members().filter(has_newest))?;
-    let all_reported = members().all(|member| !member.config.is_empty());
-    all_reported.then_some(Configuration {
+    if members().any(|member| member.config.is_empty()) {
+        return None;
+    }
+    Some(Configuration {
         nodes,
         is_common: false,
     })
@@ -204,8 +206,7 @@ mod tests {
         let old = configured(Some(2), &[1, 2, 3]);
         let found = |other: Box<Member>| {
             let members = [(NodeId(1), old.clone()), (NodeId(2), other)].into();
-            let found = configuration(all(&members));
-            found.map(|found| (found.nodes.len(), found.is_common))
+            configuration(all(&members)).map(|found| (found.nodes.len(), found.is_common))
         };
         assert_eq!(found(old.clone()), Some((3, true)));
         assert_eq!(found(configured(Some(3), &[1, 2])), Some((2, false)));

@@ -1,22 +1,10 @@
 use super::handover::{
     BlockingGrant, Departure, Grant, Known, OutstandingGrant, PendingWinner, Recovery, Until,
 };
+use super::progress::{Announcement, NodeProgress, Outcome, Step};
 use super::{Member, Members, Partition, View};
 use crate::base::{NodeId, RingId, Time, Vote};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Vote that the server pushes to one node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Announcement {
-    /// Recipient.
-    pub to: NodeId,
-    /// Sequence number; the node's confirmation repeats it.
-    pub seq: u32,
-    /// [`Vote::Ack`] or [`Vote::Nack`].
-    pub vote: Vote,
-    /// Ring the vote is valid for.
-    pub ring: RingId,
-}
 
 /// One round of voting in a cluster: sends NACK to the losers first, then ACK to the winners.
 ///
@@ -55,39 +43,6 @@ enum LastServer {
     Other,
 }
 
-/// Progress of one node in the current round.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-struct NodeProgress {
-    /// Sequence number of the last pushed vote; the first is 1.
-    seq: u32,
-    step: Step,
-    grant: Option<Grant>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-enum Step {
-    /// The node has confirmed its vote, or the round does not include the node.
-    #[default]
-    Done,
-    /// The vote has not been sent yet.
-    Pending(Outcome),
-    /// The vote has been sent, but the node has not confirmed it yet.
-    Sent(Outcome),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Outcome {
-    Wins,
-    Loses,
-}
-
-impl NodeProgress {
-    /// Whether the node has the vote for this ring.
-    fn has_vote_in(&self, ring: RingId) -> bool {
-        self.grant.as_ref().is_some_and(|grant| grant.ring == ring)
-    }
-}
-
 impl Round {
     /// Creates a round for a cluster in which disconnected nodes may still cast a vote.
     ///
@@ -108,22 +63,23 @@ impl Round {
         }
     }
 
-    /// Records that votes of an earlier server process may last until this time. Does nothing after this one has given a vote.
+    /// Records that votes of an earlier server process may last until this time. Does nothing while a connected node has the vote.
     pub fn expect_votes_until(&mut self, until: Time) {
         if self.grants().next().is_some() {
             return;
         }
-        let unknown = || {
-            let known = BTreeSet::new();
-            Box::new(Recovery { until, known })
-        };
-        let mut recovery = self.recovery.take().unwrap_or_else(unknown);
+        let recovery = self.recovery.get_or_insert_with(|| {
+            Box::new(Recovery {
+                until,
+                known: BTreeSet::new(),
+            })
+        });
         recovery.until = recovery.until.max(until);
-        let unknown = self.outstanding_grants.values_mut();
-        for outstanding in unknown.filter(|outstanding| outstanding.is_unknown()) {
-            outstanding.until = recovery.until.into();
+        for outstanding in self.outstanding_grants.values_mut() {
+            if outstanding.is_unknown() {
+                outstanding.until = recovery.until.into();
+            }
         }
-        self.recovery = Some(recovery);
     }
 
     /// Handles a node's report whether its last server was this one.
@@ -148,12 +104,8 @@ impl Round {
 
     /// Whether a partition may have the vote. Checks whether all configured nodes have arrived from another server.
     pub fn has_all_nodes(&mut self, view: View<'_>) -> bool {
-        let has_reported = |id| {
-            let member = view.member(id);
-            member.is_some_and(|member| !member.membership.is_empty())
-        };
         let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
-        if self.awaits_nodes() && configured.all(|&id| has_reported(id)) {
+        if self.awaits_nodes() && configured.all(|&id| view.has_membership(id)) {
             self.last_server = LastServer::This;
         }
         !self.awaits_nodes()
@@ -167,39 +119,51 @@ impl Round {
     /// earlier server process gave the vote to only one ring, so no node outside this ring has it.
     pub fn reclaim(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
         self.drop_expired_grants(now);
-        let own = self.outstanding_grants.get(&node);
-        let own = own.filter(|outstanding| !outstanding.is_unknown());
-        let is_other_ring = |grant: &Grant| grant.ring != member.ring;
-        if self.grants().any(|(_, grant)| is_other_ring(grant))
-            || own.is_some_and(|own| is_other_ring(&own.grant))
-        {
+        if self.is_vote_in_other_ring(node, member.ring) {
             return false;
         }
-        let grant = Grant {
-            ring: member.ring,
-            nodes: member.membership.ids().clone(),
-        };
-        if let Some(recovery) = self.recovery.take_if(|recovery| !recovery.knows(node)) {
-            self.outstanding_grants
-                .retain(|_, outstanding| !outstanding.is_unknown());
-            let until = Until::from(recovery.until);
-            for mate in grant.nodes.iter().filter(|mate| !recovery.knows(**mate)) {
-                // A grant of this server process may last longer.
-                self.outstanding_grants
-                    .entry(*mate)
-                    .or_insert_with(|| OutstandingGrant {
-                        grant: grant.clone(),
-                        until,
-                    });
-            }
-        }
-        let kept = self.outstanding_grants.get(&node);
-        if kept.is_none_or(|kept| kept.grant.ring != member.ring) {
+        let grant = Grant::of(member);
+        self.end_recovery(node, &grant);
+        let is_valid = self
+            .outstanding_grants
+            .get(&node)
+            .is_some_and(|kept| kept.grant.ring == member.ring);
+        if !is_valid {
             return false;
         }
         self.outstanding_grants.remove(&node);
         self.nodes.entry(node).or_default().grant = Some(grant);
         true
+    }
+
+    /// Whether a connected node, or `node` over an earlier connection, has got the vote for another ring than `ring`.
+    fn is_vote_in_other_ring(&self, node: NodeId, ring: RingId) -> bool {
+        self.grants().any(|(_, grant)| grant.ring != ring)
+            || self
+                .outstanding_grants
+                .get(&node)
+                .is_some_and(|own| !own.is_unknown() && own.grant.ring != ring)
+    }
+
+    /// Learns from the `grant` that `node` has kept which ring got the vote of an earlier server process.
+    ///
+    /// From then on, only the nodes of that ring may have such a vote. Does nothing if this server already knows the node's vote.
+    fn end_recovery(&mut self, node: NodeId, grant: &Grant) {
+        let Some(recovery) = self.recovery.take_if(|recovery| !recovery.knows(node)) else {
+            return;
+        };
+        self.outstanding_grants
+            .retain(|_, outstanding| !outstanding.is_unknown());
+        let until = Until::from(recovery.until);
+        for mate in grant.nodes.iter().filter(|mate| !recovery.knows(**mate)) {
+            // An existing grant of this server process stays, because it may last longer.
+            self.outstanding_grants
+                .entry(*mate)
+                .or_insert_with(|| OutstandingGrant {
+                    grant: grant.clone(),
+                    until,
+                });
+        }
     }
 
     /// Starts a round: the nodes of `winner` get ACK, all others NACK. Replaces a running round.
@@ -224,17 +188,10 @@ impl Round {
         view: View<'_>,
         winner: Option<&Partition<'_>>,
     ) -> Vec<Announcement> {
-        let notified = |round: &Self, id| round.nodes.get(&id).is_some_and(|node| node.seq != 0);
-        let reported = |id| {
-            view.member(id)
-                .is_some_and(|member| !member.membership.is_empty())
+        let takes_part = |round: &Self, id| {
+            view.has_membership(id) || round.nodes.get(&id).is_some_and(|node| node.was_notified())
         };
-        self.start_among(
-            now,
-            view,
-            |round, id| reported(id) || notified(round, id),
-            winner,
-        )
+        self.start_among(now, view, takes_part, winner)
     }
 
     fn start_among(
@@ -282,11 +239,14 @@ impl Round {
         seq: u32,
         members: &Members,
     ) -> Vec<Announcement> {
-        let Some(progress) = self.nodes.get_mut(&node).filter(|node| node.seq == seq) else {
+        let Some(progress) = self.nodes.get_mut(&node) else {
             return Vec::new();
         };
+        if progress.seq != seq {
+            return Vec::new();
+        }
         match progress.step {
-            // Confirms an earlier round: nothing has been sent to the node in this one yet.
+            // The confirmation belongs to an earlier round, or is repeated.
             Step::Done | Step::Pending(_) => return Vec::new(),
             Step::Sent(Outcome::Wins) => progress.step = Step::Done,
             Step::Sent(Outcome::Loses) => {
@@ -325,21 +285,21 @@ impl Round {
     /// Returns the disconnected node whose vote delays the winners longest, if any.
     pub fn blocking_grant(&self, now: Time) -> Option<BlockingGrant> {
         let winner = self.pending_winner.as_ref()?;
-        let wins = |holder| {
-            let node = self.nodes.get(holder);
-            node.is_some_and(|node| node.step == Step::Pending(Outcome::Wins))
-        };
-        let blocking = self
-            .outstanding_grants
+        self.outstanding_grants
             .iter()
             // A reconnected winner has already reported its new ring. Ring numbers do not always show
             // this: they start again when a cluster is set up anew.
-            .filter(|(holder, _)| !wins(holder))
+            .filter(|(holder, _)| !self.awaits_ack(**holder))
             .filter_map(|(&holder, grant)| {
                 let until = grant.blocks_until(winner, holder)?;
-                (until > now).then_some(BlockingGrant { holder, until })
-            });
-        blocking.max_by_key(|grant| grant.until)
+                Some(BlockingGrant { holder, until })
+            })
+            .filter(|blocking| blocking.until > now)
+            .max_by_key(|blocking| blocking.until)
+    }
+
+    fn awaits_ack(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|node| node.awaits_ack())
     }
 
     /// Returns the reply to a request that `node` sends during the round.
@@ -347,9 +307,7 @@ impl Round {
     /// [`Vote::WaitForReply`] if the node's ACK has to wait for a disconnected node, otherwise
     /// [`Vote::NoChange`].
     pub fn reply(&self, now: Time, node: NodeId) -> Vote {
-        let node = self.nodes.get(&node);
-        let waits = node.is_some_and(|node| node.step == Step::Pending(Outcome::Wins));
-        if waits && self.blocking_grant(now).is_some() {
+        if self.awaits_ack(node) && self.blocking_grant(now).is_some() {
             Vote::WaitForReply
         } else {
             Vote::NoChange
@@ -359,9 +317,11 @@ impl Round {
     /// Whether the [subject](View::subject) of the view still has the vote from an earlier
     /// connection.
     pub fn has_kept_vote(&self, view: View<'_>) -> bool {
-        let node = self.nodes.get(&view.subject());
-        let ring = view.member(view.subject()).map(|member| member.ring);
-        node.is_some_and(|node| node.seq == 0 && ring.is_some_and(|ring| node.has_vote_in(ring)))
+        let subject = view.subject();
+        let (Some(node), Some(member)) = (self.nodes.get(&subject), view.member(subject)) else {
+            return false;
+        };
+        !node.was_notified() && node.has_vote_in(member.ring)
     }
 
     /// Returns the partition that gets the vote when this round completes.
@@ -371,8 +331,9 @@ impl Round {
 
     /// Whether `node` is disconnected and may still cast the vote.
     pub fn has_outstanding_grant(&self, now: Time, node: NodeId) -> bool {
-        let grant = self.outstanding_grants.get(&node);
-        grant.is_some_and(|grant| grant.until.apart > now)
+        self.outstanding_grants
+            .get(&node)
+            .is_some_and(|grant| grant.until.apart > now)
     }
 
     /// Returns the votes that disconnected nodes may still cast.
@@ -382,21 +343,17 @@ impl Round {
 
     /// Returns the nodes whose votes this server knows.
     pub fn known(&self) -> Known {
-        let recovery = self.recovery.as_ref();
-        recovery.map_or(Known::All, |recovery| Known::Nodes(recovery.known.clone()))
+        match &self.recovery {
+            Some(recovery) => Known::Nodes(recovery.known.clone()),
+            None => Known::All,
+        }
     }
 
     /// Returns the last vote sent to a node.
     ///
     /// `None` if there is none, or if this round will send a new one.
     pub fn last_vote(&self, node: NodeId) -> Option<Vote> {
-        let node = self.nodes.get(&node)?;
-        match (node.step, &node.grant) {
-            (Step::Pending(_), _) => None,
-            (Step::Sent(Outcome::Loses), _) => Some(Vote::Nack),
-            (Step::Sent(Outcome::Wins) | Step::Done, Some(_)) => Some(Vote::Ack),
-            (Step::Sent(Outcome::Wins) | Step::Done, None) => (node.seq != 0).then_some(Vote::Nack),
-        }
+        self.nodes.get(&node)?.last_vote()
     }
 
     /// Returns the connected nodes that may cast the vote.
@@ -407,7 +364,7 @@ impl Round {
     }
 
     fn drop_expired_grants(&mut self, now: Time) {
-        self.recovery = self.recovery.take().filter(|recovery| recovery.until > now);
+        self.recovery.take_if(|recovery| recovery.until <= now);
         self.outstanding_grants
             .retain(|_, grant| grant.until.apart > now);
     }
@@ -425,61 +382,84 @@ impl Round {
         now: Time,
         member: impl Fn(NodeId) -> Option<&'v Member>,
     ) -> Vec<Announcement> {
-        let is_blocked = self.blocking_grant(now).is_some();
-        let nacks = self.announce(Outcome::Loses, &member, is_blocked);
-        let mut nodes = self.nodes.values();
-        if is_blocked || nodes.any(|node| node.step == Step::Sent(Outcome::Loses)) {
+        let nacks = self.send_nacks(now, &member);
+        let awaits_loser = self
+            .nodes
+            .values()
+            .any(|node| node.step == Step::Sent(Outcome::Loses));
+        let awaits_expiry = self.blocking_grant(now).is_some();
+        if awaits_loser || awaits_expiry {
             return nacks;
         }
-        self.announce(Outcome::Wins, &member, false)
+        self.send_acks(now, &member)
     }
 
-    /// Returns the next votes for the winners or for the losers, ordered by node id.
+    /// Returns the NACKs that are due, ordered by node id.
     ///
-    /// If `holders_wait` is set, skips nodes that have the vote. Also skips reconnected nodes that
-    /// may still report a vote.
-    fn announce<'v>(
+    /// While the winners wait for a disconnected node, the losers that have the vote keep it. So do reconnected losers that may
+    /// still report a vote.
+    fn send_nacks<'v>(
         &mut self,
-        outcome: Outcome,
+        now: Time,
         member: &impl Fn(NodeId) -> Option<&'v Member>,
-        holders_wait: bool,
     ) -> Vec<Announcement> {
-        let mut announcements = Vec::new();
-        for (&to, node) in &mut self.nodes {
-            if node.step != Step::Pending(outcome) {
+        let do_winners_wait = self.blocking_grant(now).is_some();
+        let mut nacks = Vec::new();
+        for (&id, node) in &mut self.nodes {
+            if node.step != Step::Pending(Outcome::Loses) {
                 continue;
             }
-            let Some(member) = member(to) else {
+            let Some(member) = member(id) else {
                 continue;
             };
             let may_report_vote =
-                member.membership.is_empty() && self.outstanding_grants.contains_key(&to);
-            if holders_wait && (may_report_vote || node.has_vote_in(member.ring)) {
+                member.membership.is_empty() && self.outstanding_grants.contains_key(&id);
+            if do_winners_wait && (node.has_vote_in(member.ring) || may_report_vote) {
                 continue;
             }
-            let ring = member.ring;
-            node.seq = node.seq.wrapping_add(1);
-            node.step = Step::Sent(outcome);
-            let vote = match outcome {
-                Outcome::Wins => {
-                    let nodes = member.membership.ids().clone();
-                    node.grant = Some(Grant { ring, nodes });
-                    self.outstanding_grants.remove(&to);
-                    if let Some(recovery) = &mut self.recovery {
-                        recovery.known.insert(to);
-                    }
-                    Vote::Ack
-                }
-                Outcome::Loses => Vote::Nack,
-            };
-            announcements.push(Announcement {
-                to,
-                seq: node.seq,
-                vote,
-                ring,
-            });
+            nacks.push(node.send(id, Outcome::Loses, member.ring));
         }
-        announcements
+        nacks
+    }
+
+    /// Grants the vote to the winners. Returns their ACKs, ordered by node id.
+    fn send_acks<'v>(
+        &mut self,
+        now: Time,
+        member: &impl Fn(NodeId) -> Option<&'v Member>,
+    ) -> Vec<Announcement> {
+        // Step 1 of the argument in ARCHITECTURE.md.
+        debug_assert!(
+            !self.nodes.values().any(|node| node.awaits_ack()) || self.have_losers_withdrawn(now),
+            "ACK is sent only after every other node has confirmed its NACK, has said goodbye, or must have lost its vote"
+        );
+        let mut acks = Vec::new();
+        for (&id, node) in &mut self.nodes {
+            if !node.awaits_ack() {
+                continue;
+            }
+            let Some(member) = member(id) else {
+                continue;
+            };
+            node.grant = Some(Grant::of(member));
+            self.outstanding_grants.remove(&id);
+            if let Some(recovery) = &mut self.recovery {
+                recovery.known.insert(id);
+            }
+            acks.push(node.send(id, Outcome::Wins, member.ring));
+        }
+        acks
+    }
+
+    /// Whether the losers can no longer cast a vote: those that are connected and have got a vote, and the disconnected ones.
+    fn have_losers_withdrawn(&self, now: Time) -> bool {
+        let Some(winner) = &self.pending_winner else {
+            return false;
+        };
+        let has_loser_grant = self.nodes.iter().any(|(id, node)| {
+            !winner.nodes.contains(id) && node.was_notified() && node.grant.is_some()
+        });
+        !has_loser_grant && self.blocking_grant(now).is_none()
     }
 }
 

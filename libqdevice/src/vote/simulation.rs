@@ -35,15 +35,22 @@ impl Simulation {
 
     /// Returns the connected nodes and the latest vote of each.
     pub fn votes(&self) -> impl Iterator<Item = (NodeId, Option<Vote>)> {
-        let nodes = self.members.keys();
-        nodes.map(|node| (*node, self.votes.get(node).copied()))
+        self.members
+            .keys()
+            .map(|node| (*node, self.votes.get(node).copied()))
     }
 
     /// Removes all nodes that are not `present`. The remaining nodes then report their new
     /// memberships.
     pub fn split(&mut self, parts: &[BTreeSet<NodeId>], present: &BTreeSet<NodeId>) {
-        let rings = self.members.values().map(|member| member.ring.seq);
-        let seq = rings.max().unwrap_or_default().saturating_add(4);
+        let newest_ring = self
+            .members
+            .values()
+            .map(|member| member.ring.seq)
+            .max()
+            .unwrap_or(0);
+        let seq = newest_ring.saturating_add(4);
+        // A node that is not connected is assumed to be configured like a connected one.
         let model = self.members.values().next().cloned().unwrap_or_default();
         let known: Vec<NodeId> = self.members.keys().copied().collect();
         for node in known.into_iter().filter(|node| !present.contains(node)) {
@@ -53,16 +60,16 @@ impl Simulation {
             let Some(first) = part.first() else { continue };
             let ring = RingId::new(first.0, seq);
             for &node in part.intersection(present) {
-                let member = self.members.get(&node).cloned();
-                let mut member = member.unwrap_or_else(|| {
-                    Box::new(Member {
+                let mut member = match self.members.get(&node) {
+                    Some(member) => Member::clone(member),
+                    None => Member {
                         heuristics: Heuristics::Undefined,
                         ..Member::clone(&model)
-                    })
-                });
+                    },
+                };
                 member.ring = ring;
                 member.membership = part.iter().copied().collect::<NodeList>().into();
-                self.report(node, *member);
+                self.report(node, member);
             }
         }
     }

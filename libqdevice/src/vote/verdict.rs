@@ -110,7 +110,8 @@ impl VoteState {
     pub fn limit(&mut self, end: Time) {
         for outstanding in self.outstanding_grants.values_mut() {
             let until = &mut outstanding.until;
-            (until.moved, until.apart) = (until.moved.min(end), until.apart.min(end));
+            until.moved = until.moved.min(end);
+            until.apart = until.apart.min(end);
         }
     }
 }

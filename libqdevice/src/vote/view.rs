@@ -119,6 +119,12 @@ impl<'a> View<'a> {
             self.stored.get(&id).map(Box::as_ref)
         }
     }
+
+    /// Whether a node is connected and has reported its membership.
+    pub(super) fn has_membership(self, id: NodeId) -> bool {
+        self.member(id)
+            .is_some_and(|member| !member.membership.is_empty())
+    }
 }
 
 #[cfg(test)]

@@ -5,24 +5,11 @@ use std::collections::BTreeSet;
 
 /// Rank of a partition; the highest gets the vote.
 ///
-/// Fields are compared from top to bottom. [C: qnetd-algo-ffsplit.c, `qnetd_algo_ffsplit_partition_cmp`]
+/// A majority ranks higher than any half. [C: qnetd-algo-ffsplit.c, `qnetd_algo_ffsplit_partition_cmp`]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     /// Exactly half of the configured nodes.
-    Half {
-        /// Sum of the heuristics results: see [`Partition::score`].
-        score: usize,
-        /// Number of connected members.
-        connected: usize,
-        /// Whether a connected member was in the active partition. False if
-        /// `keep_active_partition_tie_breaker` is off.
-        active: bool,
-        /// Whether the partition has the node that the tie-breaker names.
-        preferred: bool,
-        /// Lowest connected node id. If the active partition should keep the vote, its members take
-        /// precedence.
-        lowest: Reverse<NodeId>,
-    },
+    Half(Half),
     /// More than half of the configured nodes.
     ///
     /// Two partitions can both claim a majority if both list the same disconnected nodes. The newer
@@ -31,6 +18,23 @@ enum Rank {
         /// Sequence number of the ring.
         ring: u64,
     },
+}
+
+/// Rank of a partition with exactly half of the configured nodes. Fields are compared from top to bottom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Half {
+    /// Sum of the heuristics results: see [`Partition::score`].
+    score: usize,
+    /// Number of connected members.
+    connected: usize,
+    /// Whether a connected member was in the active partition. False if
+    /// `keep_active_partition_tie_breaker` is off.
+    active: bool,
+    /// Whether the partition has the node that the tie-breaker names.
+    preferred: bool,
+    /// Lowest connected node id. If the active partition should keep the vote, its members take
+    /// precedence.
+    lowest: Reverse<NodeId>,
 }
 
 /// Rules for a tie between two halves.
@@ -58,7 +62,8 @@ pub(super) fn choose<'a, 'v>(
         .collect();
     ranks.sort_by_key(|&(rank, _)| Reverse(rank));
     let &(best, winner) = ranks.first()?;
-    Some((winner, reason(best, ranks.get(1).map(|&(rank, _)| rank))))
+    let second = ranks.get(1).map(|&(rank, _)| rank);
+    Some((winner, reason(best, second)))
 }
 
 /// Returns the rank of a partition.
@@ -82,13 +87,13 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
             let connected = &partition.connected;
             let was_active = |id: &&NodeId| rules.active.is_some_and(|nodes| nodes.contains(id));
             let active = connected.iter().find(was_active);
-            Some(Rank::Half {
+            Some(Rank::Half(Half {
                 score: partition.score(view),
                 connected: connected.len(),
                 active: active.is_some(),
                 preferred: partition.ids.contains(&preferred),
                 lowest: Reverse(*active.or(connected.first())?),
-            })
+            }))
         }
     }
 }
@@ -98,30 +103,15 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
 fn reason(best: Rank, second: Option<Rank>) -> VoteReason {
     match (best, second) {
         (Rank::Majority { .. }, _) | (_, Some(Rank::Majority { .. })) => VoteReason::Majority,
-        (Rank::Half { .. }, None) => VoteReason::Alone,
-        (
-            Rank::Half {
-                score,
-                connected,
-                active,
-                preferred,
-                ..
-            },
-            Some(Rank::Half {
-                score: s,
-                connected: c,
-                active: a,
-                preferred: p,
-                ..
-            }),
-        ) => {
-            if score != s {
+        (Rank::Half(_), None) => VoteReason::Alone,
+        (Rank::Half(best), Some(Rank::Half(second))) => {
+            if best.score != second.score {
                 VoteReason::Score
-            } else if connected != c {
+            } else if best.connected != second.connected {
                 VoteReason::Connected
-            } else if active != a {
+            } else if best.active != second.active {
                 VoteReason::Active
-            } else if preferred != p {
+            } else if best.preferred != second.preferred {
                 VoteReason::TieBreaker
             } else {
                 VoteReason::LowestConnected

@@ -172,10 +172,9 @@ impl LastMan {
                 finding: Finding::Nobody,
             };
         };
-        let judged = found
+        let judged: BTreeSet<NodeId> = found
             .iter()
-            .filter(|partition| !history.excludes(partition, found));
-        let judged: BTreeSet<NodeId> = judged
+            .filter(|partition| !history.excludes(partition, found))
             .flat_map(|partition| &partition.connected)
             .copied()
             .collect();

@@ -31,7 +31,8 @@ impl History<'_> {
         let any_of = |partition: &Partition<'_>, nodes: &BTreeSet<NodeId>| {
             partition.connected.iter().any(|id| nodes.contains(id))
         };
-        !any_of(partition, self.established) && all.iter().any(|other| any_of(other, self.active))
+        let is_newcomer = !any_of(partition, self.established);
+        is_newcomer && all.iter().any(|other| any_of(other, self.active))
     }
 }
 
@@ -49,16 +50,18 @@ pub(super) fn choose<'a, 'v>(
         score: partition.score(view),
         connected: partition.connected.len(),
     };
-    let mut ranks: Vec<Rank> = partitions.iter().map(rank).collect();
-    let best = *ranks.iter().max()?;
+    let best = partitions.iter().map(rank).max()?;
     let tied: Vec<&Partition<'v>> = partitions
         .iter()
-        .zip(&ranks)
-        .filter_map(|(partition, &rank)| (rank == best).then_some(partition))
+        .filter(|partition| rank(partition) == best)
         .collect();
     if let [only] = tied[..] {
-        ranks.retain(|&rank| rank != best);
-        return Some((only, reason(best, ranks.into_iter().max())));
+        let second = partitions
+            .iter()
+            .map(rank)
+            .filter(|other| *other != best)
+            .max();
+        return Some((only, reason(best, second)));
     }
     break_tie(&tied, tie_breaker)
 }
