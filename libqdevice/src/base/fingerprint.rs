@@ -13,10 +13,9 @@ impl Fingerprint {
     pub fn parse_start(text: &str) -> Result<(Self, &str), InvalidFingerprint> {
         let mut rest = Self::skip_label(text);
         let size = count_digits(rest);
-        let separator = rest[size..].chars().next();
-        let separator = separator.filter(|c| !c.is_alphanumeric());
+        let separator = rest[size..].chars().next().filter(|c| !c.is_alphanumeric());
         let mut digits = String::new();
-        // Also reads what follows in the same form. It would be a longer hash, or a second fingerprint.
+        // Further groups of the same form are read too. They belong to a longer hash or a second fingerprint, and are rejected.
         while size > 0 && count_digits(rest) == size {
             digits.push_str(&rest[..size]);
             rest = &rest[size..];
@@ -42,12 +41,13 @@ impl Fingerprint {
         let mut rest = text;
         loop {
             rest = rest.trim_start_matches(|c: char| !c.is_alphanumeric());
-            let labels = ["fingerprint", "sha256", "sha-256"].into_iter();
-            let mut labels = labels.filter(|label| {
-                let start = rest.get(..label.len());
-                start.is_some_and(|start| start.eq_ignore_ascii_case(label))
-            });
-            match labels.next() {
+            let label = ["fingerprint", "sha256", "sha-256"]
+                .into_iter()
+                .find(|label| {
+                    rest.get(..label.len())
+                        .is_some_and(|start| start.eq_ignore_ascii_case(label))
+                });
+            match label {
                 Some(label) => rest = &rest[label.len()..],
                 None => return rest,
             }

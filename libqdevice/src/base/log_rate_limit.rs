@@ -83,8 +83,8 @@ impl<T> LogRateLimit<T> {
     /// repeats.
     pub fn release(&mut self) -> Vec<(T, u64)> {
         self.next = None;
-        let entries = std::mem::take(&mut self.entries).into_values();
-        entries
+        std::mem::take(&mut self.entries)
+            .into_values()
             .filter_map(|entry| Some((entry.last?, entry.count)))
             .collect()
     }

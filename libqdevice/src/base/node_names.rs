@@ -18,9 +18,12 @@ impl NodeName {
         let start = &bytes[..bytes.len().min(4 * LENGTH_MAX)];
         let is_plain = |c: &char| c.is_alphanumeric() || "-._".contains(*c);
         let text = String::from_utf8_lossy(start);
-        let plain = text.chars().take(LENGTH_MAX);
-        let plain = plain.map(|c| if is_plain(&c) { c } else { '_' });
-        Self(plain.collect::<String>().into())
+        let plain: String = text
+            .chars()
+            .take(LENGTH_MAX)
+            .map(|c| if is_plain(&c) { c } else { '_' })
+            .collect();
+        Self(plain.into())
     }
 
     pub fn as_str(&self) -> &str {
@@ -87,19 +90,21 @@ impl NodeNames {
     /// Returns the node with this name. `None` if there is none, or if several nodes have it.
     pub fn find(&self, name: &str) -> Option<NodeId> {
         let mut nodes = self.iter().filter(|(_, known)| known.as_str() == name);
-        nodes
-            .next()
-            .map(|(node, _)| node)
-            .filter(|_| nodes.next().is_none())
+        match (nodes.next(), nodes.next()) {
+            (Some((node, _)), None) => Some(node),
+            (None, _) | (Some(_), Some(_)) => None,
+        }
     }
 
     /// Returns the name of a node for people. `None` if it does not identify the node: two nodes may have the same name, and a
     /// number would look like an id.
     pub fn unique(&self, node: NodeId) -> Option<&NodeName> {
-        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let name = self.get(node)?;
-        let name = Some(name).filter(|name| !is_number(name.as_str()))?;
-        self.find(name.as_str()).map(|_| name)
+        let is_number = name.as_str().bytes().all(|byte| byte.is_ascii_digit());
+        if is_number || self.find(name.as_str()).is_none() {
+            return None;
+        }
+        Some(name)
     }
 
     /// Returns the name of a node, or its id if the name does not identify it.
@@ -110,8 +115,8 @@ impl NodeNames {
 
     /// Returns a node for a sentence: `db1`, or `node 1` if its name does not identify it.
     pub fn phrase(&self, node: NodeId) -> String {
-        let name = self.unique(node);
-        name.map_or_else(|| format!("node {node}"), NodeName::to_string)
+        self.unique(node)
+            .map_or_else(|| format!("node {node}"), NodeName::to_string)
     }
 
     /// Returns the labels of nodes, separated by commas.

@@ -26,7 +26,7 @@ pub fn check_version(found: Option<u64>, supported: &[u64]) -> Result<(), Stored
     if supported.contains(&found) {
         return Ok(());
     }
-    let supported = supported.last().copied().unwrap_or_default();
+    let supported = supported.last().copied().unwrap_or(1);
     Err(StoredFault::Version { found, supported })
 }
 
@@ -34,9 +34,11 @@ pub fn check_version(found: Option<u64>, supported: &[u64]) -> Result<(), Stored
 ///
 /// Empty lines and comments may precede it.
 pub fn text_version(text: &[u8]) -> Option<u64> {
-    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
-    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#"));
-    let version = lines.next()?.strip_prefix(b"version ")?;
+    let first_line = text
+        .split(|byte| *byte == b'\n')
+        .map(<[u8]>::trim_ascii)
+        .find(|line| !line.is_empty() && !line.starts_with(b"#"))?;
+    let version = first_line.strip_prefix(b"version ")?;
     std::str::from_utf8(version).ok()?.trim().parse().ok()
 }
 

@@ -61,7 +61,7 @@ macro_rules! words {
     };
 }
 
-/// Returns the texts of an enum: first a clause, last the text in the server's log. There may be only one.
+/// Adds methods that return the texts of a variant: the first is a clause, the last is for the server's log. One text may be both.
 macro_rules! clauses {
     ($name:ident) => {
         impl $name {
@@ -72,7 +72,8 @@ macro_rules! clauses {
 
             /// Returns the text in the server's log.
             pub fn log_text(self) -> &'static str {
-                self.texts().last().copied().unwrap_or_default()
+                let texts = self.texts();
+                texts[texts.len() - 1]
             }
         }
     };
@@ -125,8 +126,8 @@ mod tests {
             ("HEURISTICS", Heuristics::TABLE),
             ("BECAUSE", VoteReason::TABLE),
         ] {
-            let list = script.split_once(&format!("const {name} = {{")).unwrap().1;
-            let list = list.split_once("};").unwrap().0;
+            let (_, rest) = script.split_once(&format!("const {name} = {{")).unwrap();
+            let (list, _) = rest.split_once("};").unwrap();
             // Each text is in double quotes and follows its word.
             let words = list
                 .split("\",")

@@ -24,8 +24,11 @@ impl Split {
     ) -> Result<Self, RequestError> {
         let invalid = |text: &[u8]| RequestError::InvalidSplit(text.to_vec());
         let ids = |text: &[u8]| ids(text, names);
-        let read: Option<Vec<_>> = parts.split(|&byte| byte == b'/').map(ids).collect();
-        let read = read.ok_or_else(|| invalid(parts))?;
+        let read = parts
+            .split(|&byte| byte == b'/')
+            .map(ids)
+            .collect::<Option<Vec<_>>>()
+            .ok_or_else(|| invalid(parts))?;
         let all: BTreeSet<NodeId> = read.iter().flatten().copied().collect();
         if all.len() != read.iter().map(BTreeSet::len).sum::<usize>() {
             return Err(invalid(parts));
@@ -61,8 +64,7 @@ fn ids(text: &[u8], names: &NodeNames) -> Option<BTreeSet<NodeId>> {
     let mut found = BTreeSet::new();
     for word in std::str::from_utf8(text).ok()?.split(',') {
         let word = word.trim();
-        let id = word.parse().ok().map(NodeId);
-        let id = id.or_else(|| names.find(word))?;
+        let id = word.parse().ok().map(NodeId).or_else(|| names.find(word))?;
         if id == NodeId(0) || !found.insert(id) {
             return None;
         }
@@ -89,8 +91,8 @@ mod tests {
 
     #[test]
     fn split_accepts_names_of_nodes() {
-        let names = [("a", 1), ("b.example", 2), ("c", 3), ("c", 4)];
-        let names = names.map(|(name, id)| (NodeId(id), NodeName::new(name.as_bytes())));
+        let names = [("a", 1), ("b.example", 2), ("c", 3), ("c", 4)]
+            .map(|(name, id)| (NodeId(id), NodeName::new(name.as_bytes())));
         let names = NodeNames::from_iter(names);
         let split = Split::parse(b"a, 3/ b.example", b"b.example", &names).unwrap();
         assert_eq!(split.parts_text(), "1,3/2");

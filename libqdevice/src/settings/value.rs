@@ -50,7 +50,11 @@ macro_rules! whole_numbers {
             }
 
             fn values(limits: &Self::Limits) -> String {
-                range(limits, *limits.end() >= i32::MAX.unsigned_abs().into())
+                if *limits.end() >= i32::MAX.unsigned_abs().into() {
+                    format!("{} or more", limits.start())
+                } else {
+                    range(limits)
+                }
             }
         }
     )+};
@@ -78,10 +82,10 @@ impl Value for Option<Millis> {
     type Limits = RangeInclusive<u32>;
 
     fn parse(text: &str, limits: &Self::Limits) -> Option<Self> {
-        let is_derived = text == "auto";
-        is_derived
-            .then_some(None)
-            .or_else(|| Millis::parse(text, limits).map(Some))
+        if text == "auto" {
+            return Some(None);
+        }
+        Millis::parse(text, limits).map(Some)
     }
 
     fn show(&self) -> String {
@@ -109,15 +113,18 @@ impl<T: Choice> Value for T {
             Some(false) => "off",
             None => text,
         };
-        let mut words = Self::WORDS.iter();
-        let found = words.find(|(known, _)| known.eq_ignore_ascii_case(word));
-        found.map(|(_, value)| *value)
+        Self::WORDS
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(word))
+            .map(|(_, value)| *value)
     }
 
     fn show(&self) -> String {
-        let mut words = Self::WORDS.iter();
-        let found = words.find(|(_, value)| value == self);
-        found.map(|(word, _)| *word).unwrap_or_default().to_owned()
+        let (word, _) = Self::WORDS
+            .iter()
+            .find(|(_, value)| value == self)
+            .expect("every value has a word");
+        (*word).to_owned()
     }
 
     fn values((): &()) -> String {
@@ -169,7 +176,10 @@ impl Value for Option<Umask> {
             return Some(None);
         }
         let bits = u32::try_from(number(text, 8)?).ok()?;
-        (bits <= 0o777).then_some(Some(Umask(bits)))
+        if bits > 0o777 {
+            return None;
+        }
+        Some(Some(Umask(bits)))
     }
 
     fn show(&self) -> String {
@@ -263,7 +273,7 @@ impl Value for Coefficient {
     }
 
     fn values(limits: &Self::Limits) -> String {
-        range(limits, false)
+        range(limits)
     }
 }
 
@@ -278,14 +288,9 @@ impl fmt::Display for Coefficient {
     }
 }
 
-/// Describes a range for people. If `is_open`, leaves out the upper limit.
-fn range<N: fmt::Display>(limits: &RangeInclusive<N>, is_open: bool) -> String {
-    let (start, end) = (limits.start(), limits.end());
-    if is_open {
-        format!("{start} or more")
-    } else {
-        format!("{start} to {end}")
-    }
+/// Describes a range for people.
+fn range<N: fmt::Display>(limits: &RangeInclusive<N>) -> String {
+    format!("{} to {}", limits.start(), limits.end())
 }
 
 /// Skips the white space that `strtoll` and `strtod` skip.

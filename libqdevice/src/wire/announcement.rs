@@ -84,8 +84,11 @@ impl Agreement {
 
     /// Returns the names of all arbiters to which the nodes must be connected.
     pub fn hosts(&self) -> impl Iterator<Item = &str> {
-        let counted = self.sets.iter().flatten();
-        let counted = counted.map(|arbiter| arbiter.host.as_str());
+        let counted = self
+            .sets
+            .iter()
+            .flatten()
+            .map(|arbiter| arbiter.host.as_str());
         counted.chain(self.former.iter().map(String::as_str))
     }
 }
@@ -118,14 +121,16 @@ impl Announcement {
 
     /// Whether just the arbiters in the node's corosync.conf count.
     pub fn counts_wanted(&self) -> bool {
-        let mut sets = self.agreement.sets.iter();
-        sets.all(|set| is_same(set, &self.wanted))
+        self.agreement
+            .sets
+            .iter()
+            .all(|set| is_same(set, &self.wanted))
     }
 
     /// Returns the text of the message.
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn to_text(&self) -> Vec<u8> {
-        // Texts and numbers can always be written.
-        serde_json::to_vec(self).unwrap_or_default()
+        serde_json::to_vec(self).expect("an announcement consists of texts, numbers and lists")
     }
 }
 

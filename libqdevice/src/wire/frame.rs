@@ -143,7 +143,8 @@ fn take_body(
 }
 
 fn take_skipped(left: &mut u64, why: Malformed, unread: &mut &[u8]) -> Option<Malformed> {
-    *left -= take(unread, usize::try_from(*left).unwrap_or(usize::MAX)).len() as u64;
+    let skipped = take(unread, usize::try_from(*left).unwrap_or(usize::MAX));
+    *left -= skipped.len() as u64;
     (*left == 0).then_some(why)
 }
 

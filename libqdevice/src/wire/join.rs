@@ -72,12 +72,13 @@ impl Hello {
     }
 
     /// Formats the line.
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn line(&self) -> Vec<u8> {
         let text = HelloText {
             id: hex(&self.id),
             proof: hex(&self.proof),
         };
-        serde_json::to_vec(&text).unwrap_or_default()
+        serde_json::to_vec(&text).expect("the line consists of two texts")
     }
 }
 

@@ -195,10 +195,16 @@ impl<'a> Body<'a> {
 
     /// Returns the valid values of an option that may be repeated.
     fn all<T: OptionValue>(&self, opt: OptType) -> impl Iterator<Item = T> {
-        let options = self.get(opt).map(|_| Reader::new(self.bytes));
-        let options = options.into_iter().flatten().flatten();
-        let values = options.filter(move |value| value.opt == opt);
-        values.filter_map(|value| T::decode(value).ok())
+        // Most messages lack the option, and their body need not be read again.
+        let bytes = if self.get(opt).is_some() {
+            self.bytes
+        } else {
+            &[]
+        };
+        Reader::new(bytes)
+            .flatten()
+            .filter(move |value| value.opt == opt)
+            .filter_map(|value| T::decode(value).ok())
     }
 }
 
@@ -233,7 +239,9 @@ impl Field for bool {
     }
 
     fn write(&self, opt: OptType, writer: &mut Writer) {
-        self.then_some(()).write(opt, writer);
+        if *self {
+            ().encode(opt, writer);
+        }
     }
 }
 
@@ -253,7 +261,7 @@ impl Field for AboutNode {
 
 impl Field for Heuristics {
     fn read(opt: OptType, body: &Body<'_>) -> Self {
-        Option::read(opt, body).unwrap_or_default()
+        Option::read(opt, body).unwrap_or(Self::Undefined)
     }
 
     fn write(&self, opt: OptType, writer: &mut Writer) {
@@ -299,9 +307,9 @@ pub(super) mod tests {
     }
 
     fn options(bytes: &[u8]) -> Vec<Result<(u16, &[u8]), DecodeFault>> {
-        let options = Reader::new(bytes);
-        let options = options.map(|option| option.map(|value| (value.opt.number(), value.bytes)));
-        options.collect()
+        Reader::new(bytes)
+            .map(|option| option.map(|value| (value.opt.number(), value.bytes)))
+            .collect()
     }
 
     #[test]

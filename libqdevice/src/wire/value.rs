@@ -46,11 +46,12 @@ impl<T: Numbered<u8> + Copy> OptionValue for T {
 impl OptionValue for Vec<u16> {
     fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
         let pairs = value.bytes.chunks_exact(2);
-        let is_even = pairs.remainder().is_empty();
-        let numbers = pairs.map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
-        is_even
-            .then(|| numbers.collect())
-            .ok_or(value.wrong_length())
+        if !pairs.remainder().is_empty() {
+            return Err(value.wrong_length());
+        }
+        Ok(pairs
+            .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
+            .collect())
     }
 
     fn encode(&self, opt: OptType, writer: &mut Writer) {
@@ -161,17 +162,18 @@ impl OptionValue for Heuristics {
 /// Node entry. Every fault inside it is a [`DecodeFault::NodeInfo`].
 impl OptionValue for NodeInfo {
     fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
-        let node = read_node(value.bytes).ok();
-        let node = node.filter(|node| node.id != NodeId(0));
-        node.ok_or(DecodeFault::NodeInfo)
+        match read_node(value.bytes) {
+            Ok(node) if node.id != NodeId(0) => Ok(node),
+            Ok(_) | Err(_) => Err(DecodeFault::NodeInfo),
+        }
     }
 
     fn encode(&self, opt: OptType, writer: &mut Writer) {
         writer.nested(opt.number(), |w| {
             self.id.encode(OptType::NodeId, w);
-            Some(self.data_center)
-                .filter(|center| *center != 0)
-                .write(OptType::DataCenterId, w);
+            if self.data_center != 0 {
+                self.data_center.encode(OptType::DataCenterId, w);
+            }
             self.state.write(OptType::NodeState, w);
         });
     }

@@ -104,8 +104,8 @@ fn tie_breaker_has_node_id_in_one_mode_only() {
 
 #[test]
 fn init_names_each_node() {
-    let names = [(1, "a"), (258, "bc")];
-    let names = names.map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
+    let names =
+        [(1, "a"), (258, "bc")].map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
     let init = Init {
         node_names: names.into_iter().collect(),
         ..Init::default()
