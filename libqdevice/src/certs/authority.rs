@@ -136,8 +136,9 @@ impl Authority {
         if profile == Profile::Cluster {
             certified_name(certificate.subject_name())?;
         }
-        let public = certificate.public_key();
-        let public = public.map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = certificate
+            .public_key()
+            .map_err(CertError::openssl("reading the certificate's key"))?;
         if !kind_of(&public).is_some_and(is_strong) {
             return Err(CertError::Request(
                 "its key is too weak; make a new request",
@@ -196,9 +197,12 @@ type Lifetime = (DateTime<Utc>, DateTime<Utc>);
 /// of the old certificate. A `replaced` time in the future is ignored.
 fn lifetime(now: DateTime<Utc>, days: Option<Days>, replaced: Option<DateTime<Utc>>) -> Lifetime {
     let begin = now.checked_sub_days(Profile::BACKDATED_BY).unwrap_or(now);
-    let next = replaced.and_then(|replaced| replaced.checked_add_signed(TimeDelta::seconds(1)));
-    let next = next.filter(|next| *next <= now);
-    let begin = next.map_or(begin, |next| next.max(begin));
+    let after_replaced =
+        replaced.and_then(|replaced| replaced.checked_add_signed(TimeDelta::seconds(1)));
+    let begin = match after_replaced {
+        Some(earliest) if earliest <= now => earliest.max(begin),
+        Some(_) | None => begin,
+    };
     let end = match days {
         Some(days) => now.checked_add_days(days),
         None => now.checked_add_months(Profile::LIFETIME),
@@ -368,8 +372,9 @@ mod tests {
     #[test]
     fn renewal_keeps_name_and_key() {
         let (ours, other) = (authority(KeyKind::P256), authority(KeyKind::P256));
-        let first = ours.certify_cluster(&request("c", KeyKind::P256), now());
-        let first = first.unwrap();
+        let first = ours
+            .certify_cluster(&request("c", KeyKind::P256), now())
+            .unwrap();
         let later = moment("2027-11-23T12:00:00Z");
         let ours = ours.valid_for(Some(Days::new(90)));
         let renewed = ours.renew(&first, Profile::Cluster, later).unwrap();

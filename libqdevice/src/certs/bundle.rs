@@ -25,9 +25,10 @@ pub struct Bundle {
 impl Bundle {
     /// Parses a bundle and checks that the key belongs to the certificate.
     pub fn parse(bytes: &[u8]) -> Result<Self, CertError> {
-        let mut contents = saved_file::contents(bytes).into_iter();
-        let file = contents.find_map(|content| Pkcs12::from_der(&content).ok());
-        let file = file.ok_or_else(|| saved_file::unreadable(bytes, "a PKCS#12 file"))?;
+        let file = saved_file::contents(bytes)
+            .into_iter()
+            .find_map(|content| Pkcs12::from_der(&content).ok())
+            .ok_or_else(|| saved_file::unreadable(bytes, "a PKCS#12 file"))?;
         let parsed = open(&file).map_err(|_| CertError::Unreadable {
             found: None,
             wanted: "a PKCS#12 file with an empty password",
@@ -68,7 +69,7 @@ impl Bundle {
 /// Decrypts the bundle. Old NSS versions used ciphers that need OpenSSL's legacy provider.
 fn open(file: &Pkcs12) -> Result<ParsedPkcs12_2, ErrorStack> {
     file.parse2("").or_else(|error| {
-        // In FIPS mode. The signature of the certificate, and its match with the key, still show damage.
+        // This happens in FIPS mode. Without the MAC, the certificate's signature and its match with the key still show damage.
         if error.to_string().contains("PKCS12KDF") {
             return pkcs12::without_mac(file).ok_or(error)?.parse2("");
         }

@@ -17,19 +17,24 @@ use openssl::x509::{
 
 /// Parses the first certificate of a file in DER, PEM or PKCS#7 format. A PEM file may contain any other text.
 pub fn parse_certificate(bytes: &[u8]) -> Result<X509, CertError> {
-    let first = saved_file::certificates(bytes).into_iter().next();
-    first.ok_or_else(|| saved_file::unreadable(bytes, "a certificate"))
+    saved_file::certificates(bytes)
+        .into_iter()
+        .next()
+        .ok_or_else(|| saved_file::unreadable(bytes, "a certificate"))
 }
 
 /// Parses the certificate of a CA. Ignores other certificates in the file.
 pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
     let first = parse_certificate(bytes)?;
     let is_authority = |certificate: &X509| {
-        let text = certificate.to_text().unwrap_or_default();
-        issued_by(certificate, certificate) || String::from_utf8_lossy(&text).contains("CA:TRUE")
+        issued_by(certificate, certificate)
+            || certificate
+                .to_text()
+                .is_ok_and(|text| String::from_utf8_lossy(&text).contains("CA:TRUE"))
     };
-    let mut all = saved_file::certificates(bytes).into_iter();
-    all.find(is_authority)
+    saved_file::certificates(bytes)
+        .into_iter()
+        .find(is_authority)
         .ok_or_else(|| CertError::NoAuthority {
             subject: shown_name(first.subject_name()),
             issuer: shown_name(first.issuer_name()),
@@ -43,24 +48,27 @@ pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
 /// name, and the programs would compare another. [NSS lib/certdb, `CERT_VerifyCertName`]
 #[must_use]
 pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
-    let alternatives = certificate.subject_alt_names();
-    let alternatives = alternatives.iter().flatten();
-    let hosts: Vec<Vec<u8>> = alternatives
+    let hosts: Vec<Vec<u8>> = certificate
+        .subject_alt_names()
+        .iter()
+        .flatten()
         .filter_map(|name| Some(name.dnsname()?.as_bytes().to_vec()))
         .collect();
     if !hosts.is_empty() {
         return hosts;
     }
-    let subject = certificate.subject_name();
-    let name = subject.entries_by_nid(Nid::COMMONNAME).last();
-    let name = name.map(openssl::x509::X509NameEntryRef::data);
-    let name = name.filter(|name| {
-        let text = name.to_string();
-        text.is_ok_and(|text| text.as_bytes() == name.as_slice())
-    });
-    name.into_iter()
-        .map(|name| name.as_slice().to_vec())
-        .collect()
+    let Some(entry) = certificate
+        .subject_name()
+        .entries_by_nid(Nid::COMMONNAME)
+        .last()
+    else {
+        return Vec::new();
+    };
+    let raw = entry.data().as_slice();
+    match entry.data().to_string() {
+        Ok(text) if text.as_bytes() == raw => vec![raw.to_vec()],
+        Ok(_) | Err(_) => Vec::new(),
+    }
 }
 
 /// Returns whether `authority` has signed `certificate`.
@@ -72,13 +80,14 @@ pub fn issued_by(certificate: &X509Ref, authority: &X509Ref) -> bool {
 
 /// Encodes a certificate as DER, the format in which the programs exchange it.
 pub fn certificate_der(certificate: &X509Ref) -> Result<Vec<u8>, CertError> {
-    let bytes = certificate.to_der();
-    bytes.map_err(CertError::openssl("encoding a certificate"))
+    certificate
+        .to_der()
+        .map_err(CertError::openssl("encoding a certificate"))
 }
 
 /// Returns a number derived from the public key of a certificate. It stays the same when the certificate is renewed.
 pub fn key_number(certificate: &X509Ref) -> Result<u64, CertError> {
-    // For the same bytes, `PKeyRef` searches all encoders of OpenSSL, a tenth of the work when a server starts.
+    // `PKeyRef` gives the same bytes, but searches all encoders of OpenSSL. That is a tenth of the work when a server starts.
     let encode = |key: PKey<Public>| match key.id() {
         Id::RSA => key.rsa()?.public_key_to_der(),
         Id::EC => key.ec_key()?.public_key_to_der(),
@@ -259,8 +268,10 @@ mod tests {
     #[test]
     fn key_number_is_hash_of_public_key() {
         for kind in [KeyKind::Rsa(2048), KeyKind::P256] {
-            let authority = Authority::new(generate_key(kind).unwrap(), DateTime::UNIX_EPOCH);
-            let certificate = authority.unwrap().certificate().to_owned();
+            let certificate = Authority::new(generate_key(kind).unwrap(), DateTime::UNIX_EPOCH)
+                .unwrap()
+                .certificate()
+                .to_owned();
             let public = certificate.public_key().unwrap();
             let hash = openssl::sha::sha256(&public.public_key_to_der().unwrap());
             let number = key_number(&certificate).unwrap();
@@ -315,8 +326,10 @@ mod tests {
     fn prefers_dns_names_to_common_name() {
         let utf8 = Asn1Type::UTF8STRING;
         let names = |names: &[(&[u8], Asn1Type)], hosts: &[&str]| -> Vec<String> {
-            let names = certified_names(&named(names, hosts)).into_iter();
-            names.map(|name| String::from_utf8(name).unwrap()).collect()
+            certified_names(&named(names, hosts))
+                .into_iter()
+                .map(|name| String::from_utf8(name).unwrap())
+                .collect()
         };
         assert_eq!(names(&[(b"a", utf8), (b"b", utf8)], &[]), ["b"]);
         assert_eq!(names(&[("über".as_bytes(), utf8)], &[]), ["über"]);
@@ -337,8 +350,11 @@ mod tests {
     fn authority_is_no_other_certificate() {
         let key = generate_key(KeyKind::P256).unwrap();
         let authority = Authority::new(key.clone(), DateTime::UNIX_EPOCH).unwrap();
-        let server = authority.certify_server(&key, DateTime::UNIX_EPOCH);
-        let server = server.unwrap().to_pem().unwrap();
+        let server = authority
+            .certify_server(&key, DateTime::UNIX_EPOCH)
+            .unwrap()
+            .to_pem()
+            .unwrap();
         let chain = [server.clone(), authority.certificate().to_pem().unwrap()].concat();
         let read = parse_authority(&chain).unwrap();
         let expected = authority.certificate().to_der().unwrap();

@@ -69,10 +69,14 @@ impl DenyList {
             let path = path.to_owned();
             return Some(CertError::File { path, reason });
         }
-        let lines = self.invalid.clone();
-        (!lines.is_empty()).then(|| CertError::DenyList {
+        if self.invalid.is_empty() {
+            return None;
+        }
+        Some(CertError::DenyList {
             path: path.to_owned(),
-            fault: DenyFault { lines },
+            fault: DenyFault {
+                lines: self.invalid.clone(),
+            },
         })
     }
 

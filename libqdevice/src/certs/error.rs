@@ -209,8 +209,13 @@ pub struct DenyFault {
 
 impl fmt::Display for DenyFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = self.lines.iter().take(MAX_LINES).map(usize::to_string);
-        let shown = shown.collect::<Vec<_>>().join(", ");
+        let shown = self
+            .lines
+            .iter()
+            .take(MAX_LINES)
+            .map(usize::to_string)
+            .collect::<Vec<_>>()
+            .join(", ");
         match self.lines.len() {
             1 => write!(f, "line {shown} does not")?,
             2..=MAX_LINES => write!(f, "lines {shown} do not")?,

@@ -72,8 +72,11 @@ fn credential(
     anchors: &[X509],
     now: DateTime<Utc>,
 ) -> Result<Credential, CertError> {
-    let named = stored.iter().filter(|stored| stored.nickname == nickname);
-    let mut certificates: Vec<X509> = named.map(|stored| stored.certificate.clone()).collect();
+    let mut certificates: Vec<X509> = stored
+        .iter()
+        .filter(|stored| stored.nickname == nickname)
+        .map(|stored| stored.certificate.clone())
+        .collect();
     if certificates.is_empty() {
         let missing = || CertError::NoCertificate {
             dir: database.dir().to_owned(),
@@ -109,15 +112,19 @@ fn only_credential(
         certificate,
     } in stored
     {
-        let public = certificate.public_key();
-        let public = public.map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = certificate
+            .public_key()
+            .map_err(CertError::openssl("reading the certificate's key"))?;
         let is_anchor = anchors.iter().any(|anchor| **anchor == **certificate);
         if !is_anchor && database.has_private_key(&public)? {
             nicknames.insert(nickname);
             certificates.push(certificate.clone());
         }
     }
-    Ok((nicknames.len() == 1).then_some(certificates))
+    if nicknames.len() != 1 {
+        return Ok(None);
+    }
+    Ok(Some(certificates))
 }
 
 /// Sorts valid certificates first, then newer ones before older ones.

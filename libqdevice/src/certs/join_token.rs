@@ -189,11 +189,10 @@ pub fn parse_host(text: &str) -> Option<(String, u16)> {
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
             let (host, port) = rest.split_once(']')?;
-            (
-                host,
-                port.strip_prefix(':')
-                    .or(port.is_empty().then_some("5403"))?,
-            )
+            match port {
+                "" => (host, "5403"),
+                _ => (host, port.strip_prefix(':')?),
+            }
         }
         None if text.matches(':').count() == 1 => text.split_once(':')?,
         None => (text, "5403"),
@@ -233,7 +232,7 @@ fn find_host(text: &str) -> Option<(String, u16)> {
     let mut lines = text.lines().map(|line| line.split_whitespace().count());
     let start = match words.iter().rposition(is_option) {
         Some(option) => option + 1,
-        // Only the token, possibly with line breaks in the host name.
+        // The text is only the token, possibly with line breaks in the host name.
         None if lines.all(|words| words <= 1) => 0,
         None => words.len().saturating_sub(1),
     };
@@ -275,11 +274,12 @@ fn xor(a: &[u8; 32], b: &[u8; 32]) -> [u8; 32] {
 /// Encodes bytes as base32 without padding. [RFC 4648]
 fn encode(bytes: &[u8]) -> String {
     let bit = |at: usize| {
-        let byte = bytes.get(at / 8).copied().unwrap_or_default();
+        // The last letter is filled up with zeros.
+        let byte = bytes.get(at / 8).copied().unwrap_or(0);
         usize::from(byte >> (7 - at % 8) & 1)
     };
-    let letters = (0..bytes.len() * 8).step_by(5);
-    letters
+    (0..bytes.len() * 8)
+        .step_by(5)
         .map(|at| char::from(LETTERS[(at..at + 5).fold(0, |value, at| value << 1 | bit(at))]))
         .collect()
 }
@@ -309,7 +309,10 @@ fn decode(text: &str, length: usize) -> Option<Zeroizing<Vec<u8>>> {
     let is_complete = (bytes.len() * 8).next_multiple_of(5) == length * 5;
     let ends = !letters.next().is_some_and(char::is_alphanumeric);
     let (check, checked) = bytes.split_last()?;
-    (is_complete && ends && *check == sha256(checked)[0]).then_some(bytes)
+    if !is_complete || !ends || *check != sha256(checked)[0] {
+        return None;
+    }
+    Some(bytes)
 }
 
 const LETTERS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";

@@ -214,8 +214,8 @@ impl<'a> Staging<'a> {
 
     /// Copies the file `name` from the database's directory to the staging directory.
     pub(super) fn copy(&self, name: &str) -> Result<(), CertError> {
-        let bytes = self.dir.join(name);
-        let bytes = fs::read(&bytes).map_err(|e| CertError::file(bytes, e))?;
+        let source = self.dir.join(name);
+        let bytes = fs::read(&source).map_err(|e| CertError::file(source, e))?;
         self.write(name, &bytes)
     }
 

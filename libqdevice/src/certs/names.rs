@@ -53,25 +53,24 @@ impl CertifiedName {
     /// Creates a name. Fails if it is not allowed in a certificate.
     pub fn parse(bytes: &[u8]) -> Result<Self, NameFault> {
         let name = std::str::from_utf8(bytes).map_err(|_| NameFault::NotText)?;
-        let fault = if name.is_empty() {
-            Some(NameFault::Empty)
+        if name.is_empty() {
+            Err(NameFault::Empty)
         } else if name.len() > Self::LONGEST {
-            Some(NameFault::Long)
+            Err(NameFault::Long)
         } else if name.contains('/') {
-            Some(NameFault::Slash)
+            Err(NameFault::Slash)
         } else if name.chars().any(char::is_control) {
-            Some(NameFault::Control)
+            Err(NameFault::Control)
         } else if name.contains('*') {
-            Some(NameFault::Wildcard)
+            Err(NameFault::Wildcard)
         } else if [SERVER_NAME, AUTHORITY_NAME]
             .iter()
             .any(|taken| taken.eq_ignore_ascii_case(name))
         {
-            Some(NameFault::Taken)
+            Err(NameFault::Taken)
         } else {
-            None
-        };
-        fault.map_or_else(|| Ok(Self(name.to_owned())), Err)
+            Ok(Self(name.to_owned()))
+        }
     }
 
     /// Returns the name.

@@ -60,8 +60,9 @@ impl OpenTokens {
 
     /// Returns the content of the token file.
     #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn text(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(self).unwrap_or_default()
+        serde_json::to_vec_pretty(self).expect("tokens consist of texts, numbers and lists")
     }
 
     /// Returns whether a token has not expired at `now`, in seconds since 1970.
@@ -99,8 +100,10 @@ impl OpenTokens {
     /// Removes the tokens of a cluster. Returns how many of them were still usable.
     pub fn revoke(&mut self, cluster: &CertifiedName, now: i64) -> usize {
         let is_of = |token: &OpenToken| token.cluster == cluster.as_str();
-        let of_cluster = self.tokens.iter().filter(|token| is_of(token));
-        let open = of_cluster
+        let open = self
+            .tokens
+            .iter()
+            .filter(|token| is_of(token))
             .filter(|token| token.fault(now).is_none())
             .count();
         self.tokens.retain(|token| !is_of(token));

@@ -66,7 +66,7 @@ fn mac(content: &[u8]) -> Result<Der, ErrorStack> {
     let sha256 = MessageDigest::sha256();
     let mut salt = [0; 16];
     rand_bytes(&mut salt)?;
-    // One block each: the purpose "MAC", the salt, and the empty password with its final zeros.
+    // The key starts as three blocks: the purpose "MAC", the salt, and the empty password with its final zeros.
     let mut key = [vec![3; 64], salt.repeat(4), vec![0; 64]].concat();
     for _ in 0..ITERATIONS {
         key = hash(sha256, &key)?.to_vec();
@@ -105,8 +105,11 @@ fn extent(der: &[u8]) -> Option<(usize, usize)> {
 /// Encodes a value that consists of `parts`.
 fn der(tag: u8, parts: &[&[u8]]) -> Der {
     let length = parts.iter().map(|part| part.len()).sum::<usize>();
-    let digits = length.to_be_bytes().into_iter();
-    let digits: Vec<u8> = digits.skip_while(|digit| *digit == 0).collect();
+    let digits: Vec<u8> = length
+        .to_be_bytes()
+        .into_iter()
+        .skip_while(|digit| *digit == 0)
+        .collect();
     let head = match u8::try_from(length) {
         Ok(short @ ..0x80) => vec![tag, short],
         _ => [&[tag, 0x80 | digits.len().to_le_bytes()[0]], &digits[..]].concat(),

@@ -1,4 +1,3 @@
-use super::names::{AUTHORITY_NAME, SERVER_NAME};
 use chrono::{Days, Months};
 
 /// Purpose of a certificate. It determines the extensions.
@@ -22,14 +21,4 @@ impl Profile {
     /// Time between the start of a new certificate's validity and its creation. Nodes whose clock
     /// is slow can then accept the certificate.
     pub const BACKDATED_BY: Days = Days::new(1);
-
-    /// Returns the subject name. `None` for a cluster, whose certificate contains the cluster name.
-    #[must_use]
-    pub const fn fixed_name(self) -> Option<&'static str> {
-        match self {
-            Self::Authority => Some(AUTHORITY_NAME),
-            Self::Server => Some(SERVER_NAME),
-            Self::Cluster => None,
-        }
-    }
 }

@@ -37,10 +37,10 @@ impl Request {
     ///
     /// Requested extensions are ignored: the CA decides what a certificate allows.
     pub fn parse(bytes: &[u8]) -> Result<Self, CertError> {
-        let mut contents = saved_file::contents(bytes).into_iter();
-        let request = contents.find_map(|content| X509Req::from_der(&content).ok());
-        let request =
-            request.ok_or_else(|| saved_file::unreadable(bytes, "a certificate request"))?;
+        let request = saved_file::contents(bytes)
+            .into_iter()
+            .find_map(|content| X509Req::from_der(&content).ok())
+            .ok_or_else(|| saved_file::unreadable(bytes, "a certificate request"))?;
         let name = certified_name(request.subject_name())?;
         let key = request
             .public_key()
@@ -70,8 +70,9 @@ impl Request {
 
     /// Encodes the request as DER, the format that the shell scripts of the C project use.
     pub fn to_der(&self) -> Result<Vec<u8>, CertError> {
-        let bytes = self.request.to_der();
-        bytes.map_err(CertError::openssl("encoding the request"))
+        self.request
+            .to_der()
+            .map_err(CertError::openssl("encoding the request"))
     }
 
     pub(super) fn inner(&self) -> &X509Req {

@@ -13,11 +13,14 @@ use openssl::x509::{X509, X509Req};
 pub(super) fn contents(bytes: &[u8]) -> Vec<Vec<u8>> {
     let utf16 = from_utf16(bytes);
     let text = String::from_utf8_lossy(utf16.as_deref().unwrap_or(bytes));
-    let blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| {
-        let (_, block) = block.split_once("-----")?;
-        decode(block.split_once("-----END ")?.0)
-    });
-    let blocks: Vec<_> = blocks.collect();
+    let blocks: Vec<_> = text
+        .split("-----BEGIN ")
+        .skip(1)
+        .filter_map(|block| {
+            let (_, block) = block.split_once("-----")?;
+            decode(block.split_once("-----END ")?.0)
+        })
+        .collect();
     if !blocks.is_empty() {
         return blocks;
     }
@@ -41,8 +44,10 @@ pub(super) fn from_utf16(text: &[u8]) -> Option<Vec<u8>> {
         [0xfe, 0xff, ..] => u16::from_be_bytes,
         _ => return None,
     };
-    let units = text[2..].chunks_exact(2);
-    let units: Vec<u16> = units.map(|pair| decode([pair[0], pair[1]])).collect();
+    let units: Vec<u16> = text[2..]
+        .chunks_exact(2)
+        .map(|pair| decode([pair[0], pair[1]]))
+        .collect();
     Some(String::from_utf16_lossy(&units).into_bytes())
 }
 
@@ -115,8 +120,10 @@ mod tests {
 
     #[test]
     fn says_what_a_file_contains() {
-        let key = generate_key(KeyKind::P256).unwrap();
-        let key = key.private_key_to_pem_pkcs8().unwrap();
+        let key = generate_key(KeyKind::P256)
+            .unwrap()
+            .private_key_to_pem_pkcs8()
+            .unwrap();
         for (bytes, expected) in [
             (&b""[..], "this is an empty file, not a certificate"),
             (&key, "this is a private key, not a certificate"),

@@ -33,7 +33,7 @@ fn twin(certificate: &X509Ref, der: &[u8]) -> Result<Option<Vec<u8>>, ErrorStack
     group.order(&mut order, &mut *BigNumContext::new()?)?;
     other.checked_sub(&order, signature.s())?;
     if other.is_negative() {
-        // Another curve.
+        // The signature was made on another curve.
         return Ok(None);
     }
     let new = EcdsaSig::from_private_components(signature.r().to_owned()?, other)?.to_der()?;
@@ -58,7 +58,7 @@ fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = &length[length.iter().take_while(|byte| **byte == 0).count()..];
     let mut der = vec![tag];
     if content.len() >= 0x80 {
-        der.push(0x80 | u8::try_from(length.len()).unwrap_or_default());
+        der.push(0x80 | u8::try_from(length.len()).expect("a usize has at most 8 bytes"));
     }
     der.extend(length);
     der.extend(content);
@@ -76,8 +76,9 @@ mod tests {
         for _ in 0..20 {
             let key = || generate_key(KeyKind::P256).unwrap();
             let authority = Authority::new(key(), DateTime::UNIX_EPOCH).unwrap();
-            let one = authority.certify_server(&key(), DateTime::UNIX_EPOCH);
-            let one = one.unwrap();
+            let one = authority
+                .certify_server(&key(), DateTime::UNIX_EPOCH)
+                .unwrap();
             let der = twin(&one, &one.to_der().unwrap()).unwrap().unwrap();
             let other = parse_certificate(&der).unwrap();
             assert_eq!(other.to_der().unwrap(), der);

@@ -90,8 +90,10 @@ impl Acceptor {
             }
         }
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
-        let done = Pin::new(&mut stream).accept().await;
-        done.map_err(|error| TlsFault::of(&error, &check, Side::Server))?;
+        Pin::new(&mut stream)
+            .accept()
+            .await
+            .map_err(|error| TlsFault::of(&error, &check, Side::Server))?;
         let shown = match (self.ask, stream.ssl().peer_certificate()) {
             (ClientCertificate::Required, Some(leaf)) => Some(Shown {
                 names: certified_names(&leaf),

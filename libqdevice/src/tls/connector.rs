@@ -80,8 +80,10 @@ impl Connector {
             judge.on_check(passed, store, Dates::Ignored, |_| false)
         });
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
-        let done = Pin::new(&mut stream).connect().await;
-        done.map_err(|error| TlsFault::of(&error, &check, Side::Node))?;
+        Pin::new(&mut stream)
+            .connect()
+            .await
+            .map_err(|error| TlsFault::of(&error, &check, Side::Node))?;
         self.check_name(&stream)?;
         let misdated = check.misdated().map(|found| {
             let (name, [begin, end]) = (found.name, found.lifetime);

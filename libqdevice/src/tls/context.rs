@@ -21,8 +21,9 @@ pub(super) fn context(
     set_behaviour(&mut context).map_err(CertError::openssl("configuring TLS"))?;
     trust(&mut context, anchors).map_err(CertError::openssl("using the authority for TLS"))?;
     if let Some(own) = own {
-        let used = context.set_certificate(&own.certificate);
-        used.and_then(|()| context.set_private_key(&own.key))
+        context
+            .set_certificate(&own.certificate)
+            .and_then(|()| context.set_private_key(&own.key))
             .map_err(CertError::openssl(UNUSABLE))?;
     }
     Ok(context)

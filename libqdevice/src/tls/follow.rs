@@ -54,7 +54,7 @@ pub struct Follower<T> {
 impl<T: Send + 'static> Follower<T> {
     /// Loads the certificate database in `dir` for the first time. Reads files, so it can block.
     pub fn begin(dir: PathBuf, side: Side, load: Arc<Load<T>>) -> Result<(T, Self), CertError> {
-        // Created before loading, so that changes made meanwhile cause a reload.
+        // The watch starts before loading, so that changes made meanwhile cause a reload.
         let watch = Watch::new(&dir);
         let Loaded { value, lifetimes } = load()?;
         let follower = Self {
@@ -102,10 +102,11 @@ impl<T: Send + 'static> Follower<T> {
     async fn run(mut self, mut hangup: Signal, sender: mpsc::Sender<T>) {
         let mut next_warning = self.warn_of_expiry();
         loop {
-            let wake = self
-                .last_fault
-                .as_ref()
-                .map_or(next_warning, |_| next_warning.min(now() + RETRY));
+            let wake = if self.last_fault.is_some() {
+                next_warning.min(now() + RETRY)
+            } else {
+                next_warning
+            };
             match self.wait_until(wake, &mut hangup).await {
                 // SIGHUP always logs the result, even a repeated error.
                 Cause::Asked => self.last_fault = None,

@@ -280,8 +280,8 @@ async fn keeps_tls_bytes_after_last_plain_message() {
         start.extend(more);
         acceptor.accept(far, start).await
     };
-    let client = connector(&authority, Some(&own));
-    let client = client.connect(Transport::Plain(near), Vec::new());
+    let node = connector(&authority, Some(&own));
+    let client = node.connect(Transport::Plain(near), Vec::new());
     let (accepted, connected) = tokio::join!(server, client);
     assert!(accepted.is_ok() && connected.is_ok());
 }

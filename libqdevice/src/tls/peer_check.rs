@@ -52,7 +52,7 @@ pub(super) enum Dates {
 impl PeerCheck {
     /// Handles the result of one certificate check by OpenSSL. Returns false to end the handshake.
     ///
-    /// `is_revoked` is called for the peer's own certificate if it passed the check.
+    /// `passed` is the first argument of OpenSSL's callback. `is_revoked` is called for the peer's own certificate if it passed the check.
     pub(super) fn on_check(
         &self,
         passed: bool,
@@ -61,13 +61,14 @@ impl PeerCheck {
         is_revoked: impl FnOnce(&X509Ref) -> bool,
     ) -> bool {
         let certificate = store.current_cert();
-        let why = if passed {
-            let leaf = certificate.filter(|_| store.error_depth() == 0);
-            leaf.is_some_and(is_revoked).then_some(Why::Revoked)
+        let is_peers_own = store.error_depth() == 0;
+        let why = if !passed {
+            Why::from(store.error())
+        } else if is_peers_own && certificate.is_some_and(is_revoked) {
+            Why::Revoked
         } else {
-            Some(Why::from(store.error()))
+            return true;
         };
-        let Some(why) = why else { return true };
         let found = Refused::new(why, certificate);
         match why {
             Why::Early if certificate.is_some_and(begins_within_a_day) => {}

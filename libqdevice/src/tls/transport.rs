@@ -61,8 +61,9 @@ impl AsyncRead for Transport {
             Self::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
             Self::Tls(tls) => {
                 let side = tls.side;
-                let read = Pin::new(&mut tls.stream).poll_read(cx, buffer);
-                read.map_err(|error| explained(error, side))
+                Pin::new(&mut tls.stream)
+                    .poll_read(cx, buffer)
+                    .map_err(|error| explained(error, side))
             }
         }
     }
@@ -78,8 +79,9 @@ impl AsyncWrite for Transport {
             Self::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Tls(tls) => {
                 let side = tls.side;
-                let written = Pin::new(&mut tls.stream).poll_write(cx, bytes);
-                written.map_err(|error| explained(error, side))
+                Pin::new(&mut tls.stream)
+                    .poll_write(cx, bytes)
+                    .map_err(|error| explained(error, side))
             }
         }
     }

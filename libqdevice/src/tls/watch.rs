@@ -45,8 +45,9 @@ impl Watch {
     /// Returns the state of the files. Runs on a blocking thread, because a file system may be slow.
     async fn look(&self) -> Vec<Option<Stamp>> {
         let files = self.files.clone();
-        let looked = tokio::task::spawn_blocking(move || stamps(&files)).await;
-        looked.unwrap_or_else(|_| self.reported.clone())
+        tokio::task::spawn_blocking(move || stamps(&files))
+            .await
+            .unwrap_or_else(|_| self.reported.clone())
     }
 }
 

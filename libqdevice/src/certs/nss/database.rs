@@ -172,11 +172,11 @@ impl Database {
             .get_token_info(slot)
             .map_err(&failed)?
             .login_required();
-        let session = match access {
+        let opened = match access {
             Access::Read => context.open_ro_session(slot),
             Access::Write => context.open_rw_session(slot),
         };
-        let session = session.map_err(&failed)?;
+        let session = opened.map_err(&failed)?;
         if wants_password {
             let password = password(dir)?;
             match session.login(UserType::User, Some(&password)) {

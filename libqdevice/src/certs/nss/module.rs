@@ -71,12 +71,14 @@ impl Softoken {
     /// NSS has two slots. Slot 1 only does cryptography. The number of the database slot depends on
     /// FIPS mode.
     pub(super) fn slot(&self) -> Result<Slot, CertError> {
-        let slots = self.context.get_slots_with_token();
-        let slots = slots.map_err(nss_error("listing the slots of NSS"))?;
-        let database = slots.into_iter().find(|slot| slot.id() != 1);
-        database.ok_or(CertError::Unsupported(
-            "an NSS library without a database slot",
-        ))
+        self.context
+            .get_slots_with_token()
+            .map_err(nss_error("listing the slots of NSS"))?
+            .into_iter()
+            .find(|slot| slot.id() != 1)
+            .ok_or(CertError::Unsupported(
+                "an NSS library without a database slot",
+            ))
     }
 }
 
@@ -117,9 +119,9 @@ fn load() -> Result<Pkcs11, CertError> {
         Ok(context) => return Ok(context),
         Err(error) => error.to_string(),
     };
-    let paths = library_paths().into_iter();
-    let mut existing = paths.filter(|path| path.is_file());
-    existing
+    library_paths()
+        .into_iter()
+        .filter(|path| path.is_file())
         .find_map(|path| Pkcs11::new(path).ok())
         .ok_or(CertError::NoLibrary { reason: first })
 }

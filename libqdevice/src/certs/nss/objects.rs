@@ -51,8 +51,9 @@ impl Database {
 
     /// Returns the certificates with this nickname. Fails if there is none.
     pub fn named(&self, nickname: &str) -> Result<Vec<X509>, CertError> {
-        let all = self.certificates()?.into_iter();
-        let named: Vec<X509> = all
+        let named: Vec<X509> = self
+            .certificates()?
+            .into_iter()
             .filter(|stored| stored.nickname == nickname)
             .map(|stored| stored.certificate)
             .collect();
@@ -71,8 +72,9 @@ impl Database {
         certificate: &X509Ref,
         nickname: &str,
     ) -> Result<(), CertError> {
-        let public = certificate.public_key();
-        let public = public.map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = certificate
+            .public_key()
+            .map_err(CertError::openssl("reading the certificate's key"))?;
         let value = map_openssl(certificate.to_der())?;
         let [issuer, serial] = issuer_and_serial(certificate)?;
         let template = [
@@ -137,8 +139,9 @@ impl Database {
     }
 
     pub(super) fn find(&self, template: &[Attribute]) -> Result<Vec<ObjectHandle>, CertError> {
-        let found = self.session().find_objects(template);
-        found.map_err(self.failed("searching the database"))
+        self.session()
+            .find_objects(template)
+            .map_err(self.failed("searching the database"))
     }
 
     pub(super) fn read(
@@ -146,8 +149,9 @@ impl Database {
         object: ObjectHandle,
         attributes: &[AttributeType],
     ) -> Result<Vec<Attribute>, CertError> {
-        let values = self.session().get_attributes(object, attributes);
-        values.map_err(self.failed("reading the database"))
+        self.session()
+            .get_attributes(object, attributes)
+            .map_err(self.failed("reading the database"))
     }
 
     pub(super) fn create_object(
@@ -155,8 +159,10 @@ impl Database {
         template: &[Attribute],
         operation: &'static str,
     ) -> Result<(), CertError> {
-        let created = self.session().create_object(template);
-        created.map(drop).map_err(self.failed(operation))
+        self.session()
+            .create_object(template)
+            .map(drop)
+            .map_err(self.failed(operation))
     }
 }
 
@@ -192,9 +198,13 @@ pub(super) fn issuer_and_serial(certificate: &X509Ref) -> Result<[Attribute; 2],
 
 /// Returns the common name, for display.
 fn common_name(subject: &X509NameRef) -> String {
-    let mut names = subject.entries_by_nid(Nid::COMMONNAME);
-    let name = names.next().and_then(|name| name.data().to_string().ok());
-    name.unwrap_or_default().escape_debug().to_string()
+    subject
+        .entries_by_nid(Nid::COMMONNAME)
+        .next()
+        .and_then(|name| name.data().to_string().ok())
+        .unwrap_or_default()
+        .escape_debug()
+        .to_string()
 }
 
 fn public_values<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<Attribute>, CertError> {
@@ -232,8 +242,8 @@ fn integer(serial: &Asn1IntegerRef) -> Result<Vec<u8>, CertError> {
     }
     let length = u8::try_from(bytes.len())
         .ok()
-        .filter(|length| *length < 0x80);
-    let length = length.ok_or(CertError::Unsupported("a serial number this long"))?;
+        .filter(|length| *length < 0x80)
+        .ok_or(CertError::Unsupported("a serial number this long"))?;
     bytes.splice(0..0, [INTEGER, length]);
     Ok(bytes)
 }

@@ -33,13 +33,15 @@ pub(super) fn is_locked(dir: &Path) -> bool {
 ///
 /// Only explains a failure: NSS may not need the damaged part, and a daemon must then still start.
 pub(super) fn find_damage(dir: &Path) -> Option<CertError> {
-    let damaged = FILES.into_iter().find_map(|file| {
+    // An unfinished write looks like damage, but is rolled back.
+    if is_interrupted(dir) {
+        return None;
+    }
+    FILES.into_iter().find_map(|file| {
         let path = dir.join(file);
         let reason = damage(&fs::read(&path).ok()?)?;
         Some(CertError::Damaged { path, reason })
-    });
-    // An unfinished write looks like damage, but is rolled back.
-    damaged.filter(|_| !is_interrupted(dir))
+    })
 }
 
 /// Compares a file with its header.
@@ -49,8 +51,9 @@ fn damage(bytes: &[u8]) -> Option<String> {
         return Some(format!("it has only {length} bytes"));
     };
     let number = |at: usize, size: usize| {
-        let digits = header[at..at + size].iter();
-        digits.fold(0, |number, digit| number << 8 | usize::from(*digit))
+        header[at..at + size]
+            .iter()
+            .fold(0, |number, digit| number << 8 | usize::from(*digit))
     };
     let page_size = match number(16, 2) {
         1 => 1 << 16,

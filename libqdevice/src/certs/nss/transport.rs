@@ -49,8 +49,9 @@ impl Database {
 
     /// Returns the private key of a certificate. `None` if the database does not have it.
     pub fn private_key_of(&self, certificate: &X509Ref) -> Result<Option<Key>, CertError> {
-        let public = certificate.public_key();
-        let public = public.map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = certificate
+            .public_key()
+            .map_err(CertError::openssl("reading the certificate's key"))?;
         self.private_key(&public)
     }
 
@@ -202,7 +203,7 @@ const BLOCK: usize = 16;
 
 /// Parses a private key in PKCS#8 format.
 ///
-/// For that, `PKey` searches all decoders of OpenSSL, a tenth of the work when a server starts. `Rsa` has its own.
+/// `PKey` would search all decoders of OpenSSL, which is a tenth of the work when a server starts. So an RSA key goes to `Rsa`.
 fn parse_key(pkcs8: &[u8]) -> Result<Key, ErrorStack> {
     let rest = pkcs8.get(4..).and_then(|rest| rest.strip_prefix(&RSA_KEY));
     match rest.and_then(|rest| rest.get(2..)) {
@@ -233,8 +234,9 @@ fn derive(ours: &Key, their_point: &[u8]) -> Result<Zeroizing<[u8; 32]>, ErrorSt
 /// Parses a public key: a curve point in a DER octet string, as PKCS#11 returns it.
 fn public_key(octets: &[u8]) -> Result<PKey<Public>, ErrorStack> {
     let curve = EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?;
-    let point = octets.get(2..).unwrap_or_default();
-    let point = EcPoint::from_bytes(&curve, point, &mut *BigNumContext::new()?)?;
+    // The point follows the tag and the length. OpenSSL rejects an empty one.
+    let encoded = octets.get(2..).unwrap_or_default();
+    let point = EcPoint::from_bytes(&curve, encoded, &mut *BigNumContext::new()?)?;
     PKey::from_ec_key(EcKey::from_public_key(&curve, &point)?)
 }
 
