@@ -291,8 +291,11 @@ mod tests {
         for result in [Heuristics::Pass, Heuristics::Pass, Heuristics::Fail] {
             event_builder.heuristics(result, &mut out);
         }
-        let changes = out.iter().filter_map(|event| event.change);
-        let changes: Vec<_> = changes.map(|change| (change.old, change.new)).collect();
+        let changes: Vec<_> = out
+            .iter()
+            .filter_map(|event| event.change)
+            .map(|change| (change.old, change.new))
+            .collect();
         assert_eq!(
             changes,
             [

@@ -125,10 +125,13 @@ impl From<EventKind> for Event {
 
 impl EventKind {
     /// Returns the name used in JSON and by hooks. The D-Bus signal has the same name in `CamelCase`.
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn name(&self) -> String {
-        // Cannot fail: each kind has a name, and its fields are numbers, strings and lists.
-        let json = serde_json::to_value(self).unwrap_or_default();
-        json["event"].as_str().unwrap_or_default().to_owned()
+        let json = serde_json::to_value(self).expect("events consist of texts, numbers and lists");
+        json["event"]
+            .as_str()
+            .expect("serde writes the tag")
+            .to_owned()
     }
 
     /// Whether hooks run for this event. They do not run for membership, configuration and quorum

@@ -43,9 +43,9 @@ impl Record {
     }
 
     /// Returns the record as one line of JSON, without a line feed.
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn json(&self) -> String {
-        // Cannot fail: the record contains only numbers, strings and lists.
-        serde_json::to_string(self).unwrap_or_default()
+        serde_json::to_string(self).expect("records consist of texts, numbers and lists")
     }
 }
 

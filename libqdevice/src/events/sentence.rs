@@ -6,8 +6,12 @@ use std::fmt;
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cluster = self.cluster.as_ref().map(ToString::to_string);
-        let cluster = cluster.unwrap_or_default();
+        // A field that an event does not have is empty here, and its sentence does not use it.
+        let cluster = self
+            .cluster
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         // A name keeps its case at the start of a sentence.
         let id = self.node.unwrap_or_default();
         let name = self.node_name.as_ref().map(ToString::to_string);
@@ -101,8 +105,10 @@ impl fmt::Display for Event {
 
 /// Returns what a vote means for a node. `word` is that of the vote.
 fn vote_text(word: &str) -> &'static str {
-    let vote = Vote::ALL.into_iter().find(|vote| vote.word() == word);
-    vote.map_or("is disconnected", Vote::clause)
+    Vote::ALL
+        .into_iter()
+        .find(|vote| vote.word() == word)
+        .map_or("is disconnected", Vote::clause)
 }
 
 fn ids(nodes: &[NodeId]) -> String {

@@ -40,8 +40,12 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
                 address,
                 protection,
             };
-            let cluster = is_first.then(|| of_cluster(client, cluster));
-            cluster.into_iter().chain([of_node(client, node)]).collect()
+            let mut events = Vec::new();
+            if *is_first {
+                events.push(of_cluster(client, cluster));
+            }
+            events.push(of_node(client, node));
+            events
         }
         Notice::Left {
             client,
@@ -49,7 +53,13 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             change,
             reason,
             is_last,
-        } if client.node.is_some() => departure(client, *ring, change.as_ref(), *reason, *is_last),
+        } if client.node.is_some() => {
+            let mut events = departure(client, *ring, change.as_ref(), *reason);
+            if *is_last {
+                events.push(of_cluster(client, EventKind::ClusterGone));
+            }
+            events
+        }
         Notice::Refused(client, refusal) if client.node.is_none() => {
             rejection(client, RejectReason::Refused.word(), &refusal.to_string())
         }
@@ -81,16 +91,17 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             about,
             has_news,
         } => {
-            let news = has_news.then(|| (nodes.clone(), about.clone()));
-            let kinds = [
-                news.and_then(|(nodes, about)| new_list(*trigger, *ring, nodes, about)),
-                quorate.is_real().then_some(EventKind::QuorumReported {
-                    quorum: quorate.new.word(),
-                }),
-            ];
-            let events = kinds.into_iter().flatten();
-            let events = events.map(|kind| of_node(client, kind));
-            events.chain(new_heuristics(client, *heuristics)).collect()
+            let mut events = Vec::new();
+            if *has_news {
+                let list = new_list(*trigger, *ring, nodes.clone(), about.clone());
+                events.extend(list.map(|kind| of_node(client, kind)));
+            }
+            if quorate.is_real() {
+                let quorum = quorate.new.word();
+                events.push(of_node(client, EventKind::QuorumReported { quorum }));
+            }
+            events.extend(new_heuristics(client, *heuristics));
+            events
         }
         Notice::Answered {
             client,
@@ -155,13 +166,12 @@ fn of_node(client: &ClientInfo, kind: EventKind) -> Event {
     }
 }
 
-/// Returns the events of a disconnected node: first about its vote, then about the node, then about its cluster.
+/// Returns the events of a disconnected node: first about its vote, then about the node.
 fn departure(
     client: &ClientInfo,
     ring: RingId,
     change: Option<&VoteChange>,
     reason: DisconnectReason,
-    is_last: bool,
 ) -> Vec<Event> {
     let vote = change.map(|change| vote_changed(client, ring, change));
     let address = client.address.clone();
@@ -169,8 +179,7 @@ fn departure(
         reason: Some(reason.word()),
         ..of_node(client, EventKind::NodeDisconnected { address })
     };
-    let cluster = is_last.then(|| of_cluster(client, EventKind::ClusterGone));
-    vote.into_iter().chain([node]).chain(cluster).collect()
+    vote.into_iter().chain([node]).collect()
 }
 
 /// Returns the kind of event for a list of nodes that differs from the last one.
@@ -183,11 +192,13 @@ fn new_list(
     if trigger == Trigger::Config {
         let configured = nodes;
         Some(EventKind::ConfigurationReported { configured, about })
-    } else {
-        (trigger == Trigger::Membership).then_some(EventKind::MembershipReported {
+    } else if trigger == Trigger::Membership {
+        Some(EventKind::MembershipReported {
             ring,
             membership: nodes,
         })
+    } else {
+        None
     }
 }
 
@@ -275,8 +286,11 @@ mod tests {
 
     /// Returns the events of these notices as text.
     fn events_of(notices: &[Notice]) -> Vec<String> {
-        let events = notices.iter().flat_map(server_events);
-        events.map(|event| event.to_string()).collect()
+        notices
+            .iter()
+            .flat_map(server_events)
+            .map(|event| event.to_string())
+            .collect()
     }
 
     #[test]

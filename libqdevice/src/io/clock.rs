@@ -19,7 +19,7 @@ use tokio::io::unix::AsyncFd;
 /// Returns the time since boot, including suspend.
 pub fn now() -> Time {
     let Timespec { tv_sec, tv_nsec } = clock_gettime(ClockId::Boottime);
-    // Never negative on this clock.
+    // Neither value is negative on this clock.
     Time::from_millis(tv_sec.unsigned_abs() * 1000 + tv_nsec.unsigned_abs() / 1_000_000)
 }
 
@@ -49,7 +49,7 @@ pub fn wall_text(at: Time) -> String {
     let elapsed = i64::try_from(now().since(at)).unwrap_or(i64::MAX);
     let wall = TimeDelta::try_milliseconds(elapsed)
         .and_then(|elapsed| wall_now().checked_sub_signed(elapsed))
-        .unwrap_or_default();
+        .unwrap_or_else(|| DateTime::UNIX_EPOCH.into());
     wall.format("%Y-%m-%dT%H:%M:%S").to_string()
 }
 
@@ -116,7 +116,7 @@ impl Alarm {
         let value = Timespec {
             tv_sec: i64::try_from(millis / 1000).unwrap_or(i64::MAX),
             tv_nsec: i64::try_from(millis % 1000 * 1_000_000)
-                .unwrap_or_default()
+                .expect("a second has 10^9 nanoseconds")
                 .max(1),
         };
         let once = Itimerspec {

@@ -12,8 +12,7 @@ use std::time::Duration;
 /// Reads the bytes of `corosync.conf`. Rejects a file that is much too large.
 pub fn read(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let opened = File::open(file)?;
-    opened
+    File::open(file)?
         .take(CorosyncConf::MAX_SIZE + 1)
         .read_to_end(&mut bytes)?;
     if bytes.len() as u64 > CorosyncConf::MAX_SIZE {
@@ -99,7 +98,7 @@ fn answer(mut child: Child, conf: &[u8]) -> io::Result<(bool, String)> {
     thread::spawn(move || {
         let mut log = Vec::new();
         let read = stderr.map(|mut stderr| stderr.read_to_end(&mut log));
-        // Fails after a timeout.
+        // Sending fails after a timeout, when nobody waits for the result.
         let _ = sender.send(read.transpose().map(|_| log));
     });
     if let Some(mut stdin) = stdin {
@@ -117,14 +116,14 @@ fn answer(mut child: Child, conf: &[u8]) -> io::Result<(bool, String)> {
 
 /// Returns the first error in the messages of corosync.
 fn reason(log: &str) -> String {
-    let mut lines = log.lines().filter(|line| line.contains("error"));
-    let line = lines
-        .next()
+    let line = log
+        .lines()
+        .find(|line| line.contains("error"))
         .or_else(|| log.lines().next())
         .unwrap_or("no reason given");
     // The line of a log starts with a time and "error   [MAIN  ] ".
-    let line = line.split_once("] ").map_or(line, |(_, text)| text);
-    let line = line.trim_start_matches("parser error: ");
+    let message = line.split_once("] ").map_or(line, |(_, text)| text);
+    let line = message.trim_start_matches("parser error: ");
     match line
         .strip_prefix(FILE)
         .and_then(|rest| rest.strip_prefix(':'))

@@ -428,7 +428,9 @@ mod tests {
     async fn unread_messages_stay_queued() {
         let (ours, mut theirs) = duplex(22);
         let mut framed = Framed::new(ours, 100);
-        (1..=3).for_each(|seq| framed.queue(bytes(seq)));
+        for seq in 1..=3 {
+            framed.queue(bytes(seq));
+        }
         framed.send_some().await.unwrap();
         assert_eq!(framed.queued(), 2);
 

@@ -37,10 +37,15 @@ pub fn show_help(program: &Command) -> ExitCode {
 /// Returns the text of `--help`: purpose, options by heading, examples, manual page.
 pub fn help(program: &Command) -> String {
     let options = || program.get_arguments().filter(|arg| !arg.is_hide_set());
-    let width = options().map(|option| usage(option).len()).max();
-    let width = width.unwrap_or_default();
-    let about = program.get_about().map(ToString::to_string);
-    let mut text = about.unwrap_or_default() + "\n";
+    let width = options()
+        .map(|option| usage(option).len())
+        .max()
+        .unwrap_or(0);
+    let mut text = program
+        .get_about()
+        .map(ToString::to_string)
+        .unwrap_or_default()
+        + "\n";
     let mut heading = None;
     for option in options() {
         if heading != Some(option.get_help_heading()) {
@@ -48,8 +53,11 @@ pub fn help(program: &Command) -> String {
             let title = option.get_help_heading().unwrap_or("Options");
             let _ = write!(text, "\n{title}:\n");
         }
-        let help = option.get_help().map(ToString::to_string);
-        let (usage, help) = (usage(option), help.unwrap_or_default());
+        let usage = usage(option);
+        let help = option
+            .get_help()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let _ = writeln!(text, "  {usage:width$}  {help}");
     }
     if let Some(examples) = program.get_after_help() {

@@ -29,14 +29,18 @@ impl OptionFiles {
 
     /// Returns the options with which the unit starts the daemon.
     pub fn used(&self) -> &[OsString] {
-        let used = self.sysconfig.as_deref().or(self.default.as_deref());
-        used.unwrap_or_default()
+        self.sysconfig
+            .as_deref()
+            .or(self.default.as_deref())
+            .unwrap_or_default()
     }
 
     /// Returns the options in `/etc/default` if `/etc/sysconfig` replaces them.
     pub fn replaced(&self) -> &[OsString] {
-        let replaced = self.sysconfig.as_ref().and(self.default.as_deref());
-        replaced.unwrap_or_default()
+        match (&self.sysconfig, &self.default) {
+            (Some(_), Some(replaced)) => replaced,
+            (None, _) | (_, None) => &[],
+        }
     }
 }
 
@@ -106,8 +110,11 @@ fn words(value: &[u8]) -> Vec<OsString> {
             _ => word.push(byte),
         }
     }
-    let words = words.into_iter().chain(word);
-    words.map(OsString::from_vec).collect()
+    words
+        .into_iter()
+        .chain(word)
+        .map(OsString::from_vec)
+        .collect()
 }
 
 #[cfg(test)]

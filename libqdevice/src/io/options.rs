@@ -31,7 +31,7 @@ impl Given {
         }
     }
 
-    /// Adds the operands after this option to its value: the quotes are missing.
+    /// Adds the operands after this option to its value, for a value with blanks that was typed without quotes.
     pub fn join_operands(&mut self) {
         for operand in self.operands.drain(..) {
             self.value.push(" ");
@@ -110,23 +110,29 @@ pub fn parse_with_operands(
 ) -> (Vec<Result<Given, BadOption>>, Vec<OsString>) {
     let mut args = args.into_iter().skip(1).peekable();
     let (mut given, mut operands) = (Vec::new(), Vec::new());
-    let (mut letters_end, mut words_end) = (false, false);
+    let (mut accepts_letters, mut accepts_words) = (true, true);
     while let Some(arg) = args.next() {
-        if arg == "--" && !letters_end {
-            (letters_end, words_end) = (true, true);
+        if arg == "--" && accepts_letters {
+            (accepts_letters, accepts_words) = (false, false);
             continue;
         }
         let arg = with_plain_dashes(program, arg);
-        if let Some((long, value)) = word_of(program, &arg).filter(|_| !words_end) {
-            given.push(read_word(program, long, value, &mut args));
-        } else if let Some(letters) = letters_of(&arg).filter(|_| !letters_end) {
-            read_letters(program, letters, &mut args, &mut given);
-        } else {
-            match given.last_mut() {
-                Some(Ok(Given { operands, .. })) => operands.push(arg),
-                Some(Err(_)) | None => operands.push(arg),
+        match (word_of(program, &arg), letters_of(&arg)) {
+            (Some((long, value)), _) if accepts_words => {
+                given.push(read_word(program, long, value, &mut args));
             }
-            letters_end |= is_script(program);
+            (_, Some(letters)) if accepts_letters => {
+                read_letters(program, letters, &mut args, &mut given);
+            }
+            _ => {
+                match given.last_mut() {
+                    Some(Ok(Given { operands, .. })) => operands.push(arg),
+                    Some(Err(_)) | None => operands.push(arg),
+                }
+                if is_script(program) {
+                    accepts_letters = false;
+                }
+            }
         }
         if given.last().is_some_and(Result::is_err) {
             break;
@@ -236,8 +242,10 @@ fn word_of<'a>(program: &'a Command, arg: &'a OsStr) -> Option<(&'a str, Option<
         Some(at) => (&bytes[..at], Some(OsStr::from_bytes(&bytes[at + 1..]))),
         None => (bytes, None),
     };
-    let mut names = program.get_arguments().filter_map(Arg::get_long);
-    let name = names.find(|known| known.as_bytes() == name)?;
+    let name = program
+        .get_arguments()
+        .filter_map(Arg::get_long)
+        .find(|known| known.as_bytes() == name)?;
     Some((name, value))
 }
 
@@ -305,8 +313,10 @@ mod tests {
             .arg(valued("l", "name", ""));
         let args = ["prog"].iter().chain(args).map(OsString::from);
         let pair = |given: Given| (given.letter, given.value.into_string().unwrap());
-        let given = parse(&program, args).into_iter();
-        given.map(|given| given.map(pair)).collect()
+        parse(&program, args)
+            .into_iter()
+            .map(|given| given.map(pair))
+            .collect()
     }
 
     fn given(list: &[(char, &str)]) -> Vec<(char, String)> {
@@ -353,8 +363,7 @@ mod tests {
         let parsed = |args: &[&str]| {
             let args = ["prog"].iter().chain(args).map(OsString::from);
             let (given, mut operands) = parse_with_operands(&script(), args);
-            let given: Result<Vec<_>, _> = given.into_iter().collect();
-            let given = given.unwrap();
+            let given: Vec<Given> = given.into_iter().map(Result::unwrap).collect();
             operands.extend(given.iter().flat_map(|given| given.operands.clone()));
             (given.len(), operands)
         };
@@ -399,10 +408,11 @@ mod tests {
             .arg(flag("d", ""))
             .arg(valued_word("uses", "number", ""));
         let parsed = |args: &[&str]| {
-            let given = parse(&program, ["prog"].iter().chain(args).map(OsString::from));
-            let given = given.into_iter().map(Result::unwrap);
-            let given = given.map(|one| (one.letter, one.value.into_string().unwrap()));
-            given.collect::<Vec<_>>()
+            parse(&program, ["prog"].iter().chain(args).map(OsString::from))
+                .into_iter()
+                .map(Result::unwrap)
+                .map(|one| (one.letter, one.value.into_string().unwrap()))
+                .collect::<Vec<_>>()
         };
         let uses = |value: &str| ('-', value.to_owned());
         assert_eq!(parsed(&["–uses", "2", "—uses=3"]), [uses("2"), uses("3")]);
@@ -444,8 +454,10 @@ mod tests {
     fn long_names_must_match_exactly() {
         let program = program("prog", "").arg(flag("d", "")).arg(word("all", ""));
         let parsed = |args: &[&str]| {
-            let given = parse(&program, ["prog"].iter().chain(args).map(OsString::from));
-            let given: Result<Vec<_>, _> = given.into_iter().collect();
+            let given: Result<Vec<_>, _> =
+                parse(&program, ["prog"].iter().chain(args).map(OsString::from))
+                    .into_iter()
+                    .collect();
             given.map(|given| {
                 given
                     .into_iter()
@@ -468,9 +480,11 @@ mod tests {
             .arg(word("all", ""))
             .arg(valued_word("days", "n", ""));
         let parsed = |args: &[&str]| {
-            let given = parse(&program, ["prog"].iter().chain(args).map(OsString::from));
-            let mut given = given.into_iter().map(|one| one.map(|one| one.value));
-            given.next().unwrap()
+            parse(&program, ["prog"].iter().chain(args).map(OsString::from))
+                .into_iter()
+                .map(|one| one.map(|one| one.value))
+                .next()
+                .unwrap()
         };
         assert_eq!(parsed(&["--days", "7"]), Ok("7".into()));
         assert_eq!(parsed(&["--days=7"]), Ok("7".into()));

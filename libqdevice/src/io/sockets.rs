@@ -121,9 +121,11 @@ pub fn socket_group(
         name: name.to_owned(),
         value: value.to_owned(),
     };
-    // If the list of groups cannot be read, the group counts as unknown.
-    let found = group_id(group).unwrap_or_default();
-    found.map(Some).ok_or_else(invalid)
+    match group_id(group) {
+        Ok(Some(id)) => Ok(Some(id)),
+        // If the list of groups cannot be read, the group counts as unknown.
+        Ok(None) | Err(_) => Err(invalid()),
+    }
 }
 
 /// Returns the id of a group. `None` if it does not exist.
@@ -140,7 +142,7 @@ fn group_id(group: &Group) -> io::Result<Option<u32>> {
 /// Delay after a failed `accept`.
 const DELAY: Duration = Duration::from_millis(200);
 
-/// Returns the host name of this system.
+/// Returns the host name of this system. It is empty if it cannot be read.
 pub fn host_name() -> String {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     name.trim().to_owned()

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 /// Reports that the daemon is ready.
 pub fn ready() {
-    // Sent only once, so it must not get lost: this waits if the service manager is busy.
+    // This is sent only once and must not get lost, so it waits if the service manager is busy.
     send(&[NotifyState::Ready], Busy::Wait);
 }
 
@@ -157,8 +157,9 @@ fn send_to(name: &OsStr, states: &[NotifyState<'_>], busy: Busy) -> io::Result<(
     let lines: Vec<String> = states.iter().map(ToString::to_string).collect();
     let socket = UnixDatagram::unbound()?;
     socket.set_nonblocking(busy == Busy::GiveUp)?;
-    let sent = socket.send_to_addr(lines.join("\n").as_bytes(), &address);
-    sent.map(drop)
+    socket
+        .send_to_addr(lines.join("\n").as_bytes(), &address)
+        .map(drop)
 }
 
 /// Returns the time between notifications: at most a third of the watchdog timeout.

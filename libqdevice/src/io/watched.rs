@@ -23,7 +23,7 @@ pub struct WatchedChild {
 impl WatchedChild {
     /// Starts a command. Blocks until the system has started it.
     pub fn start(command: &mut Command) -> io::Result<Self> {
-        // Locked until the process id is stored: the child may exit at once.
+        // The set stays locked until the process id is stored, because the child may exit at once.
         let mut watched = WATCHED.lock().unwrap_or_else(PoisonError::into_inner);
         let child = command.process_group(0).spawn()?;
         watched.insert(child.id());
@@ -52,7 +52,7 @@ impl WatchedChild {
     /// Sends a signal to the child and all processes in its group.
     pub fn signal(&self, signal: Signal) {
         if self.status.is_none() {
-            // Fails if only a zombie is left.
+            // This fails if only a zombie is left.
             let _ = kill_process_group(self.leader, signal);
         }
     }

@@ -59,7 +59,7 @@ impl Feed {
         if self.is_read(&event) {
             let at_ms = clock::wall_millis();
             let record = Record::new(self.source, self.sequence, at_ms, event);
-            // Fails if the last reader has just disconnected.
+            // Sending fails if the last reader has just disconnected.
             let _ = self.sender.send(Arc::new(record));
         }
     }
@@ -98,7 +98,7 @@ impl Feed {
         }
     }
 
-    /// Returns what creates readers in other threads.
+    /// Returns a handle with which other threads create readers.
     pub fn subscriber(&self) -> Subscriber {
         Subscriber(self.sender.downgrade())
     }

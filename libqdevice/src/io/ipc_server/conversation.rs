@@ -18,8 +18,8 @@ pub(super) async fn converse(
 ) {
     match timeout(TIMEOUT, read_line(&mut stream, limits.receive)).await {
         Ok(Ok(Some(line))) => {
-            let answered = reply_to(&mut stream, line, limits.send, places, &events).await;
-            if answered == Some(Then::Shutdown) {
+            let then = reply_to(&mut stream, line, limits.send, places, &events).await;
+            if then == Some(Then::Shutdown) {
                 // Fails only if the daemon is already shutting down.
                 let _ = events.send(IpcEvent::ShutdownAnswered).await;
             }
@@ -35,7 +35,7 @@ pub(super) async fn converse(
 
 /// Sends the reply of the main loop, in pieces if needed.
 ///
-/// Returns [`Then::Shutdown`] only if the daemon must stop after this reply.
+/// Returns [`Then::Shutdown`] only if the daemon must stop after this reply, and `None` if a reply could not be sent.
 async fn reply_to(
     stream: &mut UnixStream,
     line: Vec<u8>,
@@ -55,13 +55,15 @@ async fn reply_to(
         events.send(IpcEvent::Asked(question)).await.ok()?;
         let Piece { text, next, mode } = match answered.await.ok()? {
             Answer::Whole(reply, then) => {
-                return send(stream, reply, limit).await.then_some(then);
+                let is_sent = send(stream, reply, limit).await;
+                return is_sent.then_some(then);
             }
             Answer::Piece(piece) => piece,
             Answer::Lines(lines) => {
                 let Ok(place) = places.watching.try_acquire() else {
                     let full = Reply::error("Too many tools are watching already");
-                    return send(stream, full, limit).await.then_some(Then::Close);
+                    send(stream, full, limit).await;
+                    return None;
                 };
                 drop(places.asking);
                 follow(stream, lines).await;
@@ -81,11 +83,14 @@ async fn reply_to(
                 // A reply over the limit needs no more pieces.
                 if next.is_none() || collected.len() > limit {
                     let reply = Reply::ok(collected, if_too_long);
-                    return send(stream, reply, limit).await.then_some(Then::Close);
+                    let is_sent = send(stream, reply, limit).await;
+                    return is_sent.then_some(Then::Close);
                 }
             }
         }
-        next?;
+        if next.is_none() {
+            return Some(Then::Close);
+        }
         from = next;
     }
 }

@@ -42,7 +42,7 @@ impl Ipc {
     pub async fn next(&mut self) -> IpcEvent {
         match self.events.recv().await {
             Some(event) => event,
-            // Cannot happen: the accepting task holds a sender and never ends by itself.
+            // This cannot happen: the accepting task holds a sender and never ends by itself.
             None => std::future::pending().await,
         }
     }

@@ -132,10 +132,8 @@ impl Queue {
     fn count(&mut self, now: Time, mut line: Line) {
         self.append_counts(now);
         line.shorten();
-        let (reason, subject) = (
-            line.fields.reason.unwrap_or_default(),
-            line.fields.subject(),
-        );
+        let reason = line.fields.reason.unwrap_or_default();
+        let subject = line.fields.subject();
         if let Some(first) = self.log_rate_limit.pass(now, reason, &subject, line) {
             self.append(first);
         }

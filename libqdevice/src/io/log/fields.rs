@@ -44,11 +44,16 @@ impl Fields {
     ///
     /// The port is omitted: two connections from one address are the same subject.
     pub(super) fn subject(&self) -> String {
-        let host = self.peer.as_deref().map(host);
-        let names = [&self.cluster, &self.node, &self.program, &self.detail];
-        let names = names.map(|name| name.as_deref()).into_iter().chain([host]);
-        let names = names.map(|name| prefix(name.unwrap_or_default(), NAME_MAX));
-        names.collect::<Vec<_>>().join("\n")
+        let names = [
+            self.cluster.as_deref(),
+            self.node.as_deref(),
+            self.program.as_deref(),
+            self.detail.as_deref(),
+            self.peer.as_deref().map(host),
+        ];
+        names
+            .map(|name| prefix(name.unwrap_or_default(), NAME_MAX))
+            .join("\n")
     }
 
     /// Shortens the names, because rate-limited lines stay in memory.
@@ -112,9 +117,11 @@ pub(super) fn shorten(text: &mut String, max: usize) {
 }
 
 fn prefix(text: &str, max: usize) -> &str {
-    let cut = (0..=max.min(text.len())).rev();
-    let cut = cut.into_iter().find(|at| text.is_char_boundary(*at));
-    &text[..cut.unwrap_or_default()]
+    let mut end = max.min(text.len());
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    &text[..end]
 }
 
 /// Returns an address without its port.

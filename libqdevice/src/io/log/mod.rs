@@ -77,13 +77,13 @@ impl Log {
         let (opened, availability) = mpsc::channel();
         thread::Builder::new().name("log".into()).spawn(move || {
             let mut sinks = Sinks::open(ident, place, debug);
-            // Fails if opening took so long that the start continued without it.
+            // Sending fails if opening took so long that the start continued without it.
             let _ = opened.send(sinks.are_available());
             source.backlog.drain(|lines| sinks.write(lines));
         })?;
         // Wait for a limited time: if the system log is blocked, so is opening it.
         if availability.recv_timeout(PATIENCE) == Ok(false) {
-            // Written while stderr is still open. If that fails too, no output is left.
+            // Stderr is still open at this time. If writing to it fails too, no output is left.
             let _ = writeln!(
                 io::stderr(),
                 "{ident}: neither journald nor syslog is running; log lines are lost until one starts"
@@ -95,7 +95,7 @@ impl Log {
             .with(FromTracing(Arc::clone(&relay)))
             .try_init()
             .map_err(io::Error::other)?;
-        // Empty until now, because a second log fails above.
+        // The cell is still empty, because a second log would have failed above.
         LOG.get_or_init(|| Arc::clone(&relay));
         log_panics(Arc::clone(&relay));
         Ok(Self(relay))
@@ -103,7 +103,7 @@ impl Log {
 
     /// Adds the node that the daemon serves, and its server (`host:port`), to every later line.
     pub fn set_identity(&self, cluster: &ClusterName, node: NodeId, server: &str) {
-        // Fails only on a second call, and there is none.
+        // This fails only on a second call, and there is none.
         let _ = self.0.origin.set(Origin::new(cluster, node, server));
     }
 

@@ -57,7 +57,7 @@ impl FromTracing {
 
 impl<S: Subscriber> Layer<S> for FromTracing {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        // Queried again whenever the limit changes.
+        // `tracing` asks again whenever the limit changes.
         if *metadata.level() <= self.limit() {
             Interest::always()
         } else {
@@ -133,8 +133,10 @@ mod tests {
     }
 
     fn texts(action: impl FnOnce(&Relay)) -> Vec<(Level, String)> {
-        let lines = lines(action).into_iter();
-        lines.map(|line| (line.level, line.text)).collect()
+        lines(action)
+            .into_iter()
+            .map(|line| (line.level, line.text))
+            .collect()
     }
 
     #[test]

@@ -50,7 +50,11 @@ impl Sinks {
             let _ = io::stderr().write_all(text.as_bytes());
         }
         match &mut self.system {
-            System::Journal(journal) => lines.iter().for_each(|line| journal.write(line)),
+            System::Journal(journal) => {
+                for line in lines {
+                    journal.write(line);
+                }
+            }
             System::Syslog(syslog) => syslog.write(lines),
         }
     }

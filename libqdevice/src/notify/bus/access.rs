@@ -27,11 +27,16 @@ pub async fn authorize(call: &Call, action: &str) -> fdo::Result<()> {
     if user == 0 || user == geteuid().as_raw() {
         return Ok(());
     }
-    let interactive = header
+    let flags = if header
         .primary()
         .flags()
-        .contains(Flags::AllowInteractiveAuth);
-    match ask_polkit(connection, sender.as_str(), action, interactive).await {
+        .contains(Flags::AllowInteractiveAuth)
+    {
+        ALLOW_USER_INTERACTION
+    } else {
+        0
+    };
+    match ask_polkit(connection, sender.as_str(), action, flags).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(denied("not authorized by polkit")),
         Err(error) => Err(denied(&format!("polkit does not answer: {error}"))),
@@ -63,14 +68,13 @@ async fn ask_polkit(
     connection: &Connection,
     sender: &str,
     action: &str,
-    interactive: bool,
+    flags: u32,
 ) -> zbus::Result<bool> {
     let subject = (
         "system-bus-name",
         BTreeMap::from([("name", Value::from(sender))]),
     );
     let details: BTreeMap<&str, &str> = BTreeMap::new();
-    let flags = u32::from(interactive);
     let reply = connection
         .call_method(
             Some(POLKIT),
@@ -86,3 +90,6 @@ async fn ask_polkit(
 }
 
 const POLKIT: &str = "org.freedesktop.PolicyKit1";
+
+/// Flag of `CheckAuthorization` that lets polkit ask the user for a password.
+const ALLOW_USER_INTERACTION: u32 = 1;

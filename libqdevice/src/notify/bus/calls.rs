@@ -34,8 +34,9 @@ impl Call {
     ///
     /// They have other types.
     pub fn arguments<'a, T: DynamicDeserialize<'a>>(&'a self) -> fdo::Result<T> {
-        let arguments = self.body.deserialize();
-        arguments.map_err(|error| Error::InvalidArgs(error.to_string()))
+        self.body
+            .deserialize()
+            .map_err(|error| Error::InvalidArgs(error.to_string()))
     }
 
     /// Sends the answer.
@@ -96,7 +97,7 @@ pub(super) async fn answer<S: BusService>(
             Err(error) => error,
         };
         if !call.is_silent() {
-            // Fails only if the connection has ended.
+            // This fails only if the connection has ended.
             let _ = call
                 .connection
                 .reply_dbus_error(&call.header(), error)
@@ -129,14 +130,20 @@ async fn dispatch<S: BusService>(
         (PEER, "GetMachineId") => return call.reply(&machine_id()?).await,
         _ => {}
     }
-    // Locked until the answer is sent, so that no signal with a newer state precedes it.
+    // The lock is held until the answer is sent, so that no signal with a newer state precedes it.
     let mut listeners = listeners.lock().await;
-    let object = object(service, &mut listeners, path).await?;
-    let object = object.ok_or_else(|| Error::UnknownObject(format!("Unknown object '{path}'")))?;
+    let object = object(service, &mut listeners, path)
+        .await?
+        .ok_or_else(|| Error::UnknownObject(format!("Unknown object '{path}'")))?;
     let known = interfaces::<S>(&object, path);
     let check = |name: &str| {
-        let unknown = || Error::UnknownInterface(format!("Unknown interface '{name}'"));
-        known.contains(&name).then_some(()).ok_or_else(unknown)
+        if known.contains(&name) {
+            Ok(())
+        } else {
+            Err(Error::UnknownInterface(format!(
+                "Unknown interface '{name}'"
+            )))
+        }
     };
     if header.interface().is_none() && !known.contains(&interface) {
         return Err(call.unknown_method());
@@ -147,9 +154,12 @@ async fn dispatch<S: BusService>(
         if !name.is_empty() {
             check(name)?;
         }
-        let all = object.interfaces.iter();
-        let named = all.filter(|one| name.is_empty() || one.name == name);
-        Ok(named.flat_map(Interface::all_properties).collect())
+        Ok(object
+            .interfaces
+            .iter()
+            .filter(|one| name.is_empty() || one.name == name)
+            .flat_map(Interface::all_properties)
+            .collect())
     };
     let value = |name: &str, property: &str| {
         let unknown = || Error::UnknownProperty(format!("Unknown property '{property}'"));
@@ -197,10 +207,9 @@ async fn object<S: BusService>(
 }
 
 fn machine_id() -> fdo::Result<String> {
-    let id = fs::read_to_string("/etc/machine-id");
-    let id = id.or_else(|_| fs::read_to_string("/var/lib/dbus/machine-id"));
-    let id =
-        id.map_err(|error| Error::IOError(format!("Failed to read /etc/machine-id: {error}")))?;
+    let id = fs::read_to_string("/etc/machine-id")
+        .or_else(|_| fs::read_to_string("/var/lib/dbus/machine-id"))
+        .map_err(|error| Error::IOError(format!("Failed to read /etc/machine-id: {error}")))?;
     Ok(id.trim_end().to_owned())
 }
 
@@ -219,8 +228,10 @@ impl<S: BusService> Serialize for ManagedObjects<S> {
         S::each_part(&self.0, &mut |objects: Objects| {
             // An object without interfaces only leads to others. No signal would announce its end.
             for (path, interfaces) in objects.into_iter().filter(|(_, all)| !all.is_empty()) {
-                let interfaces = interfaces.iter().map(|one| (one.name, one.properties()));
-                let interfaces: BTreeMap<_, _> = interfaces.collect();
+                let interfaces: BTreeMap<_, _> = interfaces
+                    .iter()
+                    .map(|one| (one.name, one.properties()))
+                    .collect();
                 result = std::mem::replace(&mut result, Ok(())).and_then(|()| {
                     let path = ObjectPath::try_from(path).map_err(W::Error::custom)?;
                     map.serialize_entry(&path, &interfaces)

@@ -21,7 +21,9 @@ pub(super) fn describe<S: BusService>(object: &Object, path: &str) -> String {
 pub(super) fn interfaces<S: BusService>(object: &Object, path: &str) -> Vec<&'static str> {
     let mut names: Vec<&str> = object.interfaces.iter().map(|one| one.name).collect();
     names.extend([INTROSPECTABLE, PEER, PROPERTIES]);
-    names.extend((path == S::ROOT).then_some(OBJECT_MANAGER));
+    if path == S::ROOT {
+        names.push(OBJECT_MANAGER);
+    }
     names
 }
 
@@ -39,8 +41,9 @@ pub(super) fn signals(file: &str) -> BTreeMap<&str, &str> {
 
 /// Returns the interface that has a method. No two methods of a daemon have the same name.
 pub(super) fn interface_of<S: BusService>(method: &str) -> Option<&'static str> {
-    let mut files = [S::DESCRIPTION, STANDARD].into_iter();
-    files.find_map(|file| members(file, "<method").remove(method))
+    [S::DESCRIPTION, STANDARD]
+        .into_iter()
+        .find_map(|file| members(file, "<method").remove(method))
 }
 
 /// Returns the interface of each member whose element starts with `tag`.

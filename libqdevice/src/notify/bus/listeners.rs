@@ -47,6 +47,23 @@ impl Announced {
         let key = |one: &Self| (one.interface, one.hashes.first().copied());
         self.below == other.below && key(self) == key(other)
     }
+
+    /// Returns the variables of `interface` whose hashes differ from those that were announced `before`.
+    fn changed_since<'a>(
+        &self,
+        before: &Self,
+        interface: &'a Interface,
+    ) -> BTreeMap<&'static str, &'a Value<'static>> {
+        // The first hash is that of the constants.
+        let hashes = before.hashes.iter().zip(&self.hashes).skip(1);
+        interface
+            .variables
+            .iter()
+            .zip(hashes)
+            .filter(|(_, (old, new))| old != new)
+            .map(|((name, value), _)| (*name, value))
+            .collect()
+    }
 }
 
 impl Listeners {
@@ -85,12 +102,13 @@ impl Listeners {
             for (now, interface) in new.iter().zip(interfaces) {
                 let path = format!("{part}{}", now.below);
                 if let Some(old) = old.iter().find(|old| now.is_same(old)) {
-                    let hashes = old.hashes.iter().zip(&now.hashes).skip(1);
-                    let changed = interface.variables.iter().zip(hashes);
-                    let changed = changed.filter(|(_, (old, now))| old != now);
-                    let changed = changed.map(|((name, value), _)| (*name, value));
-                    self.emit_properties(&path, interface.name, changed.collect(), &[])
-                        .await?;
+                    self.emit_properties(
+                        &path,
+                        interface.name,
+                        now.changed_since(old, interface),
+                        &[],
+                    )
+                    .await?;
                 } else {
                     let added = BTreeMap::from([(interface.name, interface.properties())]);
                     let body = (ObjectPath::try_from(path)?, added);

@@ -123,7 +123,7 @@ enum Fault {
 async fn run<S: BusService>(service: S, events: Subscriber) {
     let service = Arc::new(service);
     let mut pause = MIN_RETRY_DELAY;
-    // Logged once for each kind of failure: a bus that shuts down returns a different text each time.
+    // Each kind of failure is logged once, because a bus that shuts down returns a different text each time.
     let mut logged = None;
     loop {
         let mut was_up = false;
@@ -135,7 +135,13 @@ async fn run<S: BusService>(service: S, events: Subscriber) {
         }
         let kind = discriminant(&fault);
         if logged != Some(kind) {
-            log_fault(S::NAME, &fault, was_up);
+            // Containers and small machines may never have a system bus.
+            let level = if !was_up && is_bus_absent() {
+                Level::Debug
+            } else {
+                Level::Warning
+            };
+            log_fault(level, S::NAME, &fault);
             logged = Some(kind);
         }
         sleep(pause).await;
@@ -143,15 +149,11 @@ async fn run<S: BusService>(service: S, events: Subscriber) {
     }
 }
 
-fn log_fault(name: &str, fault: &Fault, was_up: bool) {
-    let is_absent =
-        std::env::var_os("DBUS_SYSTEM_BUS_ADDRESS").is_none() && !Path::new(SOCKET).exists();
-    // Containers and small machines may never have a system bus.
-    let level = if is_absent && !was_up {
-        Level::Debug
-    } else {
-        Level::Warning
-    };
+fn is_bus_absent() -> bool {
+    std::env::var_os("DBUS_SYSTEM_BUS_ADDRESS").is_none() && !Path::new(SOCKET).exists()
+}
+
+fn log_fault(level: Level, name: &str, fault: &Fault) {
     tell(
         level,
         &format_args!(
@@ -202,7 +204,7 @@ async fn serve<S: BusService>(
                     continue;
                 }
                 None if waiting.is_empty() => return Ok(()),
-                // The signals of the last events.
+                // The feed is closed, but the signals of its last events are still due.
                 None => {}
             },
             () = sleep_until(next_update), if missed > 0 || !waiting.is_empty() => {}
@@ -212,9 +214,14 @@ async fn serve<S: BusService>(
         }
         next_update = Instant::now() + UPDATE_INTERVAL;
         let events = take(&mut waiting);
+        // After missed events it is unknown what has changed, so everything is read.
         let is_complete = missed > 0 && next_complete <= Instant::now();
+        let known = if is_complete {
+            None
+        } else {
+            Some(events.as_slice())
+        };
         // Properties change before the signal of the event.
-        let known = (!is_complete).then_some(events.as_slice());
         connection_error(service.update(&listeners, known).await)?;
         for event in &events {
             if let Some((member, arguments)) = signal(event) {

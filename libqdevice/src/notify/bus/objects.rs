@@ -46,8 +46,11 @@ impl Object {
 impl Interface {
     /// Returns the properties that signals and lists contain, by name.
     pub(super) fn properties(&self) -> BTreeMap<&'static str, &Value<'static>> {
-        let all = self.constants.iter().chain(&self.variables);
-        all.map(|(name, value)| (*name, value)).collect()
+        self.constants
+            .iter()
+            .chain(&self.variables)
+            .map(|(name, value)| (*name, value))
+            .collect()
     }
 
     /// Returns all properties by name.

@@ -25,9 +25,12 @@ pub fn node(root: &str, name: &ClusterName, node: NodeId) -> String {
 pub fn cluster_of(root: &str, path: &str) -> Option<ClusterName> {
     let below = path.strip_prefix(root)?.strip_prefix("/cluster/")?;
     let element = below.split('/').next()?;
+    if element == "_" {
+        return Some(ClusterName::new(""));
+    }
     let mut parts = element.split('_');
     let mut name = parts.next()?.as_bytes().to_vec();
-    for part in parts.filter(|_| element != "_") {
+    for part in parts {
         let (digits, rest) = part.split_at_checked(2)?;
         name.extend(unhex::<Vec<u8>>(digits)?);
         name.extend(rest.as_bytes());

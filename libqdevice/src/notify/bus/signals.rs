@@ -99,6 +99,6 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
     for argument in arguments.into_iter().chain(last) {
         body = body.append_field(argument);
     }
-    // Only fails without arguments.
+    // Building fails only without arguments.
     Some((member, body.build().ok()?))
 }

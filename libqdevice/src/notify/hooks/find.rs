@@ -74,8 +74,10 @@ pub(super) fn hooks(path: &Path, owner: u32) -> Found {
 
 /// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove` does not delete them.
 pub fn lasting_directory(path: &Path) -> Option<PathBuf> {
-    let parent = path.parent().filter(|_| path.ends_with("qdevice/hooks.d"));
-    Some(parent?.with_file_name("qdevice-hooks.d"))
+    if !path.ends_with("qdevice/hooks.d") {
+        return None;
+    }
+    Some(path.parent()?.with_file_name("qdevice-hooks.d"))
 }
 
 impl Found {
@@ -83,7 +85,11 @@ impl Found {
         match look(path, owner) {
             Ok(Some(Kind::Program)) => self.hooks.push(path.to_owned()),
             Ok(Some(Kind::Directory)) => match entries(path) {
-                Ok(entries) => entries.iter().for_each(|entry| self.take(entry, owner)),
+                Ok(entries) => {
+                    for entry in &entries {
+                        self.take(entry, owner);
+                    }
+                }
                 Err(error) => self.refused.push(unreadable(path, &error)),
             },
             Ok(Some(Kind::Other)) => self.refused.push(Refusal::new(
@@ -171,8 +177,8 @@ fn is_leftover(name: &str) -> bool {
         let word = part.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
         let packages = ["dpkg-", "ucf-", "rpm", "pac"];
         let is_of_package = |start: &&str| {
-            let end = word.strip_prefix(*start).unwrap_or_default();
-            PACKAGE_WORDS.contains(&end)
+            word.strip_prefix(*start)
+                .is_some_and(|end| PACKAGE_WORDS.contains(&end))
         };
         LEFTOVER_WORDS.contains(&word) || packages.iter().any(is_of_package)
     };

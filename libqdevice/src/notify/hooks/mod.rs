@@ -110,7 +110,7 @@ impl Hooks {
                 self.log_once(Level::Error, refused.collect());
                 self.log_once(Level::Info, found.skipped);
                 if found.hooks.is_empty() {
-                    // Not searched again for each of the events that arrive together.
+                    // The directory is not searched again for each of the events that arrive together.
                     records.pause_hooks();
                     break;
                 }

@@ -89,8 +89,7 @@ pub(super) fn environment(record: &Record) -> Vec<(&'static str, String)> {
         ("_TEXT", Some(event.to_string())),
         ("_JSON", Some(record.json())),
     ];
-    let given = all.into_iter();
-    given
+    all.into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
         .collect()
 }
@@ -103,7 +102,7 @@ enum Ended {
 
 /// Runs a hook. Afterwards kills all processes that the hook started.
 async fn execute(mut command: Command, patience: Duration) -> io::Result<Ended> {
-    // Registered before the start, so that no SIGCHLD is missed.
+    // The handler is registered before the start, so that no SIGCHLD is missed.
     let mut ends = signal(SignalKind::child())?;
     let mut process = WatchedChild::start(&mut command)?;
     if timeout(patience, end_of(&process, &mut ends)).await.is_ok() {

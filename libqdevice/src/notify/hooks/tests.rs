@@ -50,7 +50,9 @@ fn serve(path: &Path, patience: Duration, events: impl IntoIterator<Item = Event
         .unwrap();
     let mut feed = Feed::new(Source::Qnetd);
     let records = feed.subscribe();
-    events.into_iter().for_each(|event| feed.publish(event));
+    for event in events {
+        feed.publish(event);
+    }
     drop(feed);
     let hooks = Hooks {
         path: path.to_owned(),
@@ -154,12 +156,14 @@ fn late_hook_is_killed_with_its_children() {
         "echo $COROSYNC_EVENT_NODE >> $OUT\ntrap '' TERM\nsleep 1000 & echo $! >> $OUT\nwait; wait",
     );
     // On a busy machine the hook may need longer than the first limit to write everything.
-    let served = [200, 2_000, 20_000].map(Duration::from_millis).into_iter();
-    let served = served.map(|patience| {
-        let _ = fs::remove_file(folder.0.path().join("out"));
-        serve(&folder.hooks(), patience, [vote(1), vote(2)]);
-        folder.out()
-    });
+    let served = [200, 2_000, 20_000]
+        .map(Duration::from_millis)
+        .into_iter()
+        .map(|patience| {
+            let _ = fs::remove_file(folder.0.path().join("out"));
+            serve(&folder.hooks(), patience, [vote(1), vote(2)]);
+            folder.out()
+        });
     let out = { served }.find(|out| out.lines().count() == 4).unwrap();
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!((lines[0], lines[2]), ("1", "2"), "{out}");
