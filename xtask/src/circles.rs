@@ -51,9 +51,10 @@ type Modules = BTreeMap<String, Vec<String>>;
 /// Returns the module in a file below `src`.
 fn module_of(name: &str, file: &Path) -> String {
     let file = file.with_extension("");
-    let names = file.iter().map(|name| name.to_string_lossy());
-    let names = names.filter(|name| !["lib", "main", "mod"].contains(&name.as_ref()));
-    names.fold(name.to_owned(), |above, name| format!("{above}::{name}"))
+    file.iter()
+        .map(|name| name.to_string_lossy())
+        .filter(|name| !["lib", "main", "mod"].contains(&name.as_ref()))
+        .fold(name.to_owned(), |above, name| format!("{above}::{name}"))
 }
 
 /// Returns the circular dependencies, each as a list of modules. A module is in at most one list.
@@ -111,10 +112,14 @@ fn definer<'a>(modules: &'a Modules, mut path: &'a str) -> &'a str {
 
 /// Returns all paths that the code uses, except in tests.
 fn used_paths(module: &str, text: &str) -> Vec<String> {
-    let code = text.split("\n#[cfg(test)]\nmod tests").next();
-    let lines = code.unwrap_or_default().lines();
-    let code: Vec<&str> = lines.filter_map(|line| line.split("//").next()).collect();
-    let code = code.join("\n");
+    let without_tests = text
+        .split_once("\n#[cfg(test)]\nmod tests")
+        .map_or(text, |(code, _)| code);
+    let lines: Vec<&str> = without_tests
+        .lines()
+        .filter_map(|line| line.split("//").next())
+        .collect();
+    let code = lines.join("\n");
     let mut paths = Vec::new();
     for start in ["use ", "crate::", "super::"] {
         for (at, _) in code.match_indices(start) {
@@ -144,7 +149,10 @@ fn read_paths<'a>(text: &'a str, above: &str, paths: &mut Vec<String>) -> &'a st
     let end = text.find(|c| !is_of_name(c)).unwrap_or(text.len());
     let (name, rest) = text.split_at(end);
     let path = match name {
-        "crate" => above.split("::").next().unwrap_or_default().to_owned(),
+        "crate" => above
+            .split_once("::")
+            .map_or(above, |(top, _)| top)
+            .to_owned(),
         "super" => above.rsplit_once("::").unwrap_or((above, "")).0.to_owned(),
         "self" | "" => above.to_owned(),
         _ => format!("{above}::{name}"),

@@ -56,7 +56,9 @@ fn create_placeholders(target: &Path, listed: &BTreeSet<String>) -> Outcome {
     let release = target.join("release");
     fs::create_dir_all(&release).map_err(|e| format!("{}: {e}", release.display()))?;
     for line in listed {
-        let name = line.rsplit('/').next().unwrap_or_default();
+        let name = line
+            .rsplit_once('/')
+            .map_or(line.as_str(), |(_, name)| name);
         let file = if line.contains("bin/") {
             release.join(name)
         } else if line.contains("/pkgconfig/") {

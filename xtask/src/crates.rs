@@ -17,10 +17,10 @@ pub(crate) struct Crate {
 
 /// Returns the crates that the programs contain. `vendor` also has those for tests and other systems.
 pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, String> {
-    let words = "tree --locked -e normal --prefix none --no-dedupe \
-                 -p corosync-qnetd -p corosync-qdevice -p corosync-qnetd-tool \
-                 -p corosync-qdevice-tool -p corosync-net-certutil";
-    let words: Vec<&str> = words.split_whitespace().collect();
+    let command = "tree --locked -e normal --prefix none --no-dedupe \
+        -p corosync-qnetd -p corosync-qdevice -p corosync-qnetd-tool \
+        -p corosync-qdevice-tool -p corosync-net-certutil";
+    let words: Vec<&str> = command.split_whitespace().collect();
     let used = output(root, env!("CARGO"), &words)?;
     let mut crates = Vec::new();
     for folder in folders(vendor)? {
@@ -57,8 +57,11 @@ fn read(folder: PathBuf) -> Result<Crate, String> {
 
 /// Returns the folders in `parent`, sorted by name.
 pub(crate) fn folders(parent: &Path) -> Result<Vec<PathBuf>, String> {
-    let entries = fs::read_dir(parent).map_err(|e| format!("{}: {e}", parent.display()))?;
-    let mut folders: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    let mut folders: Vec<PathBuf> = fs::read_dir(parent)
+        .map_err(|e| format!("{}: {e}", parent.display()))?
+        .flatten()
+        .map(|entry| entry.path())
+        .collect();
     folders.sort();
     Ok(folders)
 }

@@ -14,9 +14,9 @@ const RULES: [&str; 5] = ["--offline", "check", "licenses", "bans", "sources"];
 /// Checks that the table has every direct dependency and no other.
 pub(crate) fn check(root: &Path) -> Outcome {
     let table = fs::read_to_string(root.join(TABLE)).map_err(|e| format!("{TABLE}: {e}"))?;
-    let tree =
+    let command =
         "tree --locked --workspace --all-features --target all --depth 1 --prefix none --no-dedupe";
-    let words: Vec<&str> = tree.split(' ').collect();
+    let words: Vec<&str> = command.split(' ').collect();
     let tree = output(root, env!("CARGO"), &words)?;
     let problems = differences(&tree, &table);
     if problems.is_empty() {

@@ -124,7 +124,8 @@ fn fill_in(tree: &Path, version: &str, date: &str, crates: &[Crate]) -> Outcome 
         ),
     )?;
     let spec = tree.join("rpm/corosync-qdevice.spec");
-    let text = fs::read_to_string(spec.with_extension("spec.in")).unwrap_or_default();
+    let template = spec.with_extension("spec.in");
+    let text = fs::read_to_string(&template).map_err(|e| format!("{}: {e}", template.display()))?;
     let provides = |one: &Crate| {
         let (name, version) = (&one.name, package_version(&one.version));
         format!("Provides:       bundled(crate({name})) = {version}")

@@ -63,7 +63,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
 fn named_modules(text: &str) -> Vec<(usize, &str)> {
     let mut found = Vec::new();
     for (number, line) in text.lines().enumerate() {
-        let code = line.split("//").next().unwrap_or_default();
+        let code = line.split_once("//").map_or(line, |(code, _)| code);
         for (at, prefix) in code.match_indices("crate::") {
             let rest = &code[at + prefix.len()..];
             let end = rest

@@ -26,8 +26,8 @@ const CRATES_IO: &str = "source = \"registry+https://github.com/rust-lang/crates
 
 /// Fails with one line per rejected crate.
 pub(crate) fn check(root: &Path) -> Outcome {
-    let lock = fs::read_to_string(root.join("Cargo.lock"));
-    let lock = lock.map_err(|error| format!("Cargo.lock: {error}"))?;
+    let lock = fs::read_to_string(root.join("Cargo.lock"))
+        .map_err(|error| format!("Cargo.lock: {error}"))?;
     let all = ["tree", "--locked", "--workspace", "--all-features"];
     let kinds = ["-e", "normal,build,dev", "--target", "all"];
     let format = ["--prefix", "none", "-f", "{l}|{p}"];

@@ -38,11 +38,11 @@ pub(crate) fn path() -> String {
 
 /// Returns whether a program starts and succeeds. Discards its output.
 pub(crate) fn succeeds(program: &str, args: &[&str]) -> bool {
-    let output = Command::new(program)
+    Command::new(program)
         .args(args)
         .env("PATH", path())
-        .output();
-    output.is_ok_and(|output| output.status.success())
+        .output()
+        .is_ok_and(|output| output.status.success())
 }
 
 fn succeeds_in_namespaces(script: &str) -> bool {

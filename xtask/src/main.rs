@@ -173,11 +173,11 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
     scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
     let mut trial = package_script(root, "quick")?;
     trial.args(xtask.parent());
-    let waiting = vec![
+    let commands = vec![
         ("real corosync nodes", scenarios),
         ("installed packages", trial),
     ];
-    let waiting: Vec<_> = waiting
+    let waiting: Vec<_> = commands
         .into_iter()
         .map(|(name, command)| {
             let output = xtask.with_file_name(format!("{}.log", name.replace(' ', "-")));

@@ -65,8 +65,9 @@ fn select<'a>(parts: &[Part<'a>], names: &[&str]) -> Result<Vec<Part<'a>>, Strin
         }
     }
     let is_selected = |part: &Part<'_>| names.iter().any(|name| part.is_named(name));
-    let parts = parts.iter().copied();
     Ok(parts
+        .iter()
+        .copied()
         .filter(|part| names.is_empty() || is_selected(part))
         .collect())
 }
@@ -104,13 +105,17 @@ impl<'a> Part<'a> {
     fn parse(row: &'a str) -> Option<Self> {
         let (name, rest) = row.strip_prefix("| `")?.split_once("` | `")?;
         let (command, rest) = rest.split_once('`')?;
-        (!name.contains(' ') && rest.starts_with(" | ")).then_some(Self { name, command })
+        if name.contains(' ') || !rest.starts_with(" | ") {
+            return None;
+        }
+        Some(Self { name, command })
     }
 
     /// Returns whether this is the name of the part or of its group: `sim` is the group of `sim-lists`.
     fn is_named(&self, name: &str) -> bool {
-        let rest = self.name.strip_prefix(name);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+        self.name
+            .strip_prefix(name)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     }
 
     fn shell(&self, root: &Path) -> Command {

@@ -24,8 +24,8 @@ pub(crate) fn check_units(root: &Path) -> Outcome {
         "corosync-qnetd",
         "corosync-qdevice",
         "corosync-qdevice-resume",
-    ];
-    let units = units.map(|name| root.join(format!("dist/{name}.service")));
+    ]
+    .map(|name| root.join(format!("dist/{name}.service")));
     let mut security = Command::new("systemd-analyze");
     security
         .args(["security", "--offline=yes", "--no-pager"])
@@ -64,8 +64,11 @@ fn scripts(root: &Path) -> Result<Vec<PathBuf>, String> {
         let entries = fs::read_dir(root.join(folder)).map_err(|e| format!("{folder}: {e}"))?;
         for entry in entries {
             let path = entry.map_err(|e| format!("{folder}: {e}"))?.path();
-            let begin = fs::read(&path).unwrap_or_default();
-            if begin.starts_with(b"#!/bin/sh") {
+            if path.is_dir() {
+                continue;
+            }
+            let content = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
+            if content.starts_with(b"#!/bin/sh") {
                 found.push(path);
             }
         }

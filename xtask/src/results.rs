@@ -111,7 +111,11 @@ impl Results {
     }
 
     fn record_end(&mut self, name: &str, outcome: Outcome, reader: &impl Reader) {
-        if let Some(why) = outcome.err().filter(|_| !reader.has_failures()) {
+        // A failed check already explains why the command has failed.
+        if reader.has_failures() {
+            return;
+        }
+        if let Err(why) = outcome {
             println!("{why}");
             self.failed.push(name.to_owned());
         }
@@ -211,13 +215,13 @@ impl Reader for TestReader {
                 self.names.push("did not run to its end".to_owned());
             }
             self.skips.retain(|name, _| !self.names.contains(name));
-            let names = self.names.drain(..);
-            let names = names.map(|name| format!("{target}: {name}"));
+            let names = self.names.drain(..).map(|name| format!("{target}: {name}"));
             results.failed.extend(names);
             self.end_target(results);
             (self.is_failing, self.has_failures) = (false, true);
-        } else if let Some(name) = line.strip_prefix("    ").filter(|_| self.is_failing) {
-            self.names.push(name.to_owned());
+        } else if self.is_failing {
+            self.names
+                .extend(line.strip_prefix("    ").map(str::to_owned));
         }
     }
 
@@ -256,9 +260,10 @@ pub(crate) fn passed(line: &str) -> Option<usize> {
 fn failed_target(line: &str) -> Option<&str> {
     // The line of an unfinished test may come first.
     let (error, target) = line.split_once(" failed, to rerun pass `")?;
-    error
-        .contains("error: ")
-        .then_some(target.trim_end_matches('`'))
+    if !error.contains("error: ") {
+        return None;
+    }
+    Some(target.trim_end_matches('`'))
 }
 
 /// Reads the output of `real-cluster run`, with a line for each scenario, and of the trials in `tests/packages`.
@@ -302,8 +307,9 @@ mod tests {
 
     fn read(mut reader: impl Reader, text: &str) -> Results {
         let mut results = Results::default();
-        text.lines()
-            .for_each(|line| reader.read(line, &mut results));
+        for line in text.lines() {
+            reader.read(line, &mut results);
+        }
         results
     }
 

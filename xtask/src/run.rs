@@ -68,8 +68,10 @@ pub(crate) fn lines_of(command: Command, name: &str, mut read: impl FnMut(&str))
     }
     let given = command.get_envs();
     merged.envs(given.filter_map(|(name, value)| Some((name, value?))));
-    let spawned = merged.stdout(Stdio::piped()).spawn();
-    let mut child = spawned.map_err(|error| format!("{name}: cannot start: {error}"))?;
+    let mut child = merged
+        .stdout(Stdio::piped())
+        .spawn()
+        .map_err(|error| format!("{name}: cannot start: {error}"))?;
     let output = BufReader::new(child.stdout.take().expect("stdout is a pipe"));
     let (sender, lines) = channel();
     std::thread::spawn(move || {
@@ -128,7 +130,8 @@ impl Background {
     pub(crate) fn finish(self, mut read: impl FnMut(&str)) -> Outcome {
         println!("==> {}", self.name);
         let (outcome, seconds) = self.ending.join().expect("the thread does not panic");
-        let output = fs::read(&self.output).unwrap_or_default();
+        let output = fs::read(&self.output)
+            .map_err(|error| format!("{}: {error}", self.output.display()))?;
         for line in String::from_utf8_lossy(&output).lines() {
             println!("{line}");
             read(line);

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 pub(crate) fn make(tarball: &Tarball) -> Result<PathBuf, String> {
     let tree = tarball.path.with_extension("").with_extension("");
     let path = tree.with_file_name(format!("corosync-qdevice-{}.cdx.json", tarball.version));
-    let written = fs::write(&path, document(&tarball.version, &tarball.crates));
-    written.map_err(|error| format!("{}: {error}", path.display()))?;
+    fs::write(&path, document(&tarball.version, &tarball.crates))
+        .map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(path)
 }
 

@@ -44,8 +44,11 @@ fn licence_texts(folder: &Path) -> Result<Vec<String>, String> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let name = name.to_ascii_uppercase();
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_ascii_uppercase();
         let begins = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
         if path.is_file() && begins.iter().any(|begin| name.starts_with(begin)) {
             let text = fs::read_to_string(&path).map_err(failed)?;

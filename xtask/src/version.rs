@@ -32,8 +32,11 @@ pub(crate) fn check(root: &Path) -> Outcome {
             let path = entry.map_err(|e| format!("{folder}: {e}"))?.path();
             // Maintainer scripts name the first version that removes files of the C packages.
             let is_maintscript = path.extension().is_some_and(|end| end == "maintscript");
-            let text = fs::read_to_string(&path).unwrap_or_default();
-            if !is_maintscript && text.contains(&package_version(&version)) {
+            if is_maintscript || path.is_dir() {
+                continue;
+            }
+            let content = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
+            if String::from_utf8_lossy(&content).contains(&package_version(&version)) {
                 let place = path.strip_prefix(root).unwrap_or(&path).display();
                 wrong.push(format!(
                     "{place}: remove the version; `cargo xtask dist` inserts it"
