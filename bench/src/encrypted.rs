@@ -44,7 +44,11 @@ pub(crate) fn storm(
     let (kept, took, longest) = runtime.block_on(connect_all(clients, context, server.address))?;
     let count = number(clients as u64);
     let cpu = (server.cpu()? - start) * 1e3 / count;
-    std::thread::park_timeout(Duration::from_millis(200));
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "nothing shows when the server has freed the memory of its handshakes"
+    )]
+    std::thread::sleep(Duration::from_millis(200));
     let memory = (server.memory()? - memory) / count;
     let mut note = |name: &str, value| {
         figures.add(&format!("TLS {kind}: {name}"), clients, program.name, value);
@@ -94,8 +98,9 @@ async fn connect_all(
     tokio::time::timeout(Duration::from_micros(300 * SECOND), all).await??;
     let took = clock::now() - began;
     drop(over);
-    let longest = steady.join();
-    let longest = longest.map_err(|_| anyhow::anyhow!("the steady client panicked"))??;
+    let longest = steady
+        .join()
+        .map_err(|_| anyhow::anyhow!("the steady client panicked"))??;
     Ok((connected, took, longest))
 }
 

@@ -42,14 +42,14 @@ impl Figures {
         );
         for ((name, clients), values) in &self.0 {
             let shown = |program| {
-                let value = self.median(name, *clients, program);
-                value.map_or_else(|| "-".to_owned(), short)
+                self.median(name, *clients, program)
+                    .map_or_else(|| "-".to_owned(), short)
             };
             let ratio = |program| {
-                let ratio = self.ratio(name, *clients, program);
-                ratio.map_or_else(String::new, |ratio| format!("{ratio:.3}"))
+                self.ratio(name, *clients, program)
+                    .map_or_else(String::new, |ratio| format!("{ratio:.3}"))
             };
-            let rounds = values.values().map(Vec::len).max().unwrap_or_default();
+            let rounds = values.values().map(Vec::len).max().unwrap_or(0);
             // Writing to a string cannot fail.
             let _ = writeln!(
                 text,

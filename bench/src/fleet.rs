@@ -2,6 +2,7 @@ use crate::clock::{self, Micros};
 use crate::member::{Member, Received};
 use anyhow::{Context as _, Result, bail};
 use libqdevice::base::{SplitMix64, Vote};
+use mio::event::Event;
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use rustix::io::Errno;
@@ -148,8 +149,8 @@ impl Fleet {
 
     /// Handles due connections and heartbeats, then waits for events until `end` at the latest.
     fn run_once(&mut self, end: Micros) -> Result<()> {
-        let next = [self.connect_due()?, self.heartbeat_due()?, Some(end)];
-        let next = next.into_iter().flatten().min().unwrap_or(end);
+        let deadlines = [self.connect_due()?, self.heartbeat_due()?];
+        let next = deadlines.into_iter().flatten().fold(end, Micros::min);
         let wait = next.saturating_sub(clock::now());
         // The system rounds up to milliseconds.
         let polled = self
@@ -164,7 +165,7 @@ impl Fleet {
         let events = std::mem::replace(&mut self.events, Events::with_capacity(0));
         for event in &events {
             let Token(index) = event.token();
-            if self.serve(index, event.is_writable()).is_err() {
+            if self.serve(index, event).is_err() {
                 self.disconnect(index);
             }
         }
@@ -172,9 +173,9 @@ impl Fleet {
         Ok(())
     }
 
-    fn serve(&mut self, index: usize, writable: bool) -> Result<()> {
+    fn serve(&mut self, index: usize, event: &Event) -> Result<()> {
         let member = &mut self.members[index];
-        if writable {
+        if event.is_writable() {
             member.flush()?;
         }
         let was_acked = member.acked;

@@ -191,7 +191,8 @@ impl HostileClients {
                     }
                 }
                 if idle {
-                    std::thread::park_timeout(Duration::from_micros(IDLE_DELAY));
+                    #[expect(clippy::disallowed_methods, reason = "this thread polls its sockets")]
+                    std::thread::sleep(Duration::from_micros(IDLE_DELAY));
                 }
             }
         });
@@ -309,26 +310,29 @@ fn admitted(index: usize, follows: &[u8]) -> Vec<u8> {
     });
     let node = u32::try_from(index + 1).unwrap_or(u32::MAX);
     let init = crate::member::init(2, node);
-    let head = [preinit, init].map(|message| message.encode(LIMIT).unwrap_or_default());
-    [&head.concat(), follows].concat()
+    [&encoded(&preinit), &encoded(&init), follows].concat()
+}
+
+fn encoded(message: &Message) -> Vec<u8> {
+    message
+        .encode(LIMIT)
+        .expect("all messages of the benchmark are below the limit")
 }
 
 fn echo() -> Vec<u8> {
-    let echo = Message::EchoRequest(Echo::new(3));
-    echo.encode(LIMIT).unwrap_or_default()
+    encoded(&Message::EchoRequest(Echo::new(3)))
 }
 
 /// Returns an echo request of 30 KB. It contains an unknown option, which the protocol allows.
 fn long_echo() -> Vec<u8> {
     let option = [&[0x7f, 0xff, 0x75, 0x30][..], &vec![0; 30_000]].concat();
-    let echo = Message::EchoRequest(Echo::received(None, option));
-    echo.encode(LIMIT).unwrap_or_default()
+    encoded(&Message::EchoRequest(Echo::received(None, option)))
 }
 
 fn connect(index: usize, address: SocketAddr) -> Option<TcpStream> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = rustix::net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None);
-    let socket = socket.ok()?;
+    let socket =
+        rustix::net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None).ok()?;
     // These addresses follow those of the normal clients.
     rustix::net::bind(&socket, &source(50_000 + index)).ok()?;
     match rustix::net::connect(&socket, &address) {

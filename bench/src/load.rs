@@ -204,8 +204,9 @@ fn list(
     fleet.echoes.clear();
     let asking = std::thread::spawn(ask);
     fleet.run_until(STORM_TIME_LIMIT, name, |_| Ok(asking.is_finished()))?;
-    let reply = asking.join();
-    let reply = reply.map_err(|_| anyhow::anyhow!("the tool panicked"))??;
+    let reply = asking
+        .join()
+        .map_err(|_| anyhow::anyhow!("the tool panicked"))??;
     // Waits for echoes that the listing has delayed.
     fleet.run_for(50 * MILLISECOND)?;
     note(&format!("{name}: time (s)"), clock::seconds(reply.took));

@@ -122,8 +122,10 @@ impl Server {
     /// Returns the anonymous memory of the server in KiB.
     pub(crate) fn memory(&self) -> Result<f64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let line = status.lines().find(|line| line.starts_with("RssAnon:"));
-        let line = line.context("the server has exited")?;
+        let line = status
+            .lines()
+            .find(|line| line.starts_with("RssAnon:"))
+            .context("the server has exited")?;
         let number = line.split_ascii_whitespace().nth(1).context("no number")?;
         Ok(number.parse()?)
     }

@@ -11,7 +11,10 @@ use std::time::Duration;
 /// Returns the path of our server in the build directory. Skips the test if the server was not built.
 fn server() -> Option<PathBuf> {
     let beside = PathBuf::from(env!("CARGO_BIN_EXE_bench")).with_file_name("corosync-qnetd");
-    (!test_support::skip::without(&[beside.to_str().unwrap()])).then_some(beside)
+    if test_support::skip::without(&[beside.to_str().unwrap()]) {
+        return None;
+    }
+    Some(beside)
 }
 
 #[test]
@@ -31,8 +34,10 @@ fn measures_few_clients_with_all_servers() {
 
 #[test]
 fn measures_few_clients_on_a_bus() {
-    let has_bus = !test_support::skip::without(&["dbus-daemon", "busctl"]);
-    let Some(server) = server().filter(|_| has_bus) else {
+    if test_support::skip::without(&["dbus-daemon", "busctl"]) {
+        return;
+    }
+    let Some(server) = server() else {
         return;
     };
     let text = measure(&server, &["dbus"]);

@@ -17,9 +17,11 @@ fn pages() -> Vec<PathBuf> {
 }
 
 fn files_in(dir: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(top().join(dir)).unwrap();
-    let paths = entries.map(|entry| entry.unwrap().path());
-    paths.filter(|path| path.is_file()).collect()
+    fs::read_dir(top().join(dir))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_file())
+        .collect()
 }
 
 /// Returns the warnings of a program about a page; `None` if it is not installed.
@@ -53,8 +55,11 @@ fn committed_files_are_up_to_date() {
 
 #[test]
 fn no_obsolete_files_remain() {
-    let files = manuals::files().unwrap();
-    let known: BTreeSet<_> = files.into_iter().map(|file| file.path).collect();
+    let known: BTreeSet<_> = manuals::files()
+        .unwrap()
+        .into_iter()
+        .map(|file| file.path)
+        .collect();
     for dir in [
         "man",
         "completions/bash",
