@@ -123,10 +123,8 @@ fn run_command(args: &ArgMatches) -> anyhow::Result<bool> {
 }
 
 fn resolve(name: &str) -> anyhow::Result<SocketAddr> {
-    let mut found = name
-        .to_socket_addrs()
-        .with_context(|| format!("cannot resolve {name}"))?;
-    found
+    name.to_socket_addrs()
+        .with_context(|| format!("cannot resolve {name}"))?
         .next()
         .with_context(|| format!("{name} has no address"))
 }

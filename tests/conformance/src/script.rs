@@ -219,7 +219,7 @@ impl Script {
 
     /// Sends an echo request and expects no other message before the reply.
     pub fn expect_nothing(&mut self, peer: Peer) {
-        let number = 0x0051_0000 + u32::try_from(self.steps.len()).unwrap_or_default();
+        let number = 0x0051_0000 + u32::try_from(self.steps.len()).unwrap_or(0);
         self.step(peer, Action::Quiet(number));
     }
 

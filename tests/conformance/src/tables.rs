@@ -28,18 +28,18 @@ pub struct TableCase {
 /// Returns the cases of all tables.
 #[must_use]
 pub fn table_cases() -> Vec<TableCase> {
-    let cases = TABLES
+    TABLES
         .into_iter()
-        .flat_map(|table| table.split("\ncase ").skip(1));
-    let cases = cases.map(|case| {
-        let (title, lines) = case.split_once('\n').unwrap_or((case, ""));
-        TableCase {
-            title: without_comment(title),
-            is_unlike_c: case.contains("# unlike C"),
-            lines,
-        }
-    });
-    cases.collect()
+        .flat_map(|table| table.split("\ncase ").skip(1))
+        .map(|case| {
+            let (title, lines) = case.split_once('\n').unwrap_or((case, ""));
+            TableCase {
+                title: without_comment(title),
+                is_unlike_c: case.contains("# unlike C"),
+                lines,
+            }
+        })
+        .collect()
 }
 
 impl TableCase {
@@ -63,7 +63,7 @@ impl TableCase {
 }
 
 fn without_comment(line: &'static str) -> &'static str {
-    line.split('#').next().unwrap_or_default().trim()
+    line.split_once('#').map_or(line, |(step, _)| step).trim()
 }
 
 /// Translates the lines of a case into steps of a script.
@@ -82,7 +82,12 @@ impl Table {
         match (*word, rest) {
             ("cluster", options) => return self.set_up(options),
             ("together", [ring]) => return self.together(ring),
-            ("join", ids) => return ids.iter().for_each(|id| self.join(number(id))),
+            ("join", ids) => {
+                for id in ids {
+                    self.join(number(id));
+                }
+                return;
+            }
             // Only our server could list them.
             ("granted", []) => return,
             (_, [id, rest @ ..]) => self.send(word, peer(id), rest),

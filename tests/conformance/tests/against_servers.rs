@@ -65,13 +65,15 @@ fn wrong_decisions(program: &Path, dialect: Dialect) -> Vec<String> {
     let mut cases = table_cases();
     cases.retain(|case| dialect == Dialect::Ours || !case.is_unlike_c);
     let wrong = std::thread::scope(|scope| {
-        let threads = cases.iter().map(|case| {
-            scope.spawn(move || {
-                let result = run(&case.script(dialect), address, &mut |_| {});
-                Some(format!("{}: {}", case.title, result.err()?))
+        let threads: Vec<_> = cases
+            .iter()
+            .map(|case| {
+                scope.spawn(move || {
+                    let result = run(&case.script(dialect), address, &mut |_| {});
+                    Some(format!("{}: {}", case.title, result.err()?))
+                })
             })
-        });
-        let threads: Vec<_> = threads.collect();
+            .collect();
         let results = threads
             .into_iter()
             .map(|thread| thread.join().expect("no panic"));

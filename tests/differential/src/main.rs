@@ -67,7 +67,7 @@ fn run(matches: &ArgMatches) -> anyhow::Result<bool> {
     } else {
         Malformed::No
     };
-    let algorithms = algorithms(text("algorithm").unwrap_or_default())?;
+    let algorithms = algorithms(text("algorithm").context("--algorithm has a default")?)?;
     if let Some(seed) = text("show") {
         for algorithm in algorithms {
             print!(
@@ -87,7 +87,7 @@ fn run(matches: &ArgMatches) -> anyhow::Result<bool> {
     if let Some(file) = text("replay") {
         return replay(&mut pool, file);
     }
-    let seeds = seeds(text("seeds").unwrap_or_default())?;
+    let seeds = seeds(text("seeds").context("--seeds has a default")?)?;
     let (mut passed, mut failed) = (0, 0);
     for algorithm in algorithms {
         let (good, bad) = run_seeds(

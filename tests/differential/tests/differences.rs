@@ -11,8 +11,10 @@ fn rows() -> Vec<Vec<String>> {
     text.lines()
         .filter(|line| line.starts_with("| ") && !line.starts_with("| No."))
         .map(|line| {
-            let cells = line.trim_matches('|').split('|');
-            cells.map(|cell| cell.trim().to_owned()).collect()
+            line.trim_matches('|')
+                .split('|')
+                .map(|cell| cell.trim().to_owned())
+                .collect()
         })
         .collect()
 }

@@ -141,11 +141,13 @@ fn detects_errors_with_every_algorithm() {
                 algorithm,
                 malformed: Malformed::No,
             };
-            let noticed = (0..12).filter(|&seed| {
-                let outcome = pool.run(&scenario(seed, options), &mut Statistics::default());
-                outcome.expect("servers start").is_err()
-            });
-            let noticed = noticed.count();
+            let noticed = (0..12)
+                .filter(|&seed| {
+                    pool.run(&scenario(seed, options), &mut Statistics::default())
+                        .expect("servers start")
+                        .is_err()
+                })
+                .count();
             // Some errors have no effect, for example on a vote that is replaced at once.
             assert!(
                 noticed >= 6,

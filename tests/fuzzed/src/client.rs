@@ -304,8 +304,11 @@ impl Session {
             }
             // The node disconnects unless the reply accepts it.
             Link::Received(Ok(Message::InitReply(reply))) => {
-                let mut messages = reply.supported_messages.iter().flatten();
-                let has_relay = messages.any(|kind| *kind == MsgType::Relay.number());
+                let has_relay = reply
+                    .supported_messages
+                    .iter()
+                    .flatten()
+                    .any(|kind| *kind == MsgType::Relay.number());
                 connection.phase = Phase::Accepted { has_relay };
             }
             Link::Down(_) => connection.phase = Phase::Closed,
@@ -325,7 +328,8 @@ impl Session {
 
     fn feed(&mut self, event: Event) {
         let mut out = Vec::new();
-        (self.node).handle(Time::from_millis(self.now), event, &mut out);
+        self.node
+            .handle(Time::from_millis(self.now), event, &mut out);
         self.run_actions(out);
         self.handle_timeouts();
     }
@@ -394,7 +398,8 @@ impl Connection {
                 self.requests.push_back(message);
             }
             Action::Limit { receive, .. } => {
-                (self.stream).set_limit(usize::try_from(receive).expect("32 bits"));
+                self.stream
+                    .set_limit(usize::try_from(receive).expect("32 bits"));
             }
             Action::Disconnect => {
                 self.phase = Phase::Closed;

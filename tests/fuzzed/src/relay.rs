@@ -51,8 +51,9 @@ pub(crate) fn group_event(input: &mut Unstructured<'_>) -> Result<Corosync> {
 }
 
 fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
-    let sets = (0..input.int_in_range(0..=2)?).map(|_| arbiters(input));
-    let sets = sets.collect::<Result<_>>()?;
+    let sets = (0..input.int_in_range(0..=2)?)
+        .map(|_| arbiters(input))
+        .collect::<Result<_>>()?;
     Ok(Announcement {
         number: input.arbitrary::<u8>()?.into(),
         nodes: [NodeId(1), NodeId(2)].into(),

@@ -258,8 +258,11 @@ impl Session {
             match action {
                 Action::Send { peer, message } => {
                     assert!(message.encode(1 << 20).is_ok(), "{message:?}");
-                    let client = self.peers.iter_mut().find(|client| client.id == peer);
-                    let client = client.expect("the recipient is connected");
+                    let client = self
+                        .peers
+                        .iter_mut()
+                        .find(|client| client.id == peer)
+                        .expect("the recipient is connected");
                     if let Message::VoteInfo(info) = message {
                         client.pushed = info.seq;
                     }

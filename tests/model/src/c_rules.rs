@@ -146,6 +146,11 @@ pub fn c_lms_tie_breaker(nodes: u32, named: u32) -> Option<Vec<(u32, bool)>> {
             .collect();
         let votes: Vec<(u32, bool)> = half.iter().map(|&id| (id, id == named)).collect();
         let differs = votes.iter().any(|&(_, ack)| ack) && votes.iter().any(|&(_, ack)| !ack);
-        (half.len() * 2 == nodes as usize && differs).then_some(votes)
+        let is_half = half.len() * 2 == nodes as usize;
+        if is_half && differs {
+            Some(votes)
+        } else {
+            None
+        }
     })
 }

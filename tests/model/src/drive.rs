@@ -14,8 +14,9 @@ impl State {
     /// Creates a state in which the servers run and every node has entered the first membership.
     pub(crate) fn initial(size: &Size) -> Self {
         let file = size.plan().file();
-        let ids = file.nodes.keys();
-        let mut votequorums: Vec<Votequorum> = ids
+        let mut votequorums: Vec<Votequorum> = file
+            .nodes
+            .keys()
             .map(|&id| started(id, &file, RingId::new(id, 1)))
             .collect();
         for node in 0..size.count() {
@@ -91,19 +92,21 @@ impl State {
             has_several_servers: size.servers > 1,
             ..client_config(&size.plan(), node)
         };
-        let registered = self.nodes[node].votequorum.register();
-        registered.expect("no old message cancels a registration");
+        self.nodes[node]
+            .votequorum
+            .register()
+            .expect("no old message cancels a registration");
         self.pass_token(node)?;
         let node_state = &mut self.nodes[node];
         let (start, stored) = (
             driver::start_facts(&node_state.votequorum),
             &node_state.stored,
         );
-        let client = client::Node::new(config, start, |host| stored.id(host), 7);
-        let client = client.map_err(|_| Violation {
-            rule: sim::invariants::Rule::NoPanic,
-            how: "the client does not start".into(),
-        })?;
+        let client =
+            client::Node::new(config, start, |host| stored.id(host), 7).map_err(|_| Violation {
+                rule: sim::invariants::Rule::NoPanic,
+                how: "the client does not start".into(),
+            })?;
         let agreement = node_state.stored.agreement.clone().unwrap_or_default();
         node_state.client = Some(client.agreeing(agreement, self.now));
         for path in &mut node_state.paths {
@@ -130,8 +133,12 @@ impl State {
     fn pass_token(&mut self, node: usize) -> Checked {
         let own = &self.nodes[node].votequorum;
         let (id, size, is_syncing) = (own.ring(), own.members().len(), own.is_syncing());
-        let all = self.nodes.iter_mut().map(|one| &mut one.votequorum);
-        let mut present: Vec<&mut Votequorum> = all.filter(|one| one.ring() == id).collect();
+        let mut present: Vec<&mut Votequorum> = self
+            .nodes
+            .iter_mut()
+            .map(|one| &mut one.votequorum)
+            .filter(|one| one.ring() == id)
+            .collect();
         if is_syncing && present.len() < size {
             return Ok(());
         }
@@ -281,11 +288,7 @@ impl State {
         }
         for node in 0..self.nodes.len() {
             let node_state = &mut self.nodes[node];
-            if let Some(client) = node_state
-                .client
-                .as_mut()
-                .filter(|_| !node_state.is_stopped)
-            {
+            if let (Some(client), false) = (&mut node_state.client, node_state.is_stopped) {
                 let mut out = Vec::new();
                 client.handle_timeout(now, &mut out);
                 no_deadline_expired(now, client.next_deadline())?;

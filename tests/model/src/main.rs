@@ -19,8 +19,11 @@ fn main() -> ExitCode {
         }
     };
     let part = std::env::args().nth(2).unwrap_or_default();
-    let all = Algorithm::ALL.into_iter().flat_map(worlds);
-    let names: BTreeSet<&str> = all.map(|small| small.name).collect();
+    let names: BTreeSet<&str> = Algorithm::ALL
+        .into_iter()
+        .flat_map(worlds)
+        .map(|small| small.name)
+        .collect();
     if !names.iter().any(|name| name.contains(&part)) {
         eprintln!("No cluster has '{part}' in its name. Fix: use a part of one of these names:");
         for name in names {

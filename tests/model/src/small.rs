@@ -25,22 +25,26 @@ impl System for Size {
     }
 
     fn steps(&self, state: &State) -> Vec<Step> {
-        let deliveries = self.deliveries().filter(|step| is_pending(state, *step));
-        let mut steps: Vec<Step> = deliveries.collect();
+        let mut steps: Vec<Step> = self
+            .deliveries()
+            .filter(|step| is_pending(state, *step))
+            .collect();
         let pending = !steps.is_empty();
         let together = state
             .nodes
             .iter()
             .all(|node_state| node_state.at == state.nodes[0].at);
         let open = !together || state.now <= START + self.window;
-        for (node, node_state) in state.nodes.iter().enumerate().filter(|_| open) {
-            if node_state.at + 1 < self.rings.len() {
-                steps.push(Step::Enter(node));
+        if open {
+            for (node, node_state) in state.nodes.iter().enumerate() {
+                if node_state.at + 1 < self.rings.len() {
+                    steps.push(Step::Enter(node));
+                }
+                fault_steps(state, node, &mut steps);
             }
-            fault_steps(state, node, &mut steps);
-        }
-        if open && state.remaining_faults.restarts > 0 {
-            steps.extend((0..self.servers).map(Step::Restart));
+            if state.remaining_faults.restarts > 0 {
+                steps.extend((0..self.servers).map(Step::Restart));
+            }
         }
         // Deadlines are long compared with message delivery, so time passes only when nothing is in transit.
         let due = state.next_deadline();
@@ -116,8 +120,10 @@ impl Size {
             };
             kind == Some(NodeListKind::Quorum)
         };
-        let same = Some(step).filter(|step| is_pending(state, *step));
-        same.or_else(|| self.deliveries().find(is_about_quorum))
+        if is_pending(state, step) {
+            return Some(step);
+        }
+        self.deliveries().find(is_about_quorum)
     }
 
     /// Returns the steps that deliver a message, for all connections.
@@ -198,13 +204,15 @@ fn next_item(state: &State, step: Step) -> Option<&Item> {
         orphans,
         ..
     } = &node_state.paths[server];
-    let item = if matches!(step, Step::Up(..)) {
+    if *is_cut {
+        None
+    } else if matches!(step, Step::Up(..)) {
         orphans.front().or(link.as_ref())?.up.front()
+    } else if node_state.is_stopped {
+        None
     } else {
-        let link = link.as_ref().filter(|_| !node_state.is_stopped);
-        link?.down.front()
-    };
-    item.filter(|_| !is_cut)
+        link.as_ref()?.down.front()
+    }
 }
 
 /// Delivers all messages in a fixed order.

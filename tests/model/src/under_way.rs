@@ -40,8 +40,10 @@ impl State {
         for message in expected.all_messages() {
             server_isolates(&self.servers[server].server, now, peer, &message)?;
             // As in C, these two may end the daemon while it has no vote.
-            let is_reply = matches!(message, Message::PreInitReply(_) | Message::ServerError(_));
-            if let Some(client) = node.client.as_ref().filter(|_| !is_reply) {
+            if matches!(message, Message::PreInitReply(_) | Message::ServerError(_)) {
+                continue;
+            }
+            if let Some(client) = &node.client {
                 node_rejects(client, now, server, &message)?;
             }
         }
@@ -165,8 +167,10 @@ impl State {
     }
 
     pub(crate) fn link_of(&mut self, peer: PeerId) -> Option<&mut Link> {
-        let paths = self.nodes.iter_mut().flat_map(|node| &mut node.paths);
-        let mut links = paths.filter_map(|path| path.link.as_mut());
-        links.find(|link| link.peer == peer)
+        self.nodes
+            .iter_mut()
+            .flat_map(|node| &mut node.paths)
+            .filter_map(|path| path.link.as_mut())
+            .find(|link| link.peer == peer)
     }
 }

@@ -156,8 +156,11 @@ impl Size {
     /// Returns the ring of a node in membership number `at`, and the ids of its members.
     pub(crate) fn ring(&self, at: usize, node: usize) -> (RingId, Vec<u32>) {
         let parts = self.rings[at];
-        let members = (1..).zip(parts).filter(|(_, part)| **part == parts[node]);
-        let members: Vec<u32> = members.map(|(id, _)| id).collect();
+        let members: Vec<u32> = (1..)
+            .zip(parts)
+            .filter(|(_, part)| **part == parts[node])
+            .map(|(id, _)| id)
+            .collect();
         (RingId::new(members[0], (at as u64 + 2) * 4), members)
     }
 

@@ -118,8 +118,9 @@ impl Cluster {
 
     fn observe(&mut self, refusal: Option<(u32, Refusal)>) -> Observation {
         let show = |(&id, node): (&u32, &mut Votequorum)| {
-            let members = node.members().iter();
-            let mut peers: BTreeMap<_, _> = members
+            let mut peers: BTreeMap<_, _> = node
+                .members()
+                .iter()
                 .filter_map(|&member| Some((member, node.info(member)?)))
                 .collect();
             let own_refusal = refusal.filter(|(caller, _)| *caller == id);
@@ -137,24 +138,33 @@ impl Cluster {
 
     /// Returns the members of each ring.
     pub(crate) fn partitions(&self) -> Vec<Vec<u32>> {
-        let nodes = self.nodes.values();
-        let leaders = nodes.filter(|node| node.members()[0] == node.id());
+        let leaders = self
+            .nodes
+            .values()
+            .filter(|node| node.members()[0] == node.id());
         leaders.map(|node| node.members().to_vec()).collect()
     }
 
     /// Returns the other members of the ring that these nodes are in.
     fn others(&self, nodes: &[u32]) -> Vec<u32> {
-        let members = self.nodes[&nodes[0]].members().iter().copied();
-        members.filter(|id| !nodes.contains(id)).collect()
+        self.nodes[&nodes[0]]
+            .members()
+            .iter()
+            .copied()
+            .filter(|id| !nodes.contains(id))
+            .collect()
     }
 
     fn ring(&mut self, members: &[u32]) -> Vec<&mut Votequorum> {
-        let nodes = self.nodes.values_mut();
-        nodes.filter(|node| members.contains(&node.id())).collect()
+        self.nodes
+            .values_mut()
+            .filter(|node| members.contains(&node.id()))
+            .collect()
     }
 
     fn node(&mut self, id: u32) -> &mut Votequorum {
-        let node = self.nodes.get_mut(&id);
-        node.expect("a step names only running nodes")
+        self.nodes
+            .get_mut(&id)
+            .expect("a step names only running nodes")
     }
 }

@@ -40,8 +40,12 @@ impl Comparison {
     /// Returns the observations that the model allows after a step.
     #[must_use]
     pub fn allowed(&self, step: &Step) -> Vec<Observation> {
-        let outcomes = self.states.iter().flat_map(|state| state.outcomes(step, 0));
-        let mut allowed: Vec<Observation> = outcomes.map(|(_, shown)| shown).collect();
+        let mut allowed: Vec<Observation> = self
+            .states
+            .iter()
+            .flat_map(|state| state.outcomes(step, 0))
+            .map(|(_, shown)| shown)
+            .collect();
         allowed.sort();
         allowed.dedup();
         allowed
@@ -87,8 +91,11 @@ impl Comparison {
     /// Returns the time at which the next device times out, in milliseconds.
     #[must_use]
     pub fn next_timeout(&self) -> Option<u64> {
-        let nodes = self.state().nodes.values();
-        let alive = nodes.filter(|node| node.flags().alive);
+        let alive = self
+            .state()
+            .nodes
+            .values()
+            .filter(|node| node.flags().alive);
         alive.filter_map(crate::Votequorum::timer).min()
     }
 
@@ -134,8 +141,9 @@ impl Comparison {
 pub fn replay(trace: &str) -> Result<Comparison, String> {
     let mut comparison = Comparison::default();
     for (at, step, shown) in parse_trace(trace)? {
-        let added = comparison.add(at, &step, &shown);
-        added.map_err(|why| format!("after {at} {step:?}\n{why}"))?;
+        comparison
+            .add(at, &step, &shown)
+            .map_err(|why| format!("after {at} {step:?}\n{why}"))?;
     }
     Ok(comparison)
 }
@@ -165,7 +173,9 @@ pub fn parse_trace(trace: &str) -> Result<Vec<(u64, Step, Observation)>, String>
 
 /// Splits a line into its leading number and the rest.
 fn numbered<N: std::str::FromStr>(line: &str) -> Result<(N, &str), String> {
-    let parts = line.trim_start().split_once(' ');
-    let parsed = parts.and_then(|(number, rest)| Some((number.parse().ok()?, rest)));
+    let parsed = line
+        .trim_start()
+        .split_once(' ')
+        .and_then(|(number, rest)| Some((number.parse().ok()?, rest)));
     parsed.ok_or_else(|| format!("the line does not begin with a number: {line}"))
 }

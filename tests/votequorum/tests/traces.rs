@@ -14,8 +14,8 @@ fn model_agrees_with_every_trace() {
     for entry in fs::read_dir(folder()).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|it| it == "txt") {
-            let replayed = replay(&fs::read_to_string(&path).unwrap());
-            let comparison = replayed.unwrap_or_else(|why| panic!("{}: {why}", path.display()));
+            let comparison = replay(&fs::read_to_string(&path).unwrap())
+                .unwrap_or_else(|why| panic!("{}: {why}", path.display()));
             steps += comparison.steps;
         }
     }

@@ -156,11 +156,11 @@ impl AcceptedState {
     /// Returns the clusters with connected nodes.
     #[must_use]
     pub fn clusters(&self) -> BTreeSet<Vec<u8>> {
-        let members = self
-            .connections
+        self.connections
             .values()
-            .filter_map(|connection| connection.member.as_ref());
-        members.map(|member| member.cluster.clone()).collect()
+            .filter_map(|connection| connection.member.as_ref())
+            .map(|member| member.cluster.clone())
+            .collect()
     }
 
     /// Records the ring id that a client is about to send in an INIT or a membership list.

@@ -72,9 +72,10 @@ impl ExpectedVotes {
     /// Returns the known differences that may explain the current votes of a cluster.
     #[must_use]
     pub fn differences(&self, cluster: &[u8]) -> BTreeSet<&'static str> {
-        let case = self.cases.get(cluster);
-        case.map(|case| &case.active_differences | &case.differences)
-            .unwrap_or_default()
+        match self.cases.get(cluster) {
+            Some(case) => &case.active_differences | &case.differences,
+            None => BTreeSet::new(),
+        }
     }
 
     /// Returns the nodes that won the last decision.
@@ -120,12 +121,14 @@ impl ExpectedVotes {
             | Trigger::Quorum
             | Trigger::Question => return,
         };
+        let reporter = match leaving {
+            Some(_) => None,
+            None => Some((event.node, event.before.heuristics)),
+        };
         case.decide(
             ClusterState {
                 members,
-                reporter: leaving
-                    .is_none()
-                    .then_some((event.node, event.before.heuristics)),
+                reporter,
                 leaving,
                 active: case.active.clone(),
             },
@@ -162,7 +165,7 @@ impl ExpectedVotes {
             // A node ignores votes for its old ring after the server rejected the report of a new one.
             .filter(|(slot, member)| state.is_up_to_date(slot, member))
             .filter(|(slot, member)| {
-                let holds = votes.get(slot).copied().unwrap_or_default();
+                let holds = votes.get(slot).copied().unwrap_or(Vote::Nothing);
                 match (winners.contains(&member.node), holds) {
                     (true, Vote::Ack) | (false, Vote::Nack) => false,
                     // A node that has sent only one of its lists gets "ask later".

@@ -77,12 +77,13 @@ impl ClusterState {
     /// Decides by the correct rules, but imitates the errors of the C server in `quirks`.
     pub(super) fn decide(&self, quirks: &[Quirk]) -> Outcome {
         if !self.is_configured_alike() {
-            let newest = self.with_newest_list();
-            let newest = newest.filter(|_| !quirks.contains(&Quirk::DifferentLists));
-            let outcome = newest.map(|newest| newest.decide(quirks));
-            return outcome
-                .filter(|outcome| *outcome != Outcome::Winners(BTreeSet::new()))
-                .unwrap_or(Outcome::Unsettled);
+            if quirks.contains(&Quirk::DifferentLists) {
+                return Outcome::Unsettled;
+            }
+            return match self.with_newest_list().map(|newest| newest.decide(quirks)) {
+                Some(Outcome::Winners(winners)) if !winners.is_empty() => Outcome::Winners(winners),
+                Some(_) | None => Outcome::Unsettled,
+            };
         }
         if !self.is_settled() {
             return Outcome::Unsettled;
@@ -98,8 +99,9 @@ impl ClusterState {
     }
 
     fn is_configured_alike(&self) -> bool {
-        let mut pairs = self.members.windows(2);
-        pairs.all(|pair| set(&pair[0].config) == set(&pair[1].config))
+        self.members
+            .windows(2)
+            .all(|pair| set(&pair[0].config) == set(&pair[1].config))
     }
 
     /// Returns the state in which all nodes have the list with the newest `config_version`.
@@ -125,13 +127,12 @@ impl ClusterState {
     /// Whether the nodes of each ring agree on their membership.
     fn is_settled(&self) -> bool {
         self.members.iter().all(|one| {
-            let ring_members = self
-                .members
+            self.members
                 .iter()
-                .filter(|other| one.membership.contains(&other.node));
-            ring_members.into_iter().all(|other| {
-                one.ring == other.ring && set(&one.membership) == set(&other.membership)
-            })
+                .filter(|other| one.membership.contains(&other.node))
+                .all(|other| {
+                    one.ring == other.ring && set(&one.membership) == set(&other.membership)
+                })
         })
     }
 
@@ -140,7 +141,7 @@ impl ClusterState {
         if (one.config.is_empty() || one.membership.is_empty()) && !on(Quirk::Unconfigured) {
             return false;
         }
-        let share = |member| share(member, on(Quirk::RawSizes));
+        let share = |member| share(member, quirks);
         match (share(one), best.map(share)) {
             (Ordering::Less, _) => return false,
             (Ordering::Greater, Some(Ordering::Greater)) if !on(Quirk::LastMajority) => {
@@ -159,7 +160,7 @@ impl ClusterState {
         }
         let was_active = |member: &Member| self.active.contains(&member.node);
         match best.map(was_active) {
-            Some(old) if old != was_active(one) && self.keeps_active(on(Quirk::LeaverCounts)) => {
+            Some(old) if old != was_active(one) && self.keeps_active(quirks) => {
                 return was_active(one);
             }
             _ => {}
@@ -175,8 +176,7 @@ impl ClusterState {
             if one.membership[..at].contains(id) && !on(Quirk::RawSizes) {
                 continue;
             }
-            let leaving = self.leaving.as_ref().filter(|_| on(Quirk::LeaverCounts));
-            let Some(mate) = self.members.iter().chain(leaving).find(|m| m.node == *id) else {
+            let Some(mate) = self.connected(quirks).find(|m| m.node == *id) else {
                 continue;
             };
             let heuristics = match self.reporter {
@@ -193,9 +193,18 @@ impl ClusterState {
         (score, connected)
     }
 
-    fn keeps_active(&self, leaver_counts: bool) -> bool {
-        let leaving = self.leaving.as_ref().filter(|_| leaver_counts);
-        self.members.iter().chain(leaving).all(|member| member.kap)
+    /// Returns the nodes that count as connected.
+    fn connected(&self, quirks: &[Quirk]) -> impl Iterator<Item = &Member> {
+        let leaving = if quirks.contains(&Quirk::LeaverCounts) {
+            self.leaving.as_ref()
+        } else {
+            None
+        };
+        self.members.iter().chain(leaving)
+    }
+
+    fn keeps_active(&self, quirks: &[Quirk]) -> bool {
+        self.connected(quirks).all(|member| member.kap)
     }
 }
 
@@ -205,11 +214,11 @@ fn set(list: &[u32]) -> BTreeSet<u32> {
 
 /// Compares the size of a node's ring with half the number of configured nodes.
 ///
-/// If `raw` is false, duplicate and unconfigured nodes do not count.
-fn share(member: &Member, raw: bool) -> Ordering {
+/// Duplicate and unconfigured nodes count only with [`Quirk::RawSizes`].
+fn share(member: &Member, quirks: &[Quirk]) -> Ordering {
     let config: BTreeSet<u32> = member.config.iter().copied().collect();
     let membership: BTreeSet<u32> = member.membership.iter().copied().collect();
-    let (present, configured) = if raw {
+    let (present, configured) = if quirks.contains(&Quirk::RawSizes) {
         (member.membership.len(), member.config.len())
     } else {
         (membership.intersection(&config).count(), config.len())

@@ -37,8 +37,8 @@ pub fn leads_to_q1(state: &AcceptedState, slot: &Slot) -> bool {
     let Some(leaving) = state.member(slot) else {
         return false;
     };
-    let members = state.members(&leaving.cluster);
-    let others: Vec<&Member> = members
+    let others: Vec<&Member> = state
+        .members(&leaving.cluster)
         .into_iter()
         .filter(|(other, _)| *other != slot)
         .map(|(_, member)| member)

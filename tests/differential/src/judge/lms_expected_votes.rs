@@ -35,8 +35,11 @@ impl LmsExpectedVotes {
     /// Updates the decisions after an event. `state` already includes the event.
     pub fn handle_event(&mut self, state: &AcceptedState, event: &ClusterEvent) {
         let cluster = &event.cluster;
-        let members = state.members(cluster).into_iter();
-        let after: Vec<Member> = members.map(|(_, member)| member.clone()).collect();
+        let after: Vec<Member> = state
+            .members(cluster)
+            .into_iter()
+            .map(|(_, member)| member.clone())
+            .collect();
         let Some(algorithm) = after.first().map(|member| member.algorithm) else {
             self.cases.remove(cluster);
             return;
@@ -73,7 +76,7 @@ impl LmsExpectedVotes {
             return Vec::new();
         };
         let wrong = |slot: &Slot, member: &Member| {
-            let holds = votes.get(slot).copied().unwrap_or_default();
+            let holds = votes.get(slot).copied().unwrap_or(Vote::Nothing);
             let right = if winners.contains(&member.node) {
                 Vote::Ack
             } else {
@@ -98,7 +101,7 @@ impl LmsExpectedVotes {
             return Vec::new();
         };
         nodes_that(state, cluster, |slot, member| {
-            votes.get(slot).copied().unwrap_or_default() != model.vote(member.node)
+            votes.get(slot).copied().unwrap_or(Vote::Nothing) != model.vote(member.node)
         })
     }
 
@@ -124,13 +127,17 @@ impl LmsExpectedVotes {
                 (holds == Vote::Ack) == winners.contains(&node)
             })
         };
-        let mut corrected = case.models.iter().skip(1);
-        let corrected = corrected.find(right).and_then(LmsModel::corrected);
+        let corrected = case
+            .models
+            .iter()
+            .skip(1)
+            .find(right)
+            .and_then(LmsModel::corrected)
+            .unwrap_or(CorrectedRule::Everybody);
         let nobody = case
             .notified
             .iter()
             .all(|&node| case.models[0].vote(node) != Vote::Ack);
-        let corrected = corrected.unwrap_or(CorrectedRule::Everybody);
         if corrected == CorrectedRule::Everybody && case.two_nodes && nobody {
             return "Q32";
         }
@@ -200,8 +207,9 @@ fn nodes_that(
     cluster: &[u8],
     wrong: impl Fn(&Slot, &Member) -> bool,
 ) -> Vec<u32> {
-    let members = state.members(cluster).into_iter();
-    members
+    state
+        .members(cluster)
+        .into_iter()
         .filter(|(slot, member)| state.is_up_to_date(slot, member) && wrong(slot, member))
         .map(|(_, member)| member.node)
         .collect()

@@ -49,8 +49,8 @@ pub fn split_brain(
     votes: &BTreeMap<Slot, Vote>,
     cluster: &[u8],
 ) -> Option<(u32, u32)> {
-    let members = state.members(cluster);
-    let casting: Vec<_> = members
+    let casting: Vec<_> = state
+        .members(cluster)
         .into_iter()
         .filter(|(slot, member)| {
             votes.get(slot) == Some(&Vote::Ack) && !member.membership.is_empty()

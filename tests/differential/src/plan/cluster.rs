@@ -82,11 +82,7 @@ impl Cluster {
             .collect();
         Self {
             name: letter.to_string(),
-            algorithm: Algorithm::ALL
-                .iter()
-                .zip(0..)
-                .find(|(one, _)| **one == algorithm)
-                .map_or(0, |(_, n)| n),
+            algorithm: libqdevice::wire::algorithm_number(algorithm),
             tie,
             kap: random.below(3),
             heuristics: *random.pick(&[0, 40, 70]),

@@ -18,7 +18,7 @@ impl ScenarioGenerator {
         let mut room = 10;
         let mut clusters = Vec::new();
         for index in 0..count {
-            let size = match random.below(10) {
+            let drawn = match random.below(10) {
                 0 => 1,
                 1..=3 => 2,
                 4 => 3,
@@ -26,7 +26,7 @@ impl ScenarioGenerator {
                 8 => 5,
                 _ => 5 + random.below(4),
             };
-            let size = size.min(room);
+            let size = drawn.min(room);
             if size == 0 {
                 break;
             }
@@ -248,8 +248,10 @@ impl ScenarioGenerator {
     fn all_reports(&mut self, random: &mut Random, at: usize) -> Vec<Step> {
         let mut steps = Vec::new();
         let connected = |cluster: &Cluster| -> Vec<usize> {
-            let nodes = cluster.nodes.iter().enumerate();
-            nodes
+            cluster
+                .nodes
+                .iter()
+                .enumerate()
                 .filter(|(_, node)| node.connected && !node.pending_reports.is_empty())
                 .map(|(at, _)| at)
                 .collect()

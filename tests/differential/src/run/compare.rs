@@ -56,8 +56,9 @@ impl ScenarioRun<'_> {
                 self.statistics.count(name);
             }
             if without_vote_seqs(&converted) != without_vote_seqs(ours) {
-                let cluster = before.member(connection).map(|m| m.cluster.clone());
-                let cluster = cluster
+                let cluster = before
+                    .member(connection)
+                    .map(|m| m.cluster.clone())
                     .or_else(|| self.cluster_of(connection))
                     .unwrap_or_default();
                 if self.compares_only_final_votes(&cluster) {

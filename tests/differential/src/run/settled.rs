@@ -2,7 +2,7 @@
 
 use super::failure::Fault;
 use super::scenario_run::ScenarioRun;
-use crate::judge::{ExpectedVotes, Member, Rules, Vote, leads_to_q1, split_brain};
+use crate::judge::{Member, Rules, Vote, leads_to_q1, split_brain};
 use crate::servers::TestServer;
 use crate::trace::{Frame, Slot, Which};
 use std::collections::BTreeSet;
@@ -46,7 +46,7 @@ impl ScenarioRun<'_> {
     /// vote changed.
     fn request_votes(&mut self) -> Result<bool, Fault> {
         let waits = |slot: &Slot, member: &Member| {
-            let vote = self.votes[0].get(slot).copied().unwrap_or_default();
+            let vote = self.votes[0].get(slot).copied().unwrap_or(Vote::Nothing);
             member.algorithm == 3 && !member.membership.is_empty() && vote == Vote::Nothing
         };
         let mut waiting = Vec::new();
@@ -78,9 +78,9 @@ impl ScenarioRun<'_> {
         }
         self.votes_differed |= !self.differing_votes.is_empty();
         self.differing_votes.clear();
-        self.expected_votes
-            .iter_mut()
-            .for_each(ExpectedVotes::checked);
+        for expected in &mut self.expected_votes {
+            expected.checked();
+        }
         Ok(())
     }
 
@@ -149,7 +149,12 @@ impl ScenarioRun<'_> {
 
     fn holds_the_same(&self, cluster: &[u8]) -> bool {
         self.state.members(cluster).iter().all(|(slot, member)| {
-            let votes = [0, 1].map(|side| self.votes[side].get(*slot).copied().unwrap_or_default());
+            let votes = [0, 1].map(|side| {
+                self.votes[side]
+                    .get(*slot)
+                    .copied()
+                    .unwrap_or(Vote::Nothing)
+            });
             // A node ignores votes for its old ring after the servers rejected the report of a new one.
             votes[0] == votes[1] || !self.state.is_up_to_date(slot, member)
         })
@@ -271,7 +276,8 @@ impl ScenarioRun<'_> {
     fn show(&self, cluster: &[u8]) -> String {
         let mut text = String::new();
         for (slot, member) in self.state.members(cluster) {
-            let votes = [0, 1].map(|side| self.votes[side].get(slot).copied().unwrap_or_default());
+            let votes =
+                [0, 1].map(|side| self.votes[side].get(slot).copied().unwrap_or(Vote::Nothing));
             let _ = writeln!(
                 text,
                 "  {slot}: node {} ring {} sees {:?}: theirs {}, ours {}",
@@ -300,10 +306,10 @@ fn has_unconfigured_nodes(run: &ScenarioRun<'_>, slot: &Slot) -> bool {
 }
 
 fn without_vote_lines(text: &str) -> String {
-    let kept = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with("Vote:"));
-    kept.collect::<Vec<_>>().join("\n")
+    text.lines()
+        .filter(|line| !line.trim_start().starts_with("Vote:"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 const fn word(vote: Vote) -> &'static str {

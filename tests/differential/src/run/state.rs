@@ -45,7 +45,7 @@ impl ScenarioRun<'_> {
                 .filter_map(Event::frame)
                 .filter(|f| f.kind == 14)
             {
-                let seq = frame.number(0).unwrap_or_default();
+                let seq = frame.number(0).unwrap_or(0);
                 self.decision_of_vote
                     .insert((connection.clone(), seq), decision);
             }

@@ -161,11 +161,11 @@ impl FromStr for Frame {
         let mut words = text.split_whitespace();
         let word = words.next().ok_or("the message type is missing")?;
         let known = MESSAGES.iter().position(|&known| known == word);
-        let kind = match known {
+        let number = match known {
             Some(index) => u16::try_from(index).ok(),
             None => word.strip_prefix("type").and_then(|n| n.parse().ok()),
         };
-        let kind = kind.ok_or_else(|| format!("unknown message '{word}'"))?;
+        let kind = number.ok_or_else(|| format!("unknown message '{word}'"))?;
         let body = words.map(Piece::from_str).collect::<Result<_, _>>()?;
         Ok(Self { kind, body })
     }

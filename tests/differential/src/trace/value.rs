@@ -60,8 +60,9 @@ impl Shape {
             Self::U64 => Some(text.parse::<u64>().ok()?.to_be_bytes().into()),
             Self::Named(first, names) => Some(vec![first + position(names, text)?]),
             Self::Named16(names) => {
-                let number = position(names, text).map(u16::from);
-                let number = number.or_else(|| text.parse().ok())?;
+                let number = position(names, text)
+                    .map(u16::from)
+                    .or_else(|| text.parse().ok())?;
                 Some(number.to_be_bytes().into())
             }
             Self::Text => Some(text.into()),

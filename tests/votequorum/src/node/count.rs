@@ -76,8 +76,10 @@ impl Votequorum {
 
     /// Returns the members that have reported.
     pub(super) fn present(&self) -> impl Iterator<Item = (u32, Report)> {
-        let members = self.nodes.iter().filter(|(_, peer)| peer.is_member);
-        members.map(|(id, peer)| (*id, peer.report))
+        self.nodes
+            .iter()
+            .filter(|(_, peer)| peer.is_member)
+            .map(|(id, peer)| (*id, peer.report))
     }
 
     fn member_votes(&self) -> u32 {
@@ -89,8 +91,10 @@ impl Votequorum {
     }
 
     pub(super) fn highest_expected(&self) -> u32 {
-        let expected = self.present().map(|(_, node)| node.expected_votes);
-        expected.max().unwrap_or_default()
+        self.present()
+            .map(|(_, node)| node.expected_votes)
+            .max()
+            .unwrap_or(0)
     }
 
     pub(super) fn own(&self) -> Report {

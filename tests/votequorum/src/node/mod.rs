@@ -406,11 +406,17 @@ impl Votequorum {
     }
 
     fn quorum_state(&self) -> Notification {
-        let nodes = self.nodes.iter().map(|(id, peer)| (*id, peer.is_member));
-        let device = self.flags().registered.then_some((0, false));
+        let mut nodes: BTreeMap<u32, bool> = self
+            .nodes
+            .iter()
+            .map(|(id, peer)| (*id, peer.is_member))
+            .collect();
+        if self.flags().registered {
+            nodes.insert(0, false);
+        }
         Notification::Quorum {
             quorate: self.quorate,
-            nodes: nodes.chain(device).collect(),
+            nodes,
         }
     }
 }

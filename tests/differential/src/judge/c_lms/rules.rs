@@ -92,7 +92,8 @@ impl LmsModel {
                 stored.iter().find(|member| member.node == id)
             }
             // The C server uses the last node it visited, and only for the tie-breaker node itself.
-            Tie::Node(id) => stored.last().filter(|_| id == node.node),
+            Tie::Node(id) if id == node.node => stored.last(),
+            Tie::Node(_) => None,
         };
         let id = match (node.tie, named) {
             (Tie::Node(id), _) => id,
