@@ -212,17 +212,20 @@ impl Judge {
     pub fn grants(&self) -> Vec<(NodeId, Grant)> {
         let round = &self.votes.round;
         let connected = round.grants().map(|(id, grant)| (id, grant.clone()));
-        let outstanding_grants = round
+        let disconnected = round
             .outstanding_grants()
             .iter()
             .map(|(&id, outstanding)| (id, outstanding.grant.clone()));
-        connected.chain(outstanding_grants).collect()
+        connected.chain(disconnected).collect()
     }
 
     /// Returns when the vote expires that this node got over an earlier connection.
     pub fn grant_expiry(&self, node: NodeId) -> Option<Time> {
         let outstanding = self.votes.round.outstanding_grants().get(&node)?;
-        (!outstanding.is_unknown()).then_some(outstanding.until.apart)
+        if outstanding.is_unknown() {
+            return None;
+        }
+        Some(outstanding.until.apart)
     }
 
     /// Returns the state to keep when all nodes are disconnected.

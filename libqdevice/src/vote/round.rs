@@ -102,13 +102,12 @@ impl Round {
         self.last_server == LastServer::Other
     }
 
-    /// Whether a partition may have the vote. Checks whether all configured nodes have arrived from another server.
-    pub fn has_all_nodes(&mut self, view: View<'_>) -> bool {
+    /// Ends the wait of [`awaits_nodes`](Self::awaits_nodes) if all configured nodes have arrived from the other server.
+    pub(super) fn note_arrivals(&mut self, view: View<'_>) {
         let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
         if self.awaits_nodes() && configured.all(|&id| view.has_membership(id)) {
             self.last_server = LastServer::This;
         }
-        !self.awaits_nodes()
     }
 
     /// Accepts the vote that a reconnected node has kept. Returns false if the vote is not valid.

@@ -1,6 +1,6 @@
 //! Input and result of a decision.
 
-use super::{Announcement, Known, OutstandingGrant};
+use super::{Announcement, Known, OutstandingGrant, Partition};
 use crate::base::{NodeId, Time, Vote, VoteReason};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +36,14 @@ pub enum Finding {
 }
 
 impl Finding {
+    /// Creates the decision that `winner` gets the vote.
+    pub(super) fn won_by(winner: &Partition<'_>, reason: VoteReason) -> Self {
+        Self::Partition {
+            nodes: winner.ids.clone(),
+            reason,
+        }
+    }
+
     /// Returns the reason for the votes that follow from this decision. `None` if no vote changes.
     pub const fn vote_reason(&self) -> Option<VoteReason> {
         match self {

@@ -1,7 +1,7 @@
 use super::candidates::WinnerLists;
 use super::merge::ExpectedMerge;
-use super::{Partition, Round, View, VoteState, partitions};
-use crate::base::{NodeId, TieBreaker, Time};
+use super::{Announcement, Finding, Partition, Round, Verdict, View, VoteState, partitions};
+use crate::base::{NodeId, TieBreaker, Time, Vote};
 use std::collections::BTreeSet;
 
 /// Vote state of one cluster.
@@ -51,5 +51,30 @@ impl Votes {
             }
         }
         partitions(view)
+    }
+
+    /// Makes no decision, because the nodes disagree. Nodes that have the vote keep it.
+    pub(super) fn wait_for_nodes(&mut self) -> Verdict {
+        self.round.cancel();
+        Verdict {
+            reply: Vote::WaitForReply,
+            announce: Vec::new(),
+            finding: Finding::Unsettled,
+        }
+    }
+
+    /// Returns the verdict after a round has started with the votes `announce`.
+    pub(super) fn verdict(
+        &self,
+        now: Time,
+        view: View<'_>,
+        announce: Vec<Announcement>,
+        finding: Finding,
+    ) -> Verdict {
+        Verdict {
+            reply: self.round.reply(now, view.subject()),
+            announce,
+            finding,
+        }
     }
 }

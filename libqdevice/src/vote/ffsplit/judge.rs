@@ -1,7 +1,8 @@
 use super::claim::{Rules, choose};
-use crate::base::{KeepActivePartition, Time, Trigger, Vote};
-use crate::vote::{Finding, ReportFault, Verdict, View, Votes, configuration};
-use std::collections::BTreeSet;
+use crate::base::{KeepActivePartition, Time, Trigger, Vote, VoteReason};
+use crate::vote::{
+    Configuration, Finding, Partition, ReportFault, Verdict, View, Votes, configuration,
+};
 
 /// Server half of ffsplit: decides which partition gets the vote. [C: qnetd-algo-ffsplit.c]
 ///
@@ -46,7 +47,7 @@ impl Votes {
             Trigger::Config | Trigger::Membership | Trigger::Heuristics => {}
         }
         if reported.config.is_empty() || reported.membership.is_empty() {
-            // Needs both the configured nodes and the membership. One of them has not arrived yet.
+            // A decision needs both the configured nodes and the membership.
             return Ok(Verdict::only(Vote::AskLater));
         }
         Ok(self.decide_ffsplit(now, view))
@@ -62,48 +63,47 @@ impl Votes {
         let (Some(configuration), Some(partitions)) = (configuration(view), partitions) else {
             return self.wait_for_nodes();
         };
-        let may_choose = self.round.has_all_nodes(view);
+        match self.choose_ffsplit(&partitions, configuration, view) {
+            Some((winner, reason)) => {
+                let announce = self.round.start(now, view, Some(&winner));
+                // While the winners wait for a disconnected node, its partition stays the active one.
+                if self.round.blocking_grant(now).is_none() {
+                    self.active.clone_from(winner.ids);
+                }
+                self.verdict(now, view, announce, Finding::won_by(&winner, reason))
+            }
+            // The other nodes may still load the newest list.
+            None if !configuration.is_common => self.wait_for_nodes(),
+            None => {
+                let announce = self.round.start(now, view, None);
+                // A partition stays the active one while its disconnected nodes may cast the vote.
+                if self.round.outstanding_grants().is_empty() {
+                    self.active.clear();
+                }
+                self.verdict(now, view, announce, Finding::Nobody)
+            }
+        }
+    }
+
+    /// Returns the partition that gets the vote, and why. `None` if no partition may have it.
+    fn choose_ffsplit<'v>(
+        &mut self,
+        partitions: &[Partition<'v>],
+        configuration: Configuration<'_>,
+        view: View<'_>,
+    ) -> Option<(Partition<'v>, VoteReason)> {
+        self.round.note_arrivals(view);
+        if self.round.awaits_nodes() {
+            return None;
+        }
         let rules = Rules {
             nodes: configuration.nodes,
             tie_breaker: self.tie_breaker,
             active: keeps_active_partition(view).then_some(&self.active),
         };
-        let chosen = if may_choose {
-            let lists = &self.winner_lists;
-            lists.choose(&partitions, view, |some| choose(some, view, rules))
-        } else {
-            None
-        };
-        let choice = chosen.as_ref().map(|(winner, reason)| (winner, *reason));
-        if choice.is_none() && !configuration.is_common {
-            return self.wait_for_nodes();
-        }
-        let announce = self
-            .round
-            .start(now, view, choice.map(|(winner, _)| winner));
-        let may_last = choice.is_none() && !self.round.outstanding_grants().is_empty();
-        if !may_last && self.round.blocking_grant(now).is_none() {
-            self.active = choice.map_or_else(BTreeSet::new, |(winner, _)| winner.ids.clone());
-        }
-        let finding = choice.map_or(Finding::Nobody, |(winner, reason)| Finding::Partition {
-            nodes: winner.ids.clone(),
-            reason,
-        });
-        Verdict {
-            reply: self.round.reply(now, view.subject()),
-            announce,
-            finding,
-        }
-    }
-
-    /// Makes no decision while the nodes disagree. Nodes that have the vote keep it.
-    fn wait_for_nodes(&mut self) -> Verdict {
-        self.round.cancel();
-        Verdict {
-            reply: Vote::WaitForReply,
-            announce: Vec::new(),
-            finding: Finding::Unsettled,
-        }
+        self.winner_lists.choose(partitions, view, |candidates| {
+            choose(candidates, view, rules)
+        })
     }
 }
 

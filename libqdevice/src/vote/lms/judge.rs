@@ -1,6 +1,6 @@
 use super::rank::{History, choose};
-use crate::base::{NodeId, Time, Trigger, Vote};
-use crate::vote::{Departure, Finding, ReportFault, Verdict, View, Votes};
+use crate::base::{NodeId, Time, Trigger, Vote, VoteReason};
+use crate::vote::{Departure, Finding, Partition, ReportFault, Verdict, View, Votes};
 use std::collections::BTreeSet;
 
 /// Cluster size that the algorithm accepts.
@@ -112,22 +112,21 @@ impl LastMan {
     }
 
     fn check_config(&self, view: View<'_>) -> Result<(), ReportFault> {
-        let reported = view
+        let has_other_size = view
             .member(view.subject())
-            .map(|member| member.config.list().len());
-        match (self.scope, reported) {
-            (Scope::TwoNodes, Some(nodes)) if nodes != 2 => Err(ReportFault::NotTwoNodes),
-            (Scope::TwoNodes | Scope::AnySize, _) => Ok(()),
+            .is_some_and(|member| member.config.list().len() != 2);
+        if self.scope == Scope::TwoNodes && has_other_size {
+            return Err(ReportFault::NotTwoNodes);
         }
+        Ok(())
     }
 
     /// Returns the reply to a node that asks for its vote: the last vote pushed to it, if any.
     fn current_vote(&self, votes: &Votes, node: NodeId) -> Vote {
-        let last_vote = votes.round.last_vote(node).filter(|_| self.settled);
-        match (last_vote, self.scope) {
-            (Some(vote), _) => vote,
-            (None, Scope::AnySize) => Vote::WaitForReply,
-            (None, Scope::TwoNodes) => Vote::AskLater,
+        match (votes.round.last_vote(node), self.scope) {
+            (Some(vote), _) if self.settled => vote,
+            (_, Scope::AnySize) => Vote::WaitForReply,
+            (_, Scope::TwoNodes) => Vote::AskLater,
         }
     }
 
@@ -139,58 +138,80 @@ impl LastMan {
         view: View<'_>,
     ) -> Verdict {
         self.forget_absent(votes, now, |id| view.member(id).is_some());
-        let mut found = votes.settled_partitions(now, view);
-        if let (Some(all), Scope::AnySize) = (&mut found, self.scope) {
-            // Sequence number 0: corosync has not formed this ring yet. [C: qnetd-algo-utils.c]
-            all.retain(|partition| partition.ring.seq != 0);
+        let partitions = self.formed_partitions(votes, now, view);
+        self.settled = !partitions.is_empty();
+        if !self.settled {
+            return votes.wait_for_nodes();
         }
-        let found = found.filter(|partitions| !partitions.is_empty());
-        self.settled = found.is_some();
-        let history = History {
-            active: &votes.active,
-            established: &self.established,
+        let Some((winner, reason)) = self.choose_winner(votes, &partitions, view) else {
+            let announce = votes.round.start_among_reported(now, view, None);
+            return votes.verdict(now, view, announce, Finding::Nobody);
         };
-        let Some(found) = &found else {
-            votes.round.cancel();
-            return Verdict {
-                reply: Vote::WaitForReply,
-                announce: Vec::new(),
-                finding: Finding::Unsettled,
-            };
+        let announce = votes.round.start_among_reported(now, view, Some(&winner));
+        // While the winners wait for a disconnected node, its partition stays the active one.
+        if votes.round.blocking_grant(now).is_none() {
+            self.record_decision(votes, &partitions, &winner);
+        }
+        votes.verdict(now, view, announce, Finding::won_by(&winner, reason))
+    }
+
+    /// Returns the partitions to choose from. The list is empty while the decision has to wait.
+    fn formed_partitions<'v>(
+        &self,
+        votes: &mut Votes,
+        now: Time,
+        view: View<'v>,
+    ) -> Vec<Partition<'v>> {
+        let Some(mut partitions) = votes.settled_partitions(now, view) else {
+            return Vec::new();
         };
-        let tie_breaker = votes.tie_breaker;
-        let choice = if votes.round.has_all_nodes(view) {
-            let lists = &votes.winner_lists;
-            lists.choose(found, view, |some| choose(some, view, history, tie_breaker))
-        } else {
-            None
-        };
-        let Some((winner, reason)) = choice else {
-            return Verdict {
-                announce: votes.round.start_among_reported(now, view, None),
-                reply: votes.round.reply(now, view.subject()),
-                finding: Finding::Nobody,
-            };
-        };
-        let judged: BTreeSet<NodeId> = found
+        if self.scope == Scope::AnySize {
+            // corosync has not formed a ring with the sequence number 0 yet. [C: qnetd-algo-utils.c]
+            partitions.retain(|partition| partition.ring.seq != 0);
+        }
+        partitions
+    }
+
+    /// Returns the partition that gets the vote, and why. `None` if no partition may have it.
+    fn choose_winner<'v>(
+        &self,
+        votes: &mut Votes,
+        partitions: &[Partition<'v>],
+        view: View<'_>,
+    ) -> Option<(Partition<'v>, VoteReason)> {
+        votes.round.note_arrivals(view);
+        if votes.round.awaits_nodes() {
+            return None;
+        }
+        let (history, tie_breaker) = (self.history(votes), votes.tie_breaker);
+        votes.winner_lists.choose(partitions, view, |candidates| {
+            choose(candidates, view, history, tie_breaker)
+        })
+    }
+
+    /// Makes the winner the active partition. Its nodes, and all others that could have won, are no longer newcomers.
+    fn record_decision(
+        &mut self,
+        votes: &mut Votes,
+        partitions: &[Partition<'_>],
+        winner: &Partition<'_>,
+    ) {
+        let history = self.history(votes);
+        let eligible: Vec<NodeId> = partitions
             .iter()
-            .filter(|partition| !history.excludes(partition, found))
+            .filter(|partition| !history.excludes(partition, partitions))
             .flat_map(|partition| &partition.connected)
             .copied()
             .collect();
-        let announce = votes.round.start_among_reported(now, view, Some(&winner));
-        if votes.round.blocking_grant(now).is_none() {
-            self.established.extend(judged);
-            self.established.extend(&winner.connected);
-            votes.active = winner.connected.iter().copied().collect();
-        }
-        Verdict {
-            reply: votes.round.reply(now, view.subject()),
-            announce,
-            finding: Finding::Partition {
-                nodes: winner.ids.clone(),
-                reason,
-            },
+        self.established.extend(eligible);
+        self.established.extend(&winner.connected);
+        votes.active = winner.connected.iter().copied().collect();
+    }
+
+    const fn history<'a>(&'a self, votes: &'a Votes) -> History<'a> {
+        History {
+            active: &votes.active,
+            established: &self.established,
         }
     }
 }
