@@ -32,6 +32,10 @@ impl Plan {
             _ => Self::of(seed, algorithm),
         };
         plan.wait_for_all = rng.chance(40);
+        // Some faults show only if nothing disturbs a procedure and the split after it.
+        if rng.chance(40) {
+            plan.faults.clear();
+        }
         plan = plan.with_some_of(&[Extra::Flaps, Extra::Ragged, Extra::Rings]);
         if rng.chance(30) {
             plan = plan.with(&[Extra::Burst]);

@@ -115,6 +115,7 @@ impl World {
                 name,
                 arbiter,
                 address: Address::First,
+                prefers_address: false,
                 ..known.unwrap_or_default()
             }
         });

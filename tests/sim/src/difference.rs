@@ -2,8 +2,12 @@
 
 use crate::link::{Address, Link};
 use crate::node::Node;
+use crate::plan::Fault;
 use crate::world::World;
 use libqdevice::base::Algorithm;
+
+/// Time by which new nodes have their first vote, in milliseconds.
+const FIRST_VOTE: u64 = 6_000;
 
 /// A listed difference that can cost the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,11 +28,15 @@ pub enum Difference {
     LeaseEnded,
     /// A C node with `2nodelms` may still have the vote.
     CNodeKeepsVote,
+    /// A node withdraws its vote when the device is removed from corosync.conf.
+    RemovedDevice,
+    /// A C node wins the vote, and cannot say that it waits for all nodes.
+    CNodeWaitsForAll,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -37,6 +45,8 @@ impl Difference {
         Self::OtherList,
         Self::LeaseEnded,
         Self::CNodeKeepsVote,
+        Self::RemovedDevice,
+        Self::CNodeWaitsForAll,
     ];
 
     /// Returns the number of the row.
@@ -51,6 +61,8 @@ impl Difference {
             Self::OtherList => "V4",
             Self::LeaseEnded => "V8",
             Self::CNodeKeepsVote => "Q30",
+            Self::RemovedDevice => "D61",
+            Self::CNodeWaitsForAll => "V9",
         }
     }
 }
@@ -58,6 +70,23 @@ impl Difference {
 impl World {
     /// Returns the difference that explains why no partition serves.
     pub(crate) fn difference(&self) -> Option<Difference> {
+        if self
+            .nodes
+            .iter()
+            .any(|node| node.runs() && node.votequorum.conf().device.is_none())
+        {
+            return Some(Difference::RemovedDevice);
+        }
+        let has_useless_vote =
+            |node: &Node| node.runs() && node.casts() && node.votequorum.waits_for_all();
+        if self.nodes[..self.plan.c_nodes].iter().any(has_useless_vote) {
+            return Some(Difference::CNodeWaitsForAll);
+        }
+        // The first fault has come before the new nodes had agreed on their servers.
+        let is_early = |fault: &Fault| (1..FIRST_VOTE).contains(&fault.at);
+        if self.plan.wait_for_all && !self.has_served && self.plan.faults.iter().any(is_early) {
+            return Some(Difference::NewServer);
+        }
         let of_partition = |members: &Vec<usize>| {
             if self.could_serve(members) {
                 return members.iter().find_map(|&node| self.cause_of_loss(node));
@@ -69,8 +98,39 @@ impl World {
         self.partitions.iter().find_map(of_partition)
     }
 
+    /// Records a quorum notification, and the first difference that has kept the node from being quorate.
+    pub(crate) fn note_quorum(&mut self, node: usize, quorate: bool) {
+        let was_quorate = std::mem::replace(&mut self.nodes[node].claims_quorum, quorate);
+        if was_quorate && !quorate {
+            self.nodes[node].lost_quorum_at = self.now;
+        }
+        self.nodes[node].lost_quorum_by = match self.nodes[node].lost_quorum_by {
+            _ if quorate => None,
+            Some(first) => Some(first),
+            None if was_quorate => self.cause_of_loss(node),
+            None => self.lacks_server(node).then_some(Difference::Majority),
+        };
+    }
+
+    /// Returns whether a node has several servers, and half of them or more are unsure: each is out of reach, has just returned, or is the C program.
+    fn lacks_server(&self, node: usize) -> bool {
+        /// Time for which a restarted server may wait for unknown votes, in milliseconds.
+        const RECOVERY: u64 = 30_000;
+        let is_impaired = |&name: &usize| {
+            let server = self.nodes[node].arbiter(name);
+            let started_at = self.arbiters[server].started_at;
+            // A C server may prefer another partition for good.
+            self.plan.c_servers.contains(&server)
+                || !self.arbiters[server].runs()
+                || !self.reaches(node, server, Address::First)
+                || started_at > 0 && self.now < started_at + RECOVERY
+        };
+        let list = &self.nodes[node].list;
+        list.len() > 1 && list.iter().filter(|name| is_impaired(name)).count() * 2 >= list.len()
+    }
+
     /// Returns the difference that keeps the vote from a node at present.
-    pub(crate) fn cause_of_loss(&self, index: usize) -> Option<Difference> {
+    fn cause_of_loss(&self, index: usize) -> Option<Difference> {
         let node = &self.nodes[index];
         let algorithm = self.plan.algorithm;
         let is_apart = |other: &usize| !node.votequorum.members().contains(&self.nodes[*other].id);
@@ -84,13 +144,10 @@ impl World {
             Some(Difference::OtherList)
         } else if algorithm == Algorithm::TwoNodeLms && has_c_rival {
             Some(Difference::CNodeKeepsVote)
+        } else if self.lacks_server(index) {
+            Some(Difference::Majority)
         } else if heard * 2 > node.list.len() {
             None
-        } else if node.list.len() > 1
-            && self.reaches(index, 0, Address::First)
-            && self.arbiters[0].runs()
-        {
-            Some(Difference::Majority)
         } else if algorithm == Algorithm::TwoNodeLms {
             Some(Difference::TwoNodesWithoutServer)
         } else if node.votequorum.waits_for_all() && node.lost_quorum_at == self.now {

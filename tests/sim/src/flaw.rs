@@ -14,7 +14,7 @@ pub enum Flaw {
     LongLease,
     /// The node continues to cast a vote that was withdrawn.
     KeptVote,
-    /// An ACK is lost.
+    /// Most ACKs are lost.
     LostVote,
     /// The server disconnects nodes too early.
     EarlyTimeout,

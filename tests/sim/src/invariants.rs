@@ -183,6 +183,11 @@ impl ClientWatch {
     pub fn has_ack(&self, ring: RingId) -> bool {
         self.rulings.get(&ring) == Some(&true)
     }
+
+    /// Whether the server has refused the vote for this ring.
+    pub(crate) fn has_nack(&self, ring: RingId) -> bool {
+        self.rulings.get(&ring) == Some(&false)
+    }
 }
 
 /// Checks [`Rule::OwnRing`] when a node casts or keeps the vote for `ring`: more than half of its servers must have sent ACK.

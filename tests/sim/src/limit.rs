@@ -66,6 +66,8 @@ limits! {
     RestoredVote = "restored-vote";
     /// The vote moves to a partition that waits for all nodes, before the server has heard that.
     LateReport = "late-report";
+    /// A server with `dpd_enabled=off` waits for a node whose connection has ended unnoticed.
+    NoDeadPeerDetection = "no-dead-peer-detection";
 }
 
 impl Limit {

@@ -229,6 +229,10 @@ impl Limit {
                     (20_000 + shift, EVER, Partition(vec![0, 1])),
                 ],
             ),
+            Self::NoDeadPeerDetection => Plan {
+                server_settings: "dpd_enabled=off".into(),
+                ..two(FfSplit, [(FIRST, EVER, Crash(1))])
+            },
             Self::LateReport => Plan {
                 wait_for_all: true,
                 latency: (200, 250),

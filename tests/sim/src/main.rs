@@ -151,6 +151,9 @@ fn campaign(
             count_of(seeds)
         );
     }
+    if !findings.unlucky.is_empty() {
+        println!("Only C serves, by chance: {}", count_of(&findings.unlucky));
+    }
     let (claim, seed) = findings.longest_claim;
     println!(
         "A forming node claimed quorum beside a serving partition for up to {claim} ms (seed {seed})"

@@ -124,7 +124,9 @@ impl World {
     /// Returns the limit that covers the claim of a forming node beside one that serves.
     fn limit_of_claim(&self, index: usize, other: usize) -> Limit {
         let node = &self.nodes[index];
-        if node.has_longer_vote {
+        if node.stale_vote_ring.is_some() && self.keeps_votes(index) {
+            Limit::KeptVote
+        } else if node.has_longer_vote || node.stale_vote_ring.is_some() {
             Limit::Suspend
         } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast {
             Limit::DeadDaemon
@@ -145,7 +147,13 @@ impl World {
     /// Returns how long a limit lets a node claim quorum in one forming ring, in milliseconds.
     fn longest_claim(&self, node: usize, limit: Limit) -> u64 {
         let of_votequorum = self.plan.sync_timeout;
-        let of_lease = self.longest_lease().min(of_votequorum);
+        // A node that hears its servers waits for their decision, and they may wait for other nodes.
+        let hears_servers = self.heard_servers(&self.nodes[node]) > 0;
+        let of_lease = if hears_servers {
+            of_votequorum
+        } else {
+            self.longest_lease().min(of_votequorum)
+        };
         let longest = match limit {
             Limit::LateNotification if !self.nodes[node].votequorum.awaits_poll() => of_votequorum,
             Limit::LateNotification if self.nodes[node].casts() => 0,
@@ -164,15 +172,29 @@ impl World {
     fn longest_lease(&self) -> u64 {
         let devices = self.nodes.iter().filter_map(|node| node.device.ours());
         let heartbeats = devices.map(|device| u64::from(device.config().heartbeat.0));
-        heartbeats.fold(0, u64::max) * 3 / 2
+        // On a slow link, a lease is longer by the round trip.
+        heartbeats.fold(0, u64::max) * 3 / 2 + self.longest_round_trip()
     }
 
     /// Returns the limit that lets two nodes in different rings both claim quorum.
     fn limit_of_pair(&self, node: usize, other: usize) -> Option<Limit> {
+        let (voters, others) = (self.voters_for(node), self.voters_for(other));
+        let of_node = |&voter: &usize| self.limit_of_node(voter);
+        let of_arbiters = |&voter: &usize| {
+            others
+                .iter()
+                .find_map(|&other| self.limit_of_arbiters(voter, other))
+        };
         self.limit_of_cluster()
-            .or_else(|| self.limit_of_node(node))
-            .or_else(|| self.limit_of_node(other))
-            .or_else(|| self.limit_of_arbiters(node, other))
+            .or_else(|| voters.iter().chain(&others).find_map(of_node))
+            .or_else(|| voters.iter().find_map(of_arbiters))
+    }
+
+    /// Returns a node, and with `master_wins` the members of its ring whose votes it counts.
+    fn voters_for(&self, node: usize) -> Vec<usize> {
+        let counts =
+            |&member: &usize| member == node || self.plan.master_wins && self.nodes[member].casts();
+        self.nodes[node].members().filter(counts).collect()
     }
 
     fn limit_of_cluster(&self) -> Option<Limit> {

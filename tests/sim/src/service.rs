@@ -1,10 +1,12 @@
 //! Checks that a cluster gets the vote, and does not lose it without need.
 
+use crate::config::server_settings;
 use crate::corosync::{form_at_once, started};
 use crate::invariants::{
     Checked, Rule, StablePartition, broken, memory_is_bounded, vote_is_settled,
 };
 use crate::limit::Limit;
+use crate::link::Link;
 use crate::node::Node;
 use crate::plan::FaultKind;
 use crate::world::World;
@@ -33,7 +35,9 @@ impl World {
         };
         // Only our nodes can tell our server that they have no use for the vote.
         let can_know = self.plan.c_nodes == 0 && self.plan.c_servers.is_empty();
-        let serves = self.nodes[node].is_quorate() && self.has_token(node);
+        let members: Vec<usize> = self.nodes[node].members().collect();
+        let is_usable = own.is_quorate() && !self.must_withhold(&members);
+        let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
         if !can_know || !serves || others.is_empty() || !others.iter().all(is_useless) {
             return;
         }
@@ -51,7 +55,7 @@ impl World {
     }
 
     /// Returns the longest time for a message to a server and another one back, in milliseconds.
-    fn longest_round_trip(&self) -> u64 {
+    pub(crate) fn longest_round_trip(&self) -> u64 {
         const RETRANSMISSION: u64 = 200;
         let delays = self.nodes.iter().map(|node| node.slow + node.congestion);
         2 * (self.plan.latency.1 + RETRANSMISSION + delays.fold(0, u64::max))
@@ -79,6 +83,9 @@ impl World {
     pub(crate) fn check_stable(&mut self) -> Checked {
         let has_split_brain = self.has_split_brain();
         self.is_unserved |= !self.serves() || has_split_brain;
+        if !self.serves() && self.limit_of_service() == Some(Limit::NoDeadPeerDetection) {
+            self.limits.insert(Limit::NoDeadPeerDetection);
+        }
         let can_get_vote = |node: &Node| {
             let running = node
                 .list
@@ -90,7 +97,10 @@ impl World {
                 && running.count() * 2 > node.list.len()
         };
         // The check of overlaps has judged a split brain already.
+        let is_off = |node: &Node| node.is_installed && !node.runs();
+        let may_lack_consent = self.plan.spare_servers > 0 && self.nodes.iter().any(is_off);
         if has_split_brain
+            || may_lack_consent
             || self.plan.has_lasting_fault()
             || !self.plan.c_servers.is_empty()
             || !self
@@ -102,12 +112,33 @@ impl World {
             return Ok(());
         }
         let checked = self.check_winner();
-        if checked.is_err() && self.have_read_different_lists() {
-            // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
-            self.limits.insert(Limit::DifferentVotes);
-            return Ok(());
+        match (&checked, self.limit_of_service()) {
+            (Err(_), Some(limit)) => {
+                self.limits.insert(limit);
+                Ok(())
+            }
+            _ => checked,
         }
-        checked
+    }
+
+    /// Returns the limit that can keep the vote from the partition that deserves it.
+    fn limit_of_service(&self) -> Option<Limit> {
+        let arbiter = |node: &Node| Some(node.device.connections.first()?.arbiter);
+        let mut arbiters = self.nodes.iter().filter_map(arbiter);
+        let uses_several = arbiters
+            .next()
+            .is_some_and(|first| arbiters.any(|other| other != first));
+        let is_dead = |link: &Link| link.server_open && (link.is_silent() || !link.client_open);
+        if self.have_read_different_lists() {
+            // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
+            Some(Limit::DifferentVotes)
+        } else if self.plan.c_nodes > 0 && uses_several {
+            Some(Limit::CNodeWithOtherArbiter)
+        } else if !server_settings(&self.plan).dpd_enabled && self.links.values().any(is_dead) {
+            Some(Limit::NoDeadPeerDetection)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn have_read_different_lists(&self) -> bool {

@@ -53,3 +53,27 @@ fn detects_lost_vote_that_c_has() {
     };
     assert!((0..20).any(is_detected));
 }
+
+#[test]
+fn rebooted_c_node_takes_vote_that_it_cannot_use() {
+    let mut plan = Plan::quiet(0, Lms, 2);
+    (plan.c_nodes, plan.wait_for_all, plan.faults_end) = (1, true, 14_000);
+    let faults = [
+        (5_000, FaultKind::Crash(0)),
+        (u64::MAX, FaultKind::Partition(vec![0, 1])),
+    ];
+    plan.faults = faults
+        .map(|(duration, kind)| Fault {
+            at: 8_500,
+            duration,
+            kind,
+        })
+        .into();
+    let differences =
+        (0..20).filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference);
+    let differences: Vec<Difference> = differences.collect();
+    assert!(
+        differences.contains(&Difference::CNodeWaitsForAll),
+        "{differences:?}"
+    );
+}

@@ -1,7 +1,8 @@
 //! Checks that each injected bug breaks its rule. Otherwise the invariants would not detect real bugs.
 
+use libqdevice::base::Algorithm;
 use sim::invariants::Rule;
-use sim::{Flaw, Plan, World, simulate};
+use sim::{Fault, FaultKind, Flaw, Plan, World, simulate};
 
 /// Returns whether a flaw breaks a rule in a simulation that is correct without the flaw.
 fn breaks(flaw: Flaw, rule: Rule) -> bool {
@@ -55,11 +56,29 @@ fn detects_forgotten_grant() {
 
 #[test]
 fn detects_nodes_that_talk_only_through_servers() {
-    // Few simulations show this flaw. A search from 0 takes minutes.
-    for (first, rule) in [(81, Rule::StoredState), (516, Rule::OnePartition)] {
-        let plan = Plan::with_stored_state;
-        assert!(breaks_in(plan, first, Flaw::SilentGroup, rule));
-    }
+    let mut plan = Plan::quiet(0, Algorithm::FfSplit, 2);
+    let (node, list) = (1, vec![1]);
+    let steps = [
+        (0, FaultKind::List { node, list }),
+        (60_000, FaultKind::Partition(vec![0, 1])),
+    ];
+    let duration = u64::MAX;
+    plan.faults = steps.map(|(at, kind)| Fault { at, duration, kind }).into();
+    (plan.spare_servers, plan.faults_end) = (1, 60_001);
+    let rule = |flaw| Some(simulate(&plan, flaw).violation?.1.rule);
+    assert_eq!(rule(Flaw::None), None);
+    assert_eq!(rule(Flaw::SilentGroup), Some(Rule::OnePartition));
+}
+
+#[test]
+fn detects_stored_state_that_never_counts() {
+    // Few simulations show this flaw, so the search begins near the first one.
+    assert!(breaks_in(
+        Plan::with_stored_state,
+        81,
+        Flaw::SilentGroup,
+        Rule::StoredState
+    ));
 }
 
 #[test]
@@ -70,8 +89,7 @@ fn detects_vote_in_forming_ring() {
 #[test]
 fn detects_handover_to_waiting_partition() {
     let (plan, flaw) = (Plan::with_administration, Flaw::WaitForAllUnnoticed);
-    // Few simulations show this flaw, so the search begins near the first one.
-    assert!(breaks_in(plan, 500, flaw, Rule::UselessHandover));
+    assert!(breaks_in(plan, 0, flaw, Rule::UselessHandover));
 }
 
 #[test]

@@ -14,7 +14,6 @@ use crate::scenario::TOLERANCE;
 use anyhow::{Result, ensure};
 use libqdevice::base::TlsSupport;
 use sim::{FaultKind, Flaw, Plan, World, judge};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time that the real nodes need at least for a new ring, in milliseconds. A shorter token gets lost on a busy machine.
@@ -99,25 +98,17 @@ fn is_playable(kind: &FaultKind) -> bool {
 }
 
 /// Returns the verdicts that the simulator finds for a plan. They depend on the moments of heartbeats and polls.
-#[must_use]
-pub fn simulated(plan: &Plan) -> BTreeSet<Verdict> {
-    let verdict = |variant: u64| {
-        let seed = plan.seed.wrapping_add(variant);
-        let outcome = World::new(
-            &Plan {
-                seed,
-                ..plan.clone()
-            },
-            Flaw::None,
-        )
-        .measuring()
-        .run();
+pub fn simulated(plan: &Plan) -> impl Iterator<Item = Verdict> {
+    let verdict = move |variant: u64| {
+        let outcome = World::new(&plan.variant(variant), Flaw::None)
+            .measuring()
+            .run();
         Verdict {
             has_split_brain: outcome.times.two_serve >= millis(TOLERANCE),
             quorate: outcome.end.quorate,
         }
     };
-    (0..VARIANTS).map(verdict).collect()
+    (0..VARIANTS).map(verdict)
 }
 
 /// Plays a [`playable`] plan on a new cluster with its nodes.

@@ -7,6 +7,7 @@ use crate::program::Side;
 use crate::replay::{play, playable, simulated};
 use anyhow::{Context as _, Result, anyhow};
 use sim::{Limit, Plan};
+use std::collections::BTreeSet;
 
 /// Limits whose worlds have two partitions that serve, and need nothing that a replay lacks.
 const LIMITS: [Limit; 8] = [
@@ -20,6 +21,9 @@ const LIMITS: [Limit; 8] = [
     Limit::TestAlgorithm,
 ];
 
+/// Length of the longest random world, in milliseconds.
+const LONGEST_WORLD: u64 = 180_000;
+
 pub(super) fn scenarios() -> Vec<Scenario> {
     let of_limit = |limit: Limit| {
         let name = format!("limit-{}", limit.name());
@@ -29,7 +33,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     let random = Scenario::new(
         "replay",
         "the simulated world of --seed, reduced to its fewest steps, ends in the same way on real nodes",
-        |stage| replay(stage, &small_world(stage)?),
+        |stage| replay(stage, &chosen_world(stage)?),
     );
     let mut all = vec![
         of_limit(Limit::CNodeIgnoresVotes),
@@ -39,17 +43,19 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Returns the reduced world of the seed. Without a seed, it is a random one that can be played and still has faults.
-fn small_world(stage: &Stage<'_>) -> Result<Plan> {
-    let of_seed = |seed| Plan::with_administration(seed).shrunk();
+/// Returns the reduced world of the seed. Without a seed, it is a whole random world that can be played in a few minutes.
+fn chosen_world(stage: &Stage<'_>) -> Result<Plan> {
     if let Some(seed) = stage.random.seed {
-        return Ok(of_seed(seed));
+        return Ok(Plan::with_administration(seed).shrunk());
     }
     let first = u64::from(stage.random.numbers("replay").below(u32::MAX));
-    let has_faults = |plan: &Plan| playable(plan).is_ok_and(|real| real.faults.len() > 1);
-    let mut worlds = (first..first + 200).map(of_seed);
+    let has_programs = |plan: &Plan| plan.servers == 1 || stage.pairing.qdevice == Side::Ours;
+    let fits = |plan: &Plan| {
+        plan.settled_at() <= LONGEST_WORLD && has_programs(plan) && playable(plan).is_ok()
+    };
+    let mut worlds = (first..first + 200).map(Plan::with_administration);
     worlds
-        .find(has_faults)
+        .find(fits)
         .context("none of 200 worlds can be played")
 }
 
@@ -66,17 +72,19 @@ fn replay(stage: &Stage<'_>, world: &Plan) -> Result<Outcome> {
     if stage.pairing.qnetd == Side::C {
         plan.c_servers = of_c.c_servers;
     }
-    let expected = simulated(&plan);
     let conf = Conf::of_nodes(u32::try_from(plan.nodes)?, Device::default());
     let mut cluster = Cluster::new(stage.run, stage.programs, stage.pairing, conf)?;
     let error = match play(&mut cluster, &plan) {
-        Ok(real) if expected.contains(&real) => {
+        Ok(real) if simulated(&plan).any(|verdict| verdict == real) => {
             if stage.random.seed.is_some() {
-                println!("{plan}simulated: {expected:?}\nreal: {real:?}");
+                println!("{plan}real and simulated: {real:?}");
             }
             return Ok(Outcome::default());
         }
-        Ok(real) => anyhow!("{plan}simulated: {expected:?}\nreal: {real:?}"),
+        Ok(real) => {
+            let expected: BTreeSet<_> = simulated(&plan).collect();
+            anyhow!("{plan}simulated: {expected:?}\nreal: {real:?}")
+        }
         Err(error) => error,
     };
     if let Some(folder) = stage.keep {

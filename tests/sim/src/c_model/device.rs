@@ -188,6 +188,10 @@ impl CDevice {
             Corosync::Reloaded {
                 config: Ok(new), ..
             } => self.reload(new),
+            // ffsplit finds that the removed device has no vote.
+            Corosync::Reloaded { .. } if self.config.strategy.algorithm() == Algorithm::FfSplit => {
+                self.disconnect(Then::Fail);
+            }
             Corosync::CastFailed(CastFault::Refused(_)) => {
                 self.vote = None;
                 self.is_paused = true;
