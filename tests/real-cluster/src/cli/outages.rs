@@ -7,6 +7,7 @@ use real_cluster::interrupt;
 use real_cluster::pacemaker::campaign::{Campaign, Length};
 use real_cluster::pacemaker::{self, outage::Fault};
 use real_cluster::program::missing_system;
+use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -41,6 +42,11 @@ pub(super) fn command() -> Command {
         .value_name("FILE")
         .value_parser(value_parser!(PathBuf))
         .help("Appends the result of each run to this file, as a line of JSON");
+    let plot = Arg::new("plot")
+        .long("plot")
+        .value_name("FILE")
+        .value_parser(value_parser!(PathBuf))
+        .help("Runs nothing, but prints an SVG of failover time against survived outage from a file of --record");
     Command::new("outages")
         .about("Counts how often outages stop a service of Pacemaker or fence a node, with our programs and C's")
         .arg(list("fault", "everything,active,stall", faults).value_parser(Fault::ALL.map(Fault::name)))
@@ -54,10 +60,16 @@ pub(super) fn command() -> Command {
         .arg(millis("token", "3000", "totem.token"))
         .arg(millis("sync-timeout", "30000", "quorum.device.sync_timeout"))
         .arg(record)
+        .arg(plot)
         .arg(keep("Copies the files of runs that failed, stopped the service or fenced a node to this directory"))
 }
 
 pub(super) fn run(words: &ArgMatches) -> Result<ExitCode> {
+    if let Some(path) = words.get_one::<PathBuf>("plot") {
+        let record = fs::read_to_string(path).with_context(|| path.display().to_string())?;
+        print!("{}", pacemaker::plot::svg(&record)?);
+        return Ok(ExitCode::SUCCESS);
+    }
     let number = |name| {
         words
             .get_one::<u32>(name)

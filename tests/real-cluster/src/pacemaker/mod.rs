@@ -5,7 +5,8 @@
 
 pub mod campaign;
 pub mod outage;
-pub mod record;
+pub mod plot;
+mod record;
 pub mod service;
 pub mod systemd;
 pub mod writes;
