@@ -84,7 +84,7 @@ impl Backers<'_> {
     }
 }
 
-/// What the voter wants votequorum to count.
+/// Decision of the voter in one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Choice {
     Cast,

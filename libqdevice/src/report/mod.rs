@@ -12,6 +12,7 @@ mod forced;
 mod forecast;
 mod heading;
 mod health;
+mod heuristics;
 mod judgement;
 pub mod phrases;
 mod server;
@@ -20,15 +21,15 @@ pub use crate::base::{Protection, Trigger};
 pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
-    AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport, CommandEnd,
-    CommandResult, ConnectionState, DeviceReport, FailureCause, HeuristicsMode, HeuristicsReport,
-    HeuristicsRun, LinkFailure, LinkReport, QuorumNode, QuorumView, ServerChoice, StorageReport,
-    VoteChange, VoterReport,
+    AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport,
+    ConnectionState, DeviceReport, FailureCause, LinkFailure, LinkReport, QuorumNode, QuorumView,
+    ServerChoice, StorageReport, VoteChange, VoterReport,
 };
 pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
 pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Health, HealthState, NoTakeOver};
+pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use judgement::{
     CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
 };

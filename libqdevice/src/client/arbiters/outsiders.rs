@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Outsiders {
     nodes: BTreeSet<NodeId>,
-    /// Those whose device was alive at the last reading.
+    /// The nodes whose device was alive at the last reading.
     alive: BTreeSet<NodeId>,
     read_at: Option<Time>,
 }

@@ -136,7 +136,7 @@ impl Servers {
         if pairs.any(|(earlier, connected)| {
             *earlier < named && *connected == other && is_in_set(*earlier)
         }) {
-            // The same holds for two further names of that server.
+            // The set has two other names of that server, and only the first one counts.
             return None;
         }
         if self[named].vote() == Vote::Ack && self[other].vote() != Vote::Ack {

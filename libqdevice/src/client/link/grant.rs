@@ -80,7 +80,7 @@ enum Kept {
     Unleased,
 }
 
-/// What remains of a vote when its connection ends.
+/// Remainder of a vote when its connection ends.
 enum Remainder {
     /// The daemon was asked to exit. It always withdraws the vote.
     Nothing,

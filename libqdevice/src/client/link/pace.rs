@@ -19,7 +19,7 @@ pub(super) struct Pace {
 enum State {
     #[default]
     Fast,
-    /// One late reply may be the end of a stall, which is no reason to delay a failover.
+    /// One late reply may be the end of a stall, which must not delay a failover.
     LateOnce,
     /// The link counts as slow until a reply is in time after `until`. Every earlier slow lease has ended by then.
     Slow { until: Time },

@@ -277,7 +277,7 @@ fn complete_ring_waits_1_s_for_silent_server() {
 }
 
 #[test]
-fn partial_ring_waits_for_server_until_lease_ends() {
+fn partial_ring_waits_for_silent_server() {
     let mut bench = changed_beside_silent_server(&[1]);
     bench.wait(9_000);
     assert_eq!(bench.cast(), []);

@@ -33,7 +33,7 @@ fn serving_node_replaces_unused_agreement() {
 }
 
 #[test]
-fn node_follows_unless_it_serves_and_other_wants_its_arbiter() {
+fn other_agreements_are_followed() {
     for (quorate, wanted) in [(Quorate::No, ("new", 6)), (Quorate::Yes, ("old", 5))] {
         let mut node = set_up_again(quorate);
         node.hear_agreement(0, &[wanted], agreed_on(&[&[("old", 5)]]).agreement);

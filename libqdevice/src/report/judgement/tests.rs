@@ -211,7 +211,7 @@ fn node_that_reaches_nobody_suspects_its_network() {
 }
 
 #[test]
-fn late_replies_are_named_although_arbiter_gives_vote() {
+fn slow_link_is_named_despite_vote() {
     let mut changes = json!({"link": link("connected")});
     changes["link"]["round_trip_limit_ms"] = json!(4_000);
     changes["link"]["round_trip_ms"] = json!(4_000);
@@ -221,7 +221,7 @@ fn late_replies_are_named_although_arbiter_gives_vote() {
 }
 
 #[test]
-fn last_node_without_arbiter_learns_of_force_quorum() {
+fn last_node_learns_of_force_quorum() {
     let mut changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
     let advice = "n2 is certainly off, run corosync-qdevice-tool force-quorum";
     expect(&changes, HealthState::NoArbiter, advice);
@@ -230,7 +230,7 @@ fn last_node_without_arbiter_learns_of_force_quorum() {
 }
 
 #[test]
-fn new_arbiter_without_agreement_allows_take_over() {
+fn take_over_needs_no_agreement() {
     let mut changes = json!({"link": link("connected"), "cast": cast("nack"), "membership": [1], "quorate": false});
     changes["link"]["replaces_server"] = json!(true);
     expect(&changes, HealthState::Waiting, "take-over");

@@ -24,10 +24,13 @@ fn only_administrator_forces_vote() {
 
     let by_nobody = Command::new("setpriv")
         .args(["--reuid=nobody", "--regid=nogroup", "--clear-groups"])
-        .args(["busctl", "call", QDEVICE, ROOT, NET, "ForceQuorum"])
+        .args(["dbus-send", "--system", "--print-reply"])
+        .args([&format!("--dest={QDEVICE}"), ROOT])
+        .arg(format!("{NET}.ForceQuorum"))
         .output()
         .unwrap();
-    assert!(String::from_utf8_lossy(&by_nobody.stderr).contains("polkit"));
+    let refusal = String::from_utf8_lossy(&by_nobody.stderr);
+    assert!(refusal.contains("polkit does not answer"), "{refusal}");
     assert_eq!(forced(), "s \"off\"");
 
     shown(&["call", QDEVICE, ROOT, NET, "ForceQuorum"]);

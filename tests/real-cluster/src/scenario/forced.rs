@@ -85,7 +85,7 @@ fn last_node(stage: &Stage<'_>, wait_for_all: WaitForAll) -> Result<Outcome> {
     })
 }
 
-/// The administrator is wrong about node 2, but right that the arbiter is gone.
+/// The administrator is wrong about node 2, but right that the arbiter has died.
 fn beside_lease(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         boot(cluster)?;

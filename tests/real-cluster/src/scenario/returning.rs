@@ -1,7 +1,7 @@
 //! Tests nodes whose stored state is older than their set-up.
 
 use super::administrator::{shell, type_on_node};
-use super::partitions::{ensure_served, wait_for_service, wait_for_status};
+use super::partitions::{wait_for_service, wait_for_status};
 use super::random_changes::reload;
 use super::stored::{NEW, OLD, boot, with_arbiter};
 use super::{Outcome, Scenario, Stage, only_ours};
@@ -70,7 +70,14 @@ fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_status(cluster, 3, "has dropped its agreement", |status| {
             status["agreement"].is_null() && status["cast"]["vote"] == "ack"
         })?;
-        ensure_served(cluster, 1, began)
+        // The node pauses while the new ring forms, but keeps its quorum.
+        for entry in cluster.votes().entries() {
+            if entry.node.0 == 1 && entry.at >= began {
+                let is_quorate = entry.quorum_status.is_some_and(|now| now.claims_quorum());
+                ensure!(is_quorate, "node 1 has lost its quorum");
+            }
+        }
+        Ok(())
     })
 }
 
