@@ -16,6 +16,7 @@ use super::event::Action;
 use super::link::Backing;
 use super::turn::{Local, Turn};
 use crate::base::{Millis, Time};
+use crate::vote::WaitForAll;
 use crate::wire::Message;
 use std::collections::BTreeSet;
 
@@ -144,6 +145,10 @@ impl Voter {
         self.cover.clear();
         self.wait_ends_at = if self.last.is_none() {
             // corosync does not wait for a daemon that has never polled.
+            None
+        } else if local.membership.running.wait_for_all == WaitForAll::Yes {
+            // A member that waits for all nodes also waits for the vote. If the ring formed without it, that wait could
+            // spread to the members that serve, and outlast the next failure.
             None
         } else if local.needs_no_decision() {
             Some(now.after(COMPLETE_RING_WAIT))

@@ -6,6 +6,7 @@ use crate::client::tests::harness::{
 use crate::client::{
     Action, ClusterConfig, ConfigFault, Corosync, Event, Link, NodeVotes, Reason, VoteFacts,
 };
+use crate::vote::WaitForAll;
 use crate::wire::{Message, MsgType, NodeListKind, NodeListReport};
 
 fn reloaded(nodes: &[u32], facts: VoteFacts) -> Corosync {
@@ -295,4 +296,14 @@ fn unannounced_quorum_ends_with_its_ring() {
     let alone = RingId::new(1, 12);
     bench.membership(alone, &[1]);
     assert_eq!(bench.cast(), [(alone, false)]);
+}
+
+#[test]
+fn wait_for_all_keeps_complete_ring_waiting() {
+    let mut bench = Bench::voting();
+    bench.start_with(WaitForAll::Yes);
+    bench.membership(OTHER_RING, &[1, 2]);
+    bench.actions();
+    bench.wait(9_000);
+    assert_eq!(bench.cast(), []);
 }
