@@ -40,6 +40,8 @@ impl<'a> Machines<'a> {
             "server",
             "mkdir -p qnetd && mount -t tmpfs tmpfs /etc/default",
         )?;
+        // On a busy machine, RSA keys can take longer than a command may.
+        machines.run("server", "corosync-qnetd-certutil -i --key-type p256")?;
         let printed = machines.run(
             "server",
             &format!("corosync-qnetd-tool token {CLUSTER} --host arbiter"),
