@@ -168,9 +168,10 @@ impl Judge {
     /// Call this when the node returns after an outage. It does not prolong a wait that is running, so every wait ends with a
     /// decision.
     pub fn expect_merge(&mut self, now: Time, node: NodeId, until: Time) {
+        // An expired wait stays until its deferred decision is made.
         self.votes
             .expected_merge
-            .take_if(|merge| merge.has_expired(now));
+            .take_if(|merge| merge.has_expired(now) && merge.deadline().is_none());
         if self.votes.expected_merge.is_none() {
             let own = self
                 .grants()

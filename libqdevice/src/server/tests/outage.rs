@@ -86,6 +86,20 @@ fn lasting_split_is_decided_after_half_a_heartbeat() {
     );
 }
 
+/// The server stalls over the end of the wait, and reads a message before its timer fires.
+#[test]
+fn late_timer_loses_no_deferred_decision() {
+    let mut bench = two_nodes();
+    bench.advance(8_000);
+    alone(&mut bench, 1, 1);
+    alone(&mut bench, 2, 2);
+    bench.now += 5_000;
+    let actions = bench.send(1, Message::EchoRequest(Echo::new(1)));
+    assert_eq!(announced(&actions), NACK_2);
+    let votes = announced(&bench.send(2, confirmation(2)));
+    assert_eq!(votes, [(1, Some(Vote::Ack))]);
+}
+
 #[test]
 fn split_without_outage_is_decided_at_once() {
     let mut bench = two_nodes();
