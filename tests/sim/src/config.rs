@@ -2,7 +2,7 @@
 
 use crate::file::id_of;
 use crate::plan::{Plan, RENAMED};
-use libqdevice::base::TieBreaker;
+use libqdevice::base::{Handover, TieBreaker};
 use libqdevice::client::{ClientConfig, CmapSnapshot, CmapValue, MasterWins, QdeviceSettings};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings as _;
@@ -54,6 +54,13 @@ pub fn server_settings(plan: &Plan) -> QnetdSettings {
         settings.apply(setting).expect("a valid setting");
     }
     settings
+}
+
+impl Plan {
+    /// Returns whether a server passes the vote on as the C program does.
+    pub(crate) fn has_c_handover(&self) -> bool {
+        !self.c_servers.is_empty() || server_settings(self).vote_handover == Handover::AtOnce
+    }
 }
 
 /// Returns the cmap keys of the first node at the beginning.

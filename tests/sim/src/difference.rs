@@ -32,11 +32,13 @@ pub enum Difference {
     RemovedDevice,
     /// A C node wins the vote, and cannot say that it waits for all nodes.
     CNodeWaitsForAll,
+    /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it has no use for it.
+    Newcomer,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -47,6 +49,7 @@ impl Difference {
         Self::CNodeKeepsVote,
         Self::RemovedDevice,
         Self::CNodeWaitsForAll,
+        Self::Newcomer,
     ];
 
     /// Returns the number of the row.
@@ -63,6 +66,7 @@ impl Difference {
             Self::CNodeKeepsVote => "Q30",
             Self::RemovedDevice => "D61",
             Self::CNodeWaitsForAll => "V9",
+            Self::Newcomer => "Q28",
         }
     }
 }
@@ -81,6 +85,14 @@ impl World {
             |node: &Node| node.runs() && node.casts() && node.votequorum.waits_for_all();
         if self.nodes[..self.plan.c_nodes].iter().any(has_useless_vote) {
             return Some(Difference::CNodeWaitsForAll);
+        }
+        let holds_useless_vote =
+            |members: &Vec<usize>| self.nodes[members[0]].casts() && !self.could_serve(members);
+        if self.plan.algorithm == Algorithm::Lms
+            && !self.reports_useless_votes()
+            && self.partitions.iter().any(holds_useless_vote)
+        {
+            return Some(Difference::Newcomer);
         }
         // The first fault has come before the new nodes had agreed on their servers.
         let is_early = |fault: &Fault| (1..FIRST_VOTE).contains(&fault.at);

@@ -1,12 +1,11 @@
 //! Finds nodes that claim quorum beside another partition, and the limits that allow it.
 
-use crate::config::server_settings;
 use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
 use crate::limit::Limit;
 use crate::node::{Claim, Node};
 use crate::stored::SETTLING_TIME;
 use crate::world::World;
-use libqdevice::base::{Algorithm, Handover};
+use libqdevice::base::Algorithm;
 
 /// Time that a notification of a new ring and the following poll may take, in milliseconds.
 const NOTIFICATION_TIME: u64 = 100;
@@ -205,9 +204,7 @@ impl World {
             Some(Limit::Overruled)
         } else if self.plan.together_at.is_some_and(has_not_met) {
             Some(Limit::OtherAgreement)
-        } else if !self.plan.c_servers.is_empty()
-            || server_settings(&self.plan).vote_handover == Handover::AtOnce
-        {
+        } else if self.plan.has_c_handover() {
             Some(Limit::CArbiter)
         } else if self.plan.timeout > LONGEST_TIMEOUT {
             Some(Limit::LongTimeout)
@@ -252,7 +249,7 @@ impl World {
     fn limit_of_c_node(&self, index: usize) -> Option<Limit> {
         let node = &self.nodes[index];
         let connection = node.device.connections.first()?;
-        let has_restarted = self.arbiters[connection.arbiter].started_at > node.device.served_at;
+        let has_restarted = self.arbiters[connection.arbiter].started_at > 0;
         let keeps_vote = self.keeps_like_c(index) && node.casts();
         if connection.link.is_some() && connection.link == node.ended_link {
             Some(Limit::CNodeReset)

@@ -33,12 +33,15 @@ impl World {
                 && !other.votequorum.is_syncing()
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
-        // Only our nodes can tell our server that they have no use for the vote.
-        let can_know = self.plan.c_nodes == 0 && self.plan.c_servers.is_empty();
         let members: Vec<usize> = self.nodes[node].members().collect();
-        let is_usable = own.is_quorate() && !self.must_withhold(&members);
+        let is_usable =
+            own.is_quorate() && !self.must_withhold(&members) && self.could_serve(&members);
         let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
-        if !can_know || !serves || others.is_empty() || !others.iter().all(is_useless) {
+        if !self.reports_useless_votes()
+            || !serves
+            || others.is_empty()
+            || !others.iter().all(is_useless)
+        {
             return;
         }
         let is_unreported =
@@ -52,6 +55,11 @@ impl World {
                 .then_some(Limit::LateReport)
         };
         self.useless_handover = Some((self.now, limit));
+    }
+
+    /// Returns whether all nodes can tell their servers that they have no use for the vote. That needs leases on both sides.
+    pub(crate) fn reports_useless_votes(&self) -> bool {
+        self.plan.c_nodes == 0 && !self.plan.has_c_handover()
     }
 
     /// Returns the longest time for a message to a server and another one back, in milliseconds.
@@ -134,6 +142,13 @@ impl World {
             Some(Limit::DifferentVotes)
         } else if self.plan.c_nodes > 0 && uses_several {
             Some(Limit::CNodeWithOtherArbiter)
+        } else if self.plan.c_nodes > 0
+            && self
+                .partitions
+                .iter()
+                .any(|members| self.must_withhold(members))
+        {
+            Some(Limit::CNodeIgnoresVotes)
         } else if !server_settings(&self.plan).dpd_enabled && self.links.values().any(is_dead) {
             Some(Limit::NoDeadPeerDetection)
         } else {
