@@ -88,6 +88,20 @@ impl Runs {
         Some(self.finish(&purposes, Heuristics::Fail, turn))
     }
 
+    /// Like [`request`](Self::request) for a new connection, but reuses the last result unless a membership waits for a new one.
+    ///
+    /// A vote from an earlier connection is renewed only after the first report, and its lease may end before another run does.
+    pub(super) fn request_for_kept_vote(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
+        if self.awaited.contains(&Purpose::Membership) || self.results.is_empty() {
+            return self.request(Purpose::Connect, turn);
+        }
+        Some(Outcome {
+            result: self.latest,
+            of_membership: false,
+            is_regular: false,
+        })
+    }
+
     fn start(&mut self, turn: &mut Turn<'_>) {
         let plan = &turn.local.config.heuristics;
         (self.run, self.started_at) = (self.run.wrapping_add(1), turn.now);

@@ -346,7 +346,11 @@ impl Node {
         match news {
             News::Accepted => {
                 self.servers.on_init_reply(None, &mut turn.of(server));
-                let outcome = self.heuristics.request(Purpose::Connect, turn);
+                let outcome = if self.servers[server].lasting_lease().is_some() {
+                    self.heuristics.request_for_kept_vote(turn)
+                } else {
+                    self.heuristics.request(Purpose::Connect, turn)
+                };
                 report(outcome, &mut self.servers, turn);
             }
             News::Refused { duplicate_at } => {

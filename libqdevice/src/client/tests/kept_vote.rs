@@ -364,6 +364,25 @@ fn vote_before_first_report_is_accepted() {
     assert!(!actions.contains(&Action::Disconnect));
 }
 
+#[test]
+fn kept_vote_is_reported_without_waiting_for_heuristics() {
+    let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::Sync));
+    let result = Heuristics::Pass;
+    bench.membership(RING, &[1, 2]);
+    bench.handle(Event::Heuristics { run: 1, result });
+    bench.link(Link::Up);
+    bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+    accept(&mut bench, 2);
+    bench.handle(Event::Heuristics { run: 2, result });
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    bench.link(Link::Down(LinkFault::Closed));
+    bench.actions();
+    let seq = send_init(&mut bench);
+    accept(&mut bench, seq);
+    let reports_vote = |message: &Message| matches!(message, Message::NodeList(list) if list.lease == Some(LeaseUpdate::Kept) && list.heuristics == result);
+    assert!(bench.sent().iter().any(reports_vote));
+}
+
 /// Restarts the daemon of a node with the vote. `other_node` is in its ring.
 fn restarted(other_node: Option<u32>) -> Bench {
     restarted_with(other_node, config())
