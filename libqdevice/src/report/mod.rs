@@ -15,6 +15,7 @@ mod health;
 mod heuristics;
 mod judgement;
 pub mod phrases;
+mod quorum;
 mod server;
 
 pub use crate::base::{Protection, Trigger};
@@ -22,8 +23,8 @@ pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
     AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport,
-    ConnectionState, DeviceReport, FailureCause, LinkFailure, LinkReport, QuorumNode, QuorumView,
-    ServerChoice, StorageReport, VoteChange, VoterReport,
+    ConnectionState, DeviceReport, FailureCause, LinkFailure, LinkReport, QuorumNode, ServerChoice,
+    StorageReport, VoteChange,
 };
 pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
@@ -33,6 +34,7 @@ pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport
 pub use judgement::{
     CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
 };
+pub use quorum::{QuorumView, VoterReport};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,
     HeuristicsResults, NodeReport, ServerReport, VotesSent, WaitsFor,

@@ -8,9 +8,10 @@ pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 
 use super::checks::{Finding, Severity};
 use super::code::Code;
-use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport, QuorumView};
+use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport};
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
+use super::quorum::QuorumView;
 use crate::base::{Heuristics, NodeId, NodeNames, Vote};
 use crate::corosync_conf::{RESTART_CLUSTER, START_DEVICE};
 
@@ -157,7 +158,7 @@ impl<'a> Case<'a> {
                  expects too few votes"
             ),
             format!(
-                "{}. When all nodes are up, set quorum.expected_votes to {needed} in corosync.conf on every \
+                "{}. When all nodes have joined this one, set quorum.expected_votes to {needed} in corosync.conf on every \
                  node, and run corosync-cfgtool -R",
                 self.start_absent()
             ),

@@ -2,6 +2,7 @@
 
 use super::list::Line;
 use super::machines::{Machines, printed_command};
+use crate::cluster::EVENT_TIMEOUT;
 use crate::conf::CLUSTER;
 use crate::scenario::administrator::edit;
 use anyhow::{Context as _, Result, ensure};
@@ -84,19 +85,25 @@ impl Reader<'_> {
                 machines.run(place, printed_command(output)?)?;
             }
             ["set", key, "to", value, ..] if key.starts_with("quorum.") => {
+                if before.ends_with("When all nodes have joined this one, ") {
+                    let (cluster, ids) = (machines.0, machines.0.ids());
+                    cluster.votes().settle("one ring", EVENT_TIMEOUT, |now| {
+                        now.all(&ids, |status| status.members.len() == ids.len())
+                    })?;
+                }
                 self.edit(&Remedy::Set(key.to_owned().leak(), value.to_owned()))?;
             }
             ["remove", key, ..] if key.starts_with("quorum.") => {
                 self.edit(&Remedy::Remove(key.to_owned().leak()))?;
             }
             ["stop", "the", "cluster", ..] => {
-                drop(machines.run("nodes", "systemctl stop corosync")?)
+                machines.run("nodes", "systemctl stop corosync")?;
             }
             ["start", "it", "again", ..] => {
-                drop(machines.run("nodes", "systemctl start corosync")?)
+                machines.run("nodes", "systemctl start corosync")?;
             }
             ["start", node @ ("n1" | "n2"), ..] => {
-                drop(machines.run(node, "systemctl start corosync-qdevice")?)
+                machines.run(node, "systemctl start corosync-qdevice")?;
             }
             ["repair", "its", "network", ..] | ["repair", "the", "network", "between", ..] => {
                 machines.0.heal()?;

@@ -1,0 +1,81 @@
+use super::Heading;
+use crate::base::{NodeId, NodeState};
+use serde::{Deserialize, Serialize};
+
+/// Output of `corosync-qdevice-tool --quorum --json`: data of votequorum, as in corosync-quorumtool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumView {
+    #[serde(flatten)]
+    pub heading: Heading,
+    pub node: NodeId,
+    /// Whether this partition is quorate.
+    pub quorate: bool,
+    pub expected_votes: u32,
+    /// Highest number of expected votes so far.
+    pub highest_expected: u32,
+    /// Votes of this partition.
+    pub total_votes: u32,
+    /// Votes needed for quorum.
+    pub quorum: u32,
+    /// Flags of votequorum: `quorate`, `two-node`, `wait-for-all`, `qdevice` and so on.
+    pub flags: Vec<String>,
+    /// Nodes known to votequorum.
+    pub nodes: Vec<VoterReport>,
+    pub device_votes: u32,
+    /// Time without a token after which corosync looks for a failed node. `null` if corosync does not say it.
+    #[serde(default)]
+    pub token_ms: Option<u64>,
+    /// Time that corosync then waits for a silent node. `null` if corosync does not say it.
+    #[serde(default)]
+    pub consensus_ms: Option<u64>,
+}
+
+impl QuorumView {
+    /// Whether the device of a node casts its vote.
+    pub fn has_vote(&self, node: NodeId) -> bool {
+        let mut voters = self.nodes.iter().filter(|voter| voter.id == node);
+        voters.any(|voter| voter.device.iter().any(|flag| flag == "cast-vote"))
+    }
+
+    /// Whether a node is in this partition.
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.member(node).is_some()
+    }
+
+    /// Whether a node of this partition has registered a device. Its corosync then runs with no setting that excludes one.
+    pub fn is_device_registered(&self, node: NodeId) -> bool {
+        self.has_device_flag(node, "registered")
+    }
+
+    /// Whether the device of a node of this partition polls, with or without a vote.
+    pub fn is_device_alive(&self, node: NodeId) -> bool {
+        self.has_device_flag(node, "alive")
+    }
+
+    fn has_device_flag(&self, node: NodeId, flag: &str) -> bool {
+        self.member(node)
+            .is_some_and(|voter| voter.device.iter().any(|found| found == flag))
+    }
+
+    fn member(&self, node: NodeId) -> Option<&VoterReport> {
+        self.nodes
+            .iter()
+            .find(|voter| voter.id == node && voter.state == NodeState::Member)
+    }
+
+    /// Whether this partition has enough votes, but no quorum until it has seen all nodes.
+    pub fn waits_for_all(&self) -> bool {
+        let has_flag = self.flags.iter().any(|flag| flag == "wait-for-all");
+        has_flag && !self.quorate && self.total_votes >= self.quorum
+    }
+}
+
+/// Votes of one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VoterReport {
+    pub id: NodeId,
+    pub state: NodeState,
+    pub votes: u32,
+    /// Flags of the node's quorum device: `registered`, `alive`, `cast-vote`, `master-wins`.
+    pub device: Vec<String>,
+}
