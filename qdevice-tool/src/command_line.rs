@@ -7,7 +7,7 @@ use std::time::Duration;
 use tool_common::command_line::{
     self as common, Form, UsageError, WATCH, metrics_selected_by, with_common_options,
 };
-use tool_common::metrics::MetricsOutput;
+use tool_common::metrics_output::MetricsOutput;
 
 pub(crate) type Invocation = common::Invocation<Task>;
 

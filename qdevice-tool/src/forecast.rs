@@ -51,13 +51,14 @@ fn text(names: &NodeNames, forecast: &Forecast) -> String {
         .map(|label| label.chars().count())
         .max()
         .unwrap_or_default();
-    let rows: String = labels
+    let rows: Vec<String> = labels
         .iter()
         .zip(&forecast.predictions)
         .map(|(label, prediction)| {
             format!("{label:width$}  {}\n", effect(names, forecast, prediction))
         })
         .collect();
+    let rows = rows.concat();
     let findings = checks::text(&forecast.findings, "Fix");
     let now: String = now(names, forecast)
         .into_iter()

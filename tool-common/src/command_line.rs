@@ -2,7 +2,7 @@
 //!
 //! These options are frozen. A new operation is a subcommand: see [`cli`](crate::cli).
 
-use crate::metrics::{MetricsOutput, NotLoopback, loopback};
+use crate::metrics_output::{MetricsOutput, NotLoopback, loopback};
 use libqdevice::base::Verbosity;
 use libqdevice::io::help_options;
 use libqdevice::io::options::{

@@ -10,6 +10,7 @@ pub mod cli;
 pub mod command_line;
 pub mod doctor;
 pub mod metrics;
+pub mod metrics_output;
 pub mod screen;
 pub mod service;
 pub mod shutdown;

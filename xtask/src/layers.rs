@@ -26,7 +26,10 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "report",
         ],
     ),
-    ("events", &["base", "wire", "vote", "server", "client"]),
+    (
+        "events",
+        &["base", "wire", "vote", "report", "server", "client"],
+    ),
     ("certs", &["base"]),
     (
         "io",

@@ -44,18 +44,13 @@ impl Clusters {
         if let Some(cluster) = self.named(name) {
             cluster.check(candidate)?;
         }
-        let id = match self.by_name.get(name) {
-            Some(&id) => id,
-            None => {
-                let vote_state =
-                    outstanding_votes.take(turn.now, name, candidate.vote_times(turn.config));
-                self.insert(Cluster::new(
-                    name.clone(),
-                    candidate,
-                    vote_state,
-                    turn.history.take(name),
-                ))
-            }
+        let id = if let Some(&id) = self.by_name.get(name) {
+            id
+        } else {
+            let vote_state =
+                outstanding_votes.take(turn.now, name, candidate.vote_times(turn.config));
+            let history = turn.history.take(name);
+            self.insert(Cluster::new(name.clone(), candidate, vote_state, history))
         };
         self.change(id, |cluster| cluster.add(candidate, turn));
         Ok(id)

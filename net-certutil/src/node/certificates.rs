@@ -59,7 +59,7 @@ impl From<probe::Error> for ServerFault {
 
 /// Parses a token. `-` stands for the standard input.
 pub fn read_token(argument: &str) -> Result<JoinToken, CommandError> {
-    crate::node::join::token_of(OsStr::new(argument)).map_err(node_error)
+    crate::node::token_input::token_of(OsStr::new(argument)).map_err(node_error)
 }
 
 impl NodeCertificates {

@@ -6,12 +6,13 @@ use crate::node::check::NodeConf;
 use crate::node::configure::{Change, print_section};
 use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
+use crate::node::token_input::token_of;
 use crate::shared::command_line::{Existing, NodeCall};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
 use chrono::Utc;
-use libqdevice::base::{ClusterName, Millis, StoredFault, unhex};
+use libqdevice::base::{ClusterName, Millis, unhex};
 use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, CertifiedName, Credential, Identity, JoinToken, Key, KeyKind,
     Request, SERVER_NAME, Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key,
@@ -23,8 +24,7 @@ use libqdevice::tls::Connector;
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
-use std::ffi::OsStr;
-use std::io::{self, BufRead, IsTerminal as _};
+use std::io;
 use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
@@ -81,26 +81,6 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     configure_after_join(env, call, change)
 }
 
-/// Parses the token of a command line. `-` stands for the standard input.
-pub(crate) fn token_of(argument: &OsStr) -> Result<JoinToken, Failure> {
-    let token = if argument == "-" {
-        read_token(io::stdin().lock(), io::stdin().is_terminal())?
-    } else {
-        JoinToken::parse(&argument.to_string_lossy())
-    };
-    token.map_err(|fault| {
-        Failure::usage(match fault {
-            StoredFault::Damaged(_) => {
-                "This token is damaged: a character is wrong or missing. Copy the whole line."
-                    .to_owned()
-            }
-            StoredFault::Version { .. } => format!(
-                "This token cannot be used: {fault}. Update corosync-qdevice on this node first."
-            ),
-        })
-    })
-}
-
 /// Prepares the device in `corosync.conf` if the caller wants it.
 ///
 /// Keeps a list of several servers: the token names only one, possibly by another name.
@@ -117,25 +97,6 @@ fn prepare_change(
         env.print_error(format_args!("corosync.conf, {fault}"));
     }
     Ok(None)
-}
-
-/// Reads lines until they contain a token. On a terminal, an empty line ends the input.
-fn read_token(
-    input: impl BufRead,
-    is_terminal: bool,
-) -> Result<Result<JoinToken, StoredFault>, Failure> {
-    let mut input = input.take(MAX_INPUT);
-    let mut text = Vec::new();
-    loop {
-        let start = text.len();
-        let read = input.read_until(b'\n', &mut text);
-        read.map_err(|error| Failure::usage(format!("Cannot read the token: {error}")))?;
-        let token = JoinToken::parse(&String::from_utf8_lossy(&text));
-        let is_empty = text[start..].trim_ascii().is_empty();
-        if token.is_ok() || text.len() == start || is_terminal && is_empty {
-            return Ok(token);
-        }
-    }
 }
 
 /// Adds the device to `corosync.conf` if the caller wants it.
@@ -492,9 +453,6 @@ impl Joining {
         )))
     }
 }
-
-/// Maximum length of the text in which a token is searched, in bytes.
-const MAX_INPUT: u64 = 64 * 1024;
 
 /// Maximum time to retry while the server is busy.
 const RETRY_TIME: Millis = Millis(30_000);

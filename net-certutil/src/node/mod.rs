@@ -10,3 +10,4 @@ pub(crate) mod join;
 mod probe;
 pub(crate) mod quick_start;
 pub(crate) mod renewal;
+pub(crate) mod token_input;

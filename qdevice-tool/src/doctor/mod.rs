@@ -141,7 +141,7 @@ fn with_state(situation: &Situation<'_>, mut causes: Vec<Finding>) -> Vec<Findin
         Some(_) if is_link && report.quorate => return causes,
         // The daemon can only guess that the server is down.
         Some(cause) if is_link && cause.code != Code::ServerUnreachable => {
-            health.remedy.clone_from(&cause.remedy)
+            health.remedy.clone_from(&cause.remedy);
         }
         Some(_) | None => {}
     }

@@ -137,7 +137,7 @@ fn join(
                 conf.add_new_device(&token.host, token.port, algorithm)?;
             }
             (_, Some(token)) => {
-                conf.set_arbiters(std::slice::from_ref(&token.host), Some(token.port))
+                conf.set_arbiters(std::slice::from_ref(&token.host), Some(token.port));
             }
             (Some(_) | None, None) => {}
         }

@@ -117,13 +117,8 @@ mod tests {
         let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
         let finding = check_daemon(&down, port);
         assert_eq!(finding.code, Code::PortInUse);
-        let name = std::env::current_exe()
-            .unwrap()
-            .file_name()
-            .unwrap()
-            .to_str()
-            .unwrap()
-            .get(..15);
+        let program = std::env::current_exe().unwrap();
+        let name = program.file_name().unwrap().to_str().unwrap().get(..15);
         let output = apply(finding.remedy.as_deref());
         assert!(output.contains(name.unwrap()), "{output}");
         drop(listener);

@@ -167,12 +167,8 @@ mod tests {
     #[test]
     fn reads_command_line_of_the_named_program_only() {
         let process = i32::try_from(std::process::id()).unwrap();
-        let own = std::env::current_exe()
-            .unwrap()
-            .file_name()
-            .unwrap()
-            .to_str()
-            .unwrap();
+        let program = std::env::current_exe().unwrap();
+        let own = program.file_name().unwrap().to_str().unwrap();
         assert!(command_line(process, own).is_some());
         assert_eq!(command_line(process, "corosync-qnetd"), None);
     }

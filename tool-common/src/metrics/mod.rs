@@ -11,6 +11,7 @@ pub use page::{Family, Page, Seconds};
 
 use crate::answer::{Failed, Source};
 use crate::cli::{Context, Format};
+use crate::metrics_output::{MetricsOutput, loopback};
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
@@ -30,15 +31,6 @@ pub struct MetricsOptions {
     ignores_json: bool,
 }
 
-/// Where the metrics go.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MetricsOutput {
-    OpenMetrics,
-    /// The text format of Prometheus.
-    Prometheus,
-    Http(SocketAddr),
-}
-
 /// The options of earlier releases accept `--json` and ignore it.
 impl From<MetricsOutput> for MetricsOptions {
     fn from(output: MetricsOutput) -> Self {
@@ -50,21 +42,6 @@ impl From<MetricsOutput> for MetricsOptions {
             },
             ignores_json: true,
         }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "'{0}' is not a loopback address with a port. Metrics are served unencrypted to everybody. Fix: use \
-     127.0.0.1:9643 or [::1]:9643"
-)]
-pub struct NotLoopback(String);
-
-/// Parses an address and rejects all but loopback addresses.
-pub(crate) fn loopback(text: &str) -> Result<SocketAddr, NotLoopback> {
-    match text.trim().parse::<SocketAddr>() {
-        Ok(address) if address.ip().is_loopback() => Ok(address),
-        Ok(_) | Err(_) => Err(NotLoopback(text.to_owned())),
     }
 }
 
