@@ -34,11 +34,13 @@ pub enum Difference {
     CNodeWaitsForAll,
     /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it has no use for it.
     Newcomer,
+    /// The round trip is longer than 0.4 times `quorum.device.timeout`.
+    SlowLink,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -50,6 +52,7 @@ impl Difference {
         Self::RemovedDevice,
         Self::CNodeWaitsForAll,
         Self::Newcomer,
+        Self::SlowLink,
     ];
 
     /// Returns the number of the row.
@@ -67,6 +70,7 @@ impl Difference {
             Self::RemovedDevice => "D61",
             Self::CNodeWaitsForAll => "V9",
             Self::Newcomer => "Q28",
+            Self::SlowLink => "N93",
         }
     }
 }
@@ -156,6 +160,8 @@ impl World {
             Some(Difference::OtherList)
         } else if algorithm == Algorithm::TwoNodeLms && has_c_rival {
             Some(Difference::CNodeKeepsVote)
+        } else if 2 * (node.congestion + self.plan.latency.1) * 10 > self.timeout_of(index) * 4 {
+            Some(Difference::SlowLink)
         } else if self.lacks_server(index) {
             Some(Difference::Majority)
         } else if heard * 2 > node.list.len() {
