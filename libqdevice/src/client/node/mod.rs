@@ -342,9 +342,15 @@ impl Node {
     }
 
     fn on_news(&mut self, now: Time, server: usize, news: News, actions: &mut Actions) {
+        // Until the new server has sent its identity, that of the last one is stored.
+        let was_foreign = matches!(news, News::Accepted) && self.view().is_foreign(server);
         let turn = &mut Turn::new(now, &self.local, actions);
         match news {
             News::Accepted => {
+                if was_foreign {
+                    // An agreed server that has just restarted would accept the report of that vote as one of its own.
+                    self.servers[server].on_other_server(&mut turn.of(server));
+                }
                 self.servers.on_init_reply(None, &mut turn.of(server));
                 let outcome = if self.servers[server].lasting_lease().is_some() {
                     self.heuristics.request_for_kept_vote(turn)

@@ -7,7 +7,9 @@ use crate::client::tests::harness::{
 use crate::client::{
     self, Action, ClientConfig, Corosync, Event, Link, StartFacts, StoredAgreement,
 };
-use crate::wire::{Agreement, Announcement, Arbiter, Echo, Message, MsgType, OptType, Relay};
+use crate::wire::{
+    Agreement, Announcement, Arbiter, Echo, LeaseUpdate, Message, MsgType, OptType, Relay,
+};
 use std::collections::BTreeSet;
 
 /// Node 1 of two nodes, and what it has stored.
@@ -23,6 +25,8 @@ pub(super) struct Node {
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
+    /// Whether the node has told a server that it has kept its vote.
+    pub(super) has_reported_vote: bool,
     /// Nodes whose device votequorum calls alive.
     pub(super) alive: BTreeSet<NodeId>,
     /// Sequence number of the last message.
@@ -47,6 +51,7 @@ impl Node {
             server_run: 9,
             texts: Vec::new(),
             votes: Vec::new(),
+            has_reported_vote: false,
             alive: BTreeSet::new(),
             seq: 0,
         };
@@ -86,7 +91,12 @@ impl Node {
                 }
                 Action::ReadDevices => is_reading = true,
                 Action::Cast { vote, .. } => self.votes.push(vote),
-                Action::Send(message) => self.seq = message.seq().unwrap_or(self.seq),
+                Action::Send(message) => {
+                    self.seq = message.seq().unwrap_or(self.seq);
+                    if let Message::NodeList(list) = message {
+                        self.has_reported_vote |= list.lease == Some(LeaseUpdate::Kept);
+                    }
+                }
                 Action::Connect
                 | Action::StartTls
                 | Action::CancelWaitForAll

@@ -130,6 +130,18 @@ fn foreign_server_is_left_for_other_address() {
     assert!(casts(&node));
 }
 
+#[test]
+fn only_vote_of_agreed_server_is_reported_as_kept() {
+    for (first_server, is_reported) in [(5, true), (6, false)] {
+        let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+        node.connect(0, first_server);
+        node.vote(0, Vote::Ack);
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.connect(0, 5);
+        assert_eq!(node.has_reported_vote, is_reported, "{first_server}");
+    }
+}
+
 /// Proxmox VE shows only the last line with this key.
 #[test]
 fn last_state_line_is_that_of_all_servers() {

@@ -82,7 +82,7 @@ fn no_vote_while_absent_nodes_could_be_quorate() {
     assert_eq!(report.cast.vote, Vote::Nack);
     let health = judge(&report, None);
     assert_eq!(health.state, HealthState::UnsafeVotes);
-    assert!(health.to_string().contains("expected_votes: 4"));
+    assert!(health.to_string().contains("expected_votes to 4"));
     assert_eq!(alone_of_three(Some(4)).cast(), [(OTHER_RING, true)]);
 }
 
