@@ -1,7 +1,7 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
 use crate::outcome::{self, problem};
-use crate::reports;
+use crate::setup;
 use anyhow::bail;
 use libqdevice::base::Vote;
 use libqdevice::ipc::Command;
@@ -14,7 +14,7 @@ use tool_common::tool::Exit;
 pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
-        let status = reports::status(daemon)?;
+        let status = setup::status_unless_joining(daemon)?;
         match check_take_over(&status) {
             Ok(()) => {}
             Err(why @ NoTakeOver::Unnecessary(_)) if status.quorate => {

@@ -176,12 +176,18 @@ impl<'a> Situation<'a> {
             return None;
         }
         let nodes = words::nodes(&self.names(), &awaited);
+        let mut remedy = format!(
+            "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that this node has used"
+        );
+        if !awaited.iter().any(|node| view.is_member(*node)) {
+            remedy.push_str(
+                ". To go on while a node is off, run corosync-qdevice-tool join --take-over here",
+            );
+        }
         Some(Finding::warning(
             Code::Joining,
             format!("The device casts no vote until all nodes have joined. It waits for {nodes}"),
-            format!(
-                "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that this node has used"
-            ),
+            remedy,
         ))
     }
 

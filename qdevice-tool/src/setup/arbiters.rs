@@ -2,6 +2,7 @@
 
 use super::conf_file::ConfFile;
 use super::node::{Daemon, Node, arbiters_of};
+use super::port;
 use super::result::{self, TakeOverOption};
 use crate::quorum::Votequorum;
 use crate::reports;
@@ -95,6 +96,8 @@ fn set(node: &Node<'_>, change: &mut Change, options: &SetOptions) -> Result<()>
     node.check_cluster_name()?;
     check_new_arbiters(node, &planned)?;
     if planned != node.conf {
+        port::confirm_change(node, change, node.config(&planned)?.port)?;
+        node.daemon.confirm_restart(change)?;
         confirm_dangers(node, change, &hosts)?;
     }
     let conf = node.file.change(change, &edit)?;

@@ -3,6 +3,7 @@
 use super::conf_file::ConfFile;
 use super::corosync::{COROSYNC, Corosync};
 use super::node::{Daemon, Node, QDEVICE, arbiters_of};
+use super::port;
 use super::result::{self, TakeOverOption};
 use crate::doctor;
 use crate::quorum::Votequorum;
@@ -288,6 +289,9 @@ fn enrol(
              vote until all nodes have joined {server}."
         ))?;
     }
+    if certificate == Certificate::OfOtherArbiter {
+        daemon.confirm_restart(change)?;
+    }
     let action = format!("Get a certificate from {server}");
     let remarks = change.step(&action, || Ok(certificates.enrol(token, cluster)?))?;
     for remark in remarks.into_iter().flatten() {
@@ -328,6 +332,8 @@ fn replaces_arbiters(
     }
     // The other nodes may be working well with these arbiters.
     if certificate != Certificate::OfOtherArbiter {
+        port::confirm_change(node, change, token.port)?;
+        node.daemon.confirm_restart(change)?;
         change.confirm(&format!(
             "{} So {} will take its place in corosync.conf, and every node must follow.",
             faults.join(" "),

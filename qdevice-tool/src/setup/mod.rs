@@ -7,6 +7,7 @@
 //! ```text
 //! join, arbiters, remove   the commands
 //! result                   waits for the vote, or finds out which nodes are missing
+//! port                     guards a change of the port, on which the nodes cannot agree
 //! node                     this node as a whole: its file, its corosync and its daemon
 //! fencing                  asks Pacemaker whether the nodes can switch each other off
 //! conf_file, pmxcfs        change corosync.conf, also that of Proxmox VE
@@ -20,6 +21,9 @@ mod fencing;
 pub(crate) mod join;
 mod node;
 mod pmxcfs;
+mod port;
 pub(crate) mod remove;
 mod result;
 mod retry;
+
+pub(crate) use result::status_unless_joining;

@@ -50,6 +50,17 @@ impl Daemon {
         reports::status(self.source())
     }
 
+    /// Asks before a change that restarts the daemon, if the quorum depends on a forced vote.
+    pub(super) fn confirm_restart(&self, change: &mut Change) -> Result<()> {
+        if self.report().is_ok_and(|report| report.forced.is_some()) {
+            change.confirm(
+                "This command restarts corosync-qdevice, which ends the forced vote. The node then has no quorum until the \
+                 new arbiter counts, so its services stop, and a watchdog may reset it.",
+            )?;
+        }
+        Ok(())
+    }
+
     pub(super) fn certificates(&self) -> NodeCertificates {
         NodeCertificates::at(PathBuf::from(&self.settings.net_nss_db_dir))
     }

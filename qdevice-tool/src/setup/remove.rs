@@ -57,15 +57,22 @@ fn remove(node: &Node<'_>, change: &mut Change) -> Result<()> {
     stop_daemon(change)?;
 
     let view = look_at_all_nodes(node)?;
-    let voting = voting_others(node, &view);
-    if lets_minority_win(&node.conf) && !voting.is_empty() {
-        tell_awaited(change, &voting);
-        change.note(&format!(
-            "The device stays in corosync.conf for now, because a single node could be quorate with its vote beside the \
-             others. Next, run the same command on {}, and then here again.",
-            node.phrase(&voting)
-        ));
-        return Ok(());
+    if lets_minority_win(&node.conf) {
+        // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
+        let others = node.other_members(&view);
+        let who = node.phrase(&others);
+        if others.iter().any(|other| view.is_device_alive(*other)) {
+            tell_awaited(change, &others);
+            change.note(&format!(
+                "The device stays in corosync.conf for now, because a single node could be quorate with its vote beside the \
+                 others. Next, run the same command on {who}, also where the daemon is stopped. Then run it here again."
+            ));
+            return Ok(());
+        }
+        change.confirm(&format!(
+            "Go on only if you have already run this command on {who}. A daemon that is merely stopped starts again at \
+             boot, and can then make its node quorate beside the others."
+        ))?;
     }
     let conf = node.file.change(change, &|conf| {
         if conf.has_device() && writes_two_node {
@@ -90,10 +97,14 @@ fn look_at_all_nodes(node: &Node<'_>) -> Result<QuorumView> {
     node.check_cluster_name()?;
     let view = Corosync::expect(node.votequorum)?.view;
     let absent = node.absent(&view);
+    let way_out = if Path::new(JOINING_FILE).exists() {
+        "To go on while a node is off, run corosync-qdevice-tool join --take-over"
+    } else {
+        "To go on without an arbiter while a node is off, run corosync-qdevice-tool force-quorum"
+    };
     ensure!(
         absent.is_empty(),
-        "All nodes must be up to remove the quorum device. Fix: start {}. To go on without an arbiter while a node is off, \
-         run corosync-qdevice-tool force-quorum",
+        "All nodes must be up to remove the quorum device. Fix: start {}. {way_out}",
         node.phrase(&absent)
     );
     ensure!(
@@ -121,25 +132,26 @@ fn may_use_two_node(node: &Node<'_>) -> bool {
         && has_fence_devices(&names)
 }
 
-/// Returns the other nodes whose daemons run.
-fn voting_others(node: &Node<'_>, view: &QuorumView) -> Vec<NodeId> {
-    let mut others = node.other_members(view);
-    others.retain(|other| view.is_device_alive(*other));
-    others
-}
-
 fn stop_daemon(change: &mut Change) -> Result<()> {
     QDEVICE.disable(change)?;
-    QDEVICE.stop(change)
+    QDEVICE.stop(change)?;
+    delete_file(INTERRUPTED_FILE, change)
+}
+
+/// While this file exists, corosync-qdevice-resume.service starts the daemon with corosync, even if it is disabled.
+const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
+
+fn delete_file(file: &str, change: &mut Change) -> Result<()> {
+    if Path::new(file).exists() {
+        change.step(&format!("Delete {file}"), || Ok(fs::remove_file(file)?))?;
+    }
+    Ok(())
 }
 
 /// Deletes the certificates, and what the daemon has stored about its arbiters.
 fn delete_files(daemon: &Daemon, change: &mut Change) -> Result<()> {
-    for file in [&daemon.settings.server_file, JOINING_FILE] {
-        if Path::new(file).exists() {
-            change.step(&format!("Delete {file}"), || Ok(fs::remove_file(file)?))?;
-        }
-    }
+    delete_file(&daemon.settings.server_file, change)?;
+    delete_file(JOINING_FILE, change)?;
     if !daemon.certificates().exist() {
         return Ok(());
     }
@@ -171,11 +183,14 @@ fn report(node: &Node<'_>, change: &mut Change) -> Result<()> {
         Ok(_) | Err(_) => Err(()),
     });
     if let Ok(view) = with_device {
-        let voting = voting_others(node, &view);
-        tell_awaited(change, &voting);
-        change.note(&match &voting[..] {
+        let others = node.other_members(&view);
+        tell_awaited(change, &others);
+        change.note(&match &others[..] {
             [] => "This node has no quorum device. Next, run the same command on each node that still has it.".to_owned(),
-            nodes => format!("This node has no quorum device. Next, run the same command on {}.", node.phrase(nodes)),
+            nodes => format!(
+                "This node has no quorum device. Next, run the same command on {}, unless the device is already removed there.",
+                node.phrase(nodes)
+            ),
         });
         return Ok(());
     }

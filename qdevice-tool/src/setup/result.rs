@@ -1,8 +1,9 @@
 //! The end of `join` and `arbiters set`: the vote, or the nodes that must follow.
 
 use super::conf_file::{ConfFile, Edit};
-use super::node::Node;
+use super::node::{Node, QDEVICE};
 use super::retry::retry;
+use crate::reports;
 use anyhow::{Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
@@ -11,9 +12,10 @@ use libqdevice::ipc::Command;
 use libqdevice::report::{
     AwaitedFor, BackingServer, DeviceReport, QuorumView, check_take_over, judge,
 };
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use tool_common::answer::TextRequest;
+use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::change::Change;
 use tool_common::words::{sentence, verb};
 
@@ -32,6 +34,8 @@ enum State {
     Voting,
     /// No node votes, because these nodes do not have the device yet.
     Joining(Vec<NodeId>),
+    /// The same, and all these nodes are down.
+    JoiningWithout(Vec<NodeId>),
     /// These nodes of the partition have not run the command yet.
     Behind(Vec<NodeId>),
     /// The earlier arbiters keep counting until these nodes are back.
@@ -51,6 +55,10 @@ pub(super) fn finish(
         return Ok(());
     }
     let mut state = wait_until_steady(node)?;
+    if let (true, State::JoiningWithout(absent)) = (option.take_over, &state) {
+        stop_joining(node, change, absent)?;
+        state = wait_until_steady(node)?;
+    }
     if option.take_over && matches!(state, State::NeedsTakeOver(_)) {
         let action = "Count the new arbiters without the nodes that are down";
         state = change.step(action, || take_over(node))?.unwrap_or(state);
@@ -61,7 +69,42 @@ pub(super) fn finish(
         share_change(&now, change, edit)?;
         edit(&mut now.conf)?;
     }
-    report(&now, change, &state)
+    report(&now, change, &state)?;
+    let has_changed_port = node
+        .daemon
+        .report()
+        .is_ok_and(|report| has_new_port(node, &report));
+    if has_changed_port && state == State::Voting {
+        change.note(
+            "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every node \
+             where you have not done so.",
+        );
+    }
+    Ok(())
+}
+
+/// Lets the daemon vote although these nodes have not joined, on the administrator's word that they are off.
+fn stop_joining(node: &Node<'_>, change: &mut Change, absent: &[NodeId]) -> Result<()> {
+    change.confirm(&format!(
+        "{} must be switched off, and must not start corosync before you have run join there. A node without the device \
+         can be quorate beside this one, which causes split brain.",
+        sentence(&node.phrase(absent))
+    ))?;
+    change.step("Stop holding the vote back", || {
+        Ok(fs::remove_file(JOINING_FILE)?)
+    })?;
+    QDEVICE.restart(change)
+}
+
+/// Returns the status of the daemon. One that waits for nodes to join has no socket, so the error then names the way out.
+pub(crate) fn status_unless_joining(daemon: Source<'_>) -> Result<DeviceReport> {
+    match reports::status(daemon) {
+        Err(Failed::Connect(_)) if Path::new(JOINING_FILE).exists() => bail!(
+            "The device casts no vote until all nodes have joined. Fix: run corosync-qdevice-tool join TOKEN on the other \
+             nodes. If they are off, run corosync-qdevice-tool join --take-over here"
+        ),
+        other => Ok(other?),
+    }
 }
 
 /// Repeats a change of the local copy in the shared file of Proxmox VE, if that has become writable.
@@ -83,7 +126,10 @@ fn take_over(node: &Node<'_>) -> Result<State> {
         State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
             "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
         )),
-        other @ (State::Voting | State::Joining(_) | State::Behind(_)) => Ok(other),
+        other @ (State::Voting
+        | State::Joining(_)
+        | State::JoiningWithout(_)
+        | State::Behind(_)) => Ok(other),
     })
 }
 
@@ -112,8 +158,11 @@ fn state(node: &Node<'_>) -> Result<State> {
     if Path::new(JOINING_FILE).exists() && view.is_device_registered(view.node) {
         let mut awaited = node.configured.clone();
         awaited.retain(|other| !view.is_device_registered(*other));
-        if !awaited.is_empty() {
+        if awaited.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(awaited));
+        }
+        if !awaited.is_empty() {
+            return Ok(State::JoiningWithout(awaited));
         }
     }
     let report = node.daemon.report().map_err(|fault| {
@@ -134,6 +183,12 @@ fn state(node: &Node<'_>) -> Result<State> {
     }
 }
 
+/// Whether the command has given the daemon another port.
+fn has_new_port(node: &Node<'_>, report: &DeviceReport) -> bool {
+    node.config(&node.conf)
+        .is_ok_and(|old| old.port != report.server.port)
+}
+
 fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
     let awaited = report
         .agreement
@@ -150,7 +205,13 @@ fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) ->
     }
     let others = node.other_members(view);
     let mut behind = others.clone();
-    behind.retain(|other| !view.is_device_alive(*other) || awaited.contains(other));
+    // The agreement has no port, so only its missing vote shows that a node still uses the old one.
+    let votes_on_new_port = has_new_port(node, report) && view.has_vote(view.node);
+    behind.retain(|other| {
+        !view.is_device_alive(*other)
+            || awaited.contains(other)
+            || votes_on_new_port && !view.has_vote(*other)
+    });
     if !behind.is_empty() {
         return Some(State::Behind(behind));
     }
@@ -175,9 +236,10 @@ fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) ->
 fn report(node: &Node<'_>, change: &mut Change, state: &State) -> Result<()> {
     let (word, awaited) = match state {
         State::Voting => ("voting", &[][..]),
-        State::Joining(nodes) | State::Behind(nodes) | State::Down(nodes) => {
-            ("waiting", &nodes[..])
-        }
+        State::Joining(nodes)
+        | State::JoiningWithout(nodes)
+        | State::Behind(nodes)
+        | State::Down(nodes) => ("waiting", &nodes[..]),
         State::NeedsTakeOver(nodes) => ("needs-take-over", &nodes[..]),
     };
     change.detail("state", word);
@@ -189,6 +251,10 @@ fn report(node: &Node<'_>, change: &mut Change, state: &State) -> Result<()> {
         State::Joining(_) => format!(
             "This node is ready. Next, run the same command on {who}.\nNo node casts the vote before that, so that a split \
              cannot give two quorate halves."
+        ),
+        State::JoiningWithout(_) => format!(
+            "This node is ready, but casts no vote until you have run the same command on {who}, which {is} down.\nIf you \
+             need the vote before that, run corosync-qdevice-tool join --take-over here."
         ),
         State::Behind(_) => format!("This node is ready. Next, run the same command on {who}."),
         State::Down(_) => format!(

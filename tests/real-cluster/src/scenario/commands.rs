@@ -172,7 +172,7 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
         heal(cluster)?;
 
         expect_waiting(&on_node(cluster, 1, "remove --yes")?, &[2, 3])?;
-        expect_waiting(&on_node(cluster, 2, "remove --yes")?, &[3])?;
+        expect_waiting(&on_node(cluster, 2, "remove --yes")?, &[1, 3])?;
         // Without the device in their files, the rebooted nodes would be quorate beside node 3.
         cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
         reboot_majority(cluster, &[3])?;
@@ -190,7 +190,7 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 /// Reboots nodes 1 and 2 while node 3 is cut off, and waits until exactly these nodes are quorate.
-fn reboot_majority(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
+pub(super) fn reboot_majority(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
     reboot(cluster, 1)?;
     reboot(cluster, 2)?;
     expect_partitions(cluster, &[1, 2], &[3], quorate)
@@ -245,7 +245,7 @@ fn rename(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 /// Starts corosync with these lines in place of the device. Returns the file.
-fn start_without_device(cluster: &Cluster, instead: &str) -> Result<String> {
+pub(super) fn start_without_device(cluster: &Cluster, instead: &str) -> Result<String> {
     let conf = cluster.conf();
     let text = conf.to_string().replace(&conf.device.to_string(), instead);
     for id in cluster.ids() {
@@ -262,7 +262,7 @@ fn start_without_device(cluster: &Cluster, instead: &str) -> Result<String> {
 }
 
 /// Starts two nodes, and lets them join the arbiter.
-fn start_joined(cluster: &Cluster) -> Result<()> {
+pub(super) fn start_joined(cluster: &Cluster) -> Result<()> {
     start_without_device(cluster, "")?;
     let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
     on_node(cluster, 1, &format!("join {token}"))?;
@@ -270,7 +270,7 @@ fn start_joined(cluster: &Cluster) -> Result<()> {
 }
 
 /// Returns a token. On a new server, the command also creates the CA and starts the daemon.
-fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<String> {
+pub(super) fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<String> {
     let command =
         format!("mkdir -p qnetd && corosync-qnetd-tool token {name} --host {address} --json");
     let report: Value = serde_json::from_str(&run_tool(cluster, server, &command)?)?;
@@ -281,13 +281,18 @@ fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<
 }
 
 /// Runs a command of `corosync-qdevice-tool` that must succeed, and returns its report.
-fn on_node(cluster: &Cluster, id: u32, arguments: &str) -> Result<Value> {
+pub(super) fn on_node(cluster: &Cluster, id: u32, arguments: &str) -> Result<Value> {
     let command = format!("corosync-qdevice-tool {arguments} --json");
     let output = run_tool(cluster, cluster.node(id)?.host(), &command)?;
     Ok(serde_json::from_str(&output)?)
 }
 
-fn expect_refusal(cluster: &Cluster, id: u32, arguments: &str, reason: &str) -> Result<()> {
+pub(super) fn expect_refusal(
+    cluster: &Cluster,
+    id: u32,
+    arguments: &str,
+    reason: &str,
+) -> Result<()> {
     let command = script(cluster, &format!("corosync-qdevice-tool {arguments}"));
     let ended = cluster.node(id)?.host().run("sh", &["-c", &command])?;
     ensure!(
@@ -297,12 +302,12 @@ fn expect_refusal(cluster: &Cluster, id: u32, arguments: &str, reason: &str) -> 
     Ok(())
 }
 
-fn expect_state(report: &Value, state: &str) -> Result<()> {
+pub(super) fn expect_state(report: &Value, state: &str) -> Result<()> {
     ensure!(report["details"]["state"] == state, "not {state}: {report}");
     Ok(())
 }
 
-fn expect_waiting(report: &Value, nodes: &[u32]) -> Result<()> {
+pub(super) fn expect_waiting(report: &Value, nodes: &[u32]) -> Result<()> {
     expect_state(report, "waiting")?;
     ensure!(
         report["details"]["awaited"] == json!(nodes),
@@ -319,10 +324,10 @@ fn has_certificates(cluster: &Cluster, id: u32) -> Result<bool> {
     Ok(cluster.node(id)?.host().outside(NODE_DB)?.exists())
 }
 
-const STOP: &str = "systemctl stop corosync-qdevice && systemctl stop corosync";
+pub(super) const STOP: &str = "systemctl stop corosync-qdevice && systemctl stop corosync";
 
 /// Stops the programs of a node, and starts those that are enabled.
-fn reboot(cluster: &Cluster, id: u32) -> Result<()> {
+pub(super) fn reboot(cluster: &Cluster, id: u32) -> Result<()> {
     let start = "systemctl start corosync && if systemctl is-enabled corosync-qdevice; then systemctl start corosync-qdevice; fi";
     run_tool(
         cluster,
@@ -332,17 +337,17 @@ fn reboot(cluster: &Cluster, id: u32) -> Result<()> {
     .map(drop)
 }
 
-fn places(nodes: &[u32]) -> Vec<Place> {
+pub(super) fn places(nodes: &[u32]) -> Vec<Place> {
     nodes.iter().copied().map(Place::Node).collect()
 }
 
 /// Splits the cluster, and waits until exactly these nodes are quorate.
-fn split(cluster: &Cluster, left: &[u32], right: &[u32], quorate: &[u32]) -> Result<()> {
+pub(super) fn split(cluster: &Cluster, left: &[u32], right: &[u32], quorate: &[u32]) -> Result<()> {
     cluster.cut(&places(left), &places(right))?;
     expect_partitions(cluster, left, right, quorate)
 }
 
-fn expect_partitions(
+pub(super) fn expect_partitions(
     cluster: &Cluster,
     left: &[u32],
     right: &[u32],
@@ -390,7 +395,7 @@ fn split_before_reload(cluster: &Cluster, id: u32, others: &[u32]) -> Result<()>
 }
 
 /// Ends all splits, and waits until all nodes are one quorate partition.
-fn heal(cluster: &Cluster) -> Result<()> {
+pub(super) fn heal(cluster: &Cluster) -> Result<()> {
     let ids = cluster.ids();
     for id in &ids {
         cluster

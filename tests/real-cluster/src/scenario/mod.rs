@@ -8,6 +8,7 @@ mod back_to_c;
 mod bad_links;
 mod changed_arbiters;
 mod claims;
+mod command_guards;
 mod commands;
 mod cures;
 mod device_section;
@@ -118,6 +119,7 @@ pub fn all() -> Vec<Scenario> {
         forecast::scenarios(),
         replayed::scenarios(),
         commands::scenarios(),
+        command_guards::scenarios(),
         cures::scenarios(),
         samples::scenarios(),
         qnetd_loss::scenarios(),
