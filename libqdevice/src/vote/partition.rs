@@ -65,7 +65,8 @@ fn common_nodes<'a>(mut members: impl Iterator<Item = &'a Member>) -> Option<&'a
 
 /// Returns the partitions of a cluster, ordered by their lowest connected member.
 ///
-/// `None` while the connected members of a ring disagree on the ring id or the nodes.
+/// `None` while the connected members of a ring disagree on the ring id or the nodes. So the last report of a dead node keeps
+/// its former ring from being judged until that node is disconnected.
 ///
 /// Skips a node until it has reported a membership that includes it.
 pub fn partitions(view: View<'_>) -> Option<Vec<Partition<'_>>> {

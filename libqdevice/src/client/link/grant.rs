@@ -152,9 +152,12 @@ impl Grant {
 
     /// Returns what the vote is worth. `session` is the lease of the connection.
     pub(super) fn backing(&self, session: Option<Lease>, local: &Local) -> Backing {
+        match self.progress {
+            Progress::Revoked => return Backing::Against,
+            Progress::Unreported => return Backing::Awaited { has_grant: false },
+            Progress::Undecided | Progress::Decided => {}
+        }
         match self.state {
-            _ if self.progress == Progress::Revoked => Backing::Against,
-            _ if self.progress == Progress::Unreported => Backing::Awaited { has_grant: false },
             State::Against => Backing::Against,
             State::Awaited { has_grant, .. } => Backing::Awaited { has_grant },
             State::Granted if local.keeps_vote() => Backing::Unleased,

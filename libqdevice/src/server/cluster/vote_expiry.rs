@@ -157,6 +157,7 @@ impl VoteExpiry {
                 moved: now,
                 apart: killed,
             },
+            // By default, this time has just passed: dead peer detection waits as long.
             (ConnectionEnd::Broken, true) => leased.into(),
             // votequorum ignores a vote from before the last membership, even if the daemon was killed.
             (ConnectionEnd::Broken, false) => Until {
