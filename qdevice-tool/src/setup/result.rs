@@ -34,7 +34,7 @@ enum State {
     Voting,
     /// No node votes, because these nodes do not have the device yet.
     Joining(Vec<NodeId>),
-    /// The same, and all these nodes are down.
+    /// No node votes, because these nodes went down before they had the device.
     JoiningWithout(Vec<NodeId>),
     /// These nodes of the partition have not run the command yet.
     Behind(Vec<NodeId>),
