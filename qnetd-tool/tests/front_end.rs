@@ -29,9 +29,10 @@ fn declaration_is_consistent() {
 
 #[test]
 fn subcommands_ask_the_daemon() {
+    for line in ["status", "--json status K"] {
+        expect(line, "daemon-stopped", 3);
+    }
     for line in [
-        "status",
-        "--json status K",
         "explain -c K --json",
         "history --table K",
         "what-if 1, 2 / 3 --without 1",

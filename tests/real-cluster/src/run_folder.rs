@@ -24,8 +24,11 @@ const PREFIX: &str = "corosync-test.";
 impl RunFolder {
     /// Creates a new directory.
     pub fn new() -> Result<Self> {
-        for number in 0..u32::MAX {
+        // A process never uses a name twice, so a removed directory does not come back as that of another thread.
+        static NEXT_NUMBER: AtomicU32 = AtomicU32::new(0);
+        for _ in 0..u32::MAX {
             interrupt::check()?;
+            let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
             let name = format!("{PREFIX}{}.{number}", std::process::id());
             let path = std::env::temp_dir().join(name);
             if let Some(lock) = make(&path).with_context(|| path.display().to_string())? {

@@ -67,6 +67,8 @@ fn fake_qnetd(stage: &Stage<'_>) -> Result<Outcome> {
             (FakeServer::Garbage, 4),
             (FakeServer::Mute, 6),
         ] {
+            // The daemon logs its health only after this time. Lines about the last step must not count for the next.
+            interrupt::pause(cluster.conf().device.timeout + AT_ONCE)?;
             cluster.take_qnetd()?.kill()?;
             cluster.start_fake_server(fake_server)?;
             split_and_join(cluster, &fake_server.to_string(), max_lines, outcome)?;
