@@ -28,7 +28,6 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Component, Path, PathBuf};
-use std::sync::mpsc;
 use std::time::Duration;
 
 /// Writes the backup. The server can keep running.
@@ -395,8 +394,11 @@ fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failur
         if let Ok(stopped) = Stopped::check(dir) {
             return Ok(stopped);
         }
-        let (_sender, never) = mpsc::channel::<()>();
-        let _ = never.recv_timeout(Duration::from_millis(100));
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "nothing reports that the server has ended"
+        )]
+        std::thread::sleep(Duration::from_millis(100));
     }
     Err(Failure::failed(
         "corosync-qnetd does not stop. Stop it: systemctl stop corosync-qnetd",

@@ -3,7 +3,6 @@
 use crate::host::{Host, OURS, RunResult};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::mpsc;
 use std::time::Duration;
 use test_support::daemon::Daemon;
 use test_support::servers::{free_address, ours};
@@ -57,9 +56,12 @@ pub(crate) fn pause() {
     pause_for(Duration::from_millis(50));
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the tests wait for other processes"
+)]
 pub(crate) fn pause_for(time: Duration) {
-    let (_sender, receiver) = mpsc::channel::<()>();
-    let _ = receiver.recv_timeout(time);
+    std::thread::sleep(time);
 }
 
 pub(crate) fn join(node: &Host, token: &str) -> RunResult {

@@ -83,7 +83,11 @@ impl Daemon {
             if self.log().contains(text) {
                 return;
             }
-            std::thread::park_timeout(STEP / 10);
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "nothing reports a new line of the log"
+            )]
+            std::thread::sleep(STEP / 10);
         }
         panic!("{text:?} is not in the log:\n{}", self.log());
     }
