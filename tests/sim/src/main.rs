@@ -67,7 +67,9 @@ fn main() -> ExitCode {
             return Plan::with_short_fault(seed);
         }
         let plan = match servers {
-            1 if !replace && extras.is_empty() => return Plan::with_administration(seed),
+            1 if !replace && extras.is_empty() && number("--servers").is_none() => {
+                return Plan::with_administration(seed);
+            }
             _ if replace => Plan::with_new_servers(seed, servers),
             1 => Plan::of_seed(seed),
             _ => Plan::with_servers(seed, servers),

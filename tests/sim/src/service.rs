@@ -26,10 +26,13 @@ impl World {
     pub(crate) fn note_handover(&mut self, node: usize) {
         let own = &self.nodes[node].votequorum;
         let is_apart = |other: &&Node| other.runs() && !own.members().contains(&other.id);
+        let refused_at = self.nodes[node].device.refused_at;
         let others: Vec<&Node> = self.nodes.iter().filter(is_apart).collect();
         // A node that expects too few votes ends its wait with the vote alone.
         let is_useless = |other: &&Node| {
             other.votequorum.waits_for_all()
+                // The NACK may have been under way for long.
+                && other.lost_quorum_at <= refused_at + self.longest_round_trip()
                 && !other.votequorum.is_syncing()
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
@@ -45,7 +48,7 @@ impl World {
             return;
         }
         let is_unreported =
-            |other: &&Node| self.now < other.lost_quorum_at + self.longest_round_trip();
+            |other: &&Node| refused_at < other.lost_quorum_at + self.longest_round_trip();
         let limit = if self.have_read_different_votes() {
             Some(Limit::DifferentVotes)
         } else {

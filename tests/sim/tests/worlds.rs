@@ -21,7 +21,7 @@ fn random_faults_keep_every_rule() {
         .collect();
     assert!(
         failures.is_empty(),
-        "to see the events, run cargo run -p sim -- --seed N:\n{}",
+        "to see the events, run cargo run -p sim -- --servers 1 --seed N:\n{}",
         failures.join("\n")
     );
 }
