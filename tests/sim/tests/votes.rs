@@ -358,29 +358,96 @@ fn forced_vote_waits_for_lease_and_ends_with_ring() {
     }
 }
 
-/// Node 3 is off while the device is set up with a new arbiter. Only node 3 has stored the old agreement.
-#[test]
-fn returning_node_does_not_stop_last_node() {
-    let faults = [
+/// Returns a plan in which node 3 is off until 140 s, while the device is set up with a new arbiter and the old one is lost.
+///
+/// Only node 3 has stored the old agreement.
+fn set_up_without_third_node(seed: u64, later: &[Timed]) -> Plan {
+    let lose_old = FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer));
+    let mut faults = vec![
         (0, 50, FaultKind::FullDisk(0)),
         (0, 50, FaultKind::FullDisk(1)),
         (20, 120, FaultKind::Crash(2)),
-        (
-            40,
-            LONG,
-            FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer)),
-        ),
+        (40, LONG, lose_old),
         (41, 1, FaultKind::SetUpAgain(vec![1])),
-        (90, 1, FaultKind::Uninstall(1)),
     ];
-    for seed in 0..5 {
-        let log = run(&Plan {
-            spare_servers: 1,
-            ..plan_with(seed, Lms, 3, &faults)
-        });
-        for at in (1_300..1_900).map(|tenths| tenths * 100) {
-            assert!(voters_at(&log, at).contains(&1), "seed {seed}, {at} ms");
+    faults.extend_from_slice(later);
+    Plan {
+        spare_servers: 1,
+        ..plan_with(seed, Lms, 3, &faults)
+    }
+}
+
+/// Returns the nodes that cast the vote at 130 s, before node 3 returns, and never withdraw it afterwards.
+fn lasting_voters(log: &[String]) -> BTreeSet<usize> {
+    let mut voters = voters_at(log, 130_000);
+    for line in log {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let [time, "node", node, "casts", "false", ..]
+        | [time, "node", node, "lost", "contact", ..] = words[..]
+        {
+            if time.parse::<u64>().expect("a time") > 130_000 {
+                voters.remove(&node.trim_end_matches(':').parse().expect("a node"));
+            }
         }
-        assert!(voters_at(&log, 190_000).contains(&3), "seed {seed}");
+    }
+    voters
+}
+
+#[test]
+fn returning_node_does_not_stop_last_node() {
+    for seed in 0..5 {
+        for (c_nodes, c_servers) in [(0, vec![]), (0, vec![1]), (2, vec![]), (2, vec![1])] {
+            let later = [
+                (42, 1, FaultKind::SwapNodes(c_nodes)),
+                (90, 1, FaultKind::Uninstall(1)),
+            ];
+            let plan = Plan {
+                c_servers,
+                ..set_up_without_third_node(seed, &later)
+            };
+            let log = run(&plan);
+            assert!(lasting_voters(&log).contains(&1), "{plan}");
+            assert!(voters_at(&log, 190_000).contains(&3), "{plan}");
+        }
+    }
+}
+
+/// Node 1 cannot tell whose corosync.conf is outdated, so it follows the agreement. A C node ignores the other node.
+#[test]
+fn old_file_stops_last_node_until_take_over() {
+    let (node, list) = (2, vec![0]);
+    let old_file = (42, 1, FaultKind::List { node, list });
+    let second_node_ends = (90, 1, FaultKind::Uninstall(1));
+    for seed in 0..5 {
+        let take_over = (160, 1, FaultKind::TakeOverOn(0));
+        let later = [old_file.clone(), second_node_ends.clone(), take_over];
+        let log = run(&set_up_without_third_node(seed, &later));
+        let casts = [139_000, 159_000, 190_000].map(|at| voters_at(&log, at).contains(&1));
+        assert_eq!(casts, [true, false, true], "seed {seed}");
+        assert!(!lasting_voters(&log).contains(&1), "seed {seed}");
+
+        // The model of the C program reads the new arbiter only when it restarts.
+        let restart = |node| {
+            (
+                42,
+                1,
+                FaultKind::List {
+                    node,
+                    list: vec![1],
+                },
+            )
+        };
+        let later = [
+            restart(0),
+            restart(1),
+            old_file.clone(),
+            second_node_ends.clone(),
+        ];
+        let with_c = Plan {
+            c_nodes: 3,
+            c_servers: vec![0, 1],
+            ..set_up_without_third_node(seed, &later)
+        };
+        assert!(lasting_voters(&run(&with_c)).contains(&1), "{with_c}");
     }
 }

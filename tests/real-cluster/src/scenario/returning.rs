@@ -1,13 +1,13 @@
 //! Tests nodes whose stored state is older than their set-up.
 
 use super::administrator::{shell, type_on_node};
-use super::partitions::{wait_for_service, wait_for_status};
+use super::partitions::{wait_for_no_quorum, wait_for_service, wait_for_status};
 use super::random_changes::reload;
 use super::stored::{NEW, OLD, boot, with_arbiter};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::{Arbiters, addresses};
 use crate::clock::Moment;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Tls};
 use crate::daemon::Daemon;
 use crate::interrupt;
@@ -27,6 +27,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(beside_last_node),
         ),
         Scenario::new(
+            "returning-old-file",
+            "the same with the old corosync.conf on node 3: a lower config_version protects node 1, and otherwise a take-over restores its quorum",
+            only_ours(with_old_file),
+        ),
+        Scenario::new(
             "returning-beside-c",
             "a node with an old agreement gets the vote of a new C arbiter beside a C node",
             only_ours(beside_c_programs),
@@ -40,44 +45,95 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
-    let conf = |arbiter| {
-        let device = Device {
-            algorithm: Algorithm::Lms,
-            ..with_arbiter(arbiter, Tls::Off).device
-        };
-        Conf::of_nodes(3, device)
+/// Returns the corosync.conf of three nodes with `lms`, with an arbiter and a `config_version`.
+fn three_nodes(arbiter: usize, version: u32) -> Conf {
+    let device = Device {
+        algorithm: Algorithm::Lms,
+        ..with_arbiter(arbiter, Tls::Off).device
     };
-    stage.with_cluster(conf(OLD), |cluster, _| {
-        let mut arbiters = Arbiters::start(cluster, 2)?;
-        boot(cluster)?;
-        cluster.stop_node(3)?;
-        wait_for_service(cluster, &[1, 2])?;
-        replace_arbiter(cluster, conf(NEW))?;
-        arbiters.kill(OLD)?;
-        for node in [1, 2] {
-            // The removal of the device deletes the agreement.
-            let file = QdeviceSettings::default().server_file;
-            type_on_node(cluster, node, &format!("rm {file}"))?;
-            cluster.start_qdevice(node)?;
-        }
-        wait_for_service(cluster, &[1, 2])?;
-        cluster.stop_node(2)?;
-        let began = wait_for_service(cluster, &[1])?;
+    Conf {
+        version: Some(version),
+        ..Conf::of_nodes(3, device)
+    }
+}
 
+/// Sets the device up with the new arbiter while node 3 is off, and then stops node 2. Returns when node 1 serves alone.
+fn set_up_again(cluster: &mut Cluster, arbiters: &mut Arbiters) -> Result<Moment> {
+    boot(cluster)?;
+    cluster.stop_node(3)?;
+    wait_for_service(cluster, &[1, 2])?;
+    replace_arbiter(cluster, three_nodes(NEW, 2))?;
+    arbiters.kill(OLD)?;
+    for node in [1, 2] {
+        // The removal of the device deletes the agreement.
+        let file = QdeviceSettings::default().server_file;
+        type_on_node(cluster, node, &format!("rm {file}"))?;
+        cluster.start_qdevice(node)?;
+    }
+    wait_for_service(cluster, &[1, 2])?;
+    cluster.stop_node(2)?;
+    wait_for_service(cluster, &[1])
+}
+
+/// Fails if node 1 has lost its quorum since `began`. It may pause while a new ring forms.
+fn ensure_kept_quorum(cluster: &Cluster, began: Moment) -> Result<()> {
+    for entry in cluster.votes().entries() {
+        if entry.node.0 == 1 && entry.at >= began {
+            let is_quorate = entry.quorum_status.is_some_and(|now| now.claims_quorum());
+            ensure!(is_quorate, "node 1 has lost its quorum");
+        }
+    }
+    Ok(())
+}
+
+fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(three_nodes(OLD, 1), |cluster, _| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        let began = set_up_again(cluster, &mut arbiters)?;
         cluster.start_node(3)?;
         wait_for_service(cluster, &[1, 3])?;
         wait_for_status(cluster, 3, "has dropped its agreement", |status| {
             status["agreement"].is_null() && status["cast"]["vote"] == "ack"
         })?;
-        // The node pauses while the new ring forms, but keeps its quorum.
-        for entry in cluster.votes().entries() {
-            if entry.node.0 == 1 && entry.at >= began {
-                let is_quorate = entry.quorum_status.is_some_and(|now| now.claims_quorum());
-                ensure!(is_quorate, "node 1 has lost its quorum");
-            }
+        ensure_kept_quorum(cluster, began)
+    })
+}
+
+fn with_old_file(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(three_nodes(OLD, 1), |cluster, outcome| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        let began = set_up_again(cluster, &mut arbiters)?;
+
+        // The daemon runs before the rings merge, so it announces its agreement as early as it can.
+        cluster.node(3)?.configure(&three_nodes(OLD, 1))?;
+        cluster.isolate(Place::Node(3))?;
+        cluster.start_node(3)?;
+        wait_for_status(cluster, 3, "runs", |_| true)?;
+        let node = cluster.node_mut(3)?;
+        let daemons = [node.take_corosync()?, node.take_qdevice()?];
+        cluster.heal()?;
+        for daemon in daemons {
+            daemon.wait(EVENT_TIMEOUT)?;
         }
-        Ok(())
+        wait_for_service(cluster, &[1])?;
+        ensure_kept_quorum(cluster, began)?;
+
+        // Without a lower config_version, corosync admits the node. This is the documented limit, and its remedy follows.
+        cluster.node(3)?.configure(&three_nodes(OLD, 2))?;
+        cluster.start_node(3)?;
+        wait_for_no_quorum(cluster, &[1, 3])?;
+        wait_for_status(cluster, 1, "proposes a take-over", |status| {
+            let remedy = status["health"]["remedy"].as_str();
+            remedy.is_some_and(|remedy| remedy.contains("take-over"))
+        })?;
+        cluster.stop_node(3)?;
+        wait_for_no_quorum(cluster, &[1])?;
+        let asked = Moment::now();
+        type_on_node(cluster, 1, "corosync-qdevice-tool take-over --yes")?;
+        outcome.add("take-over", wait_for_service(cluster, &[1])?.since(asked));
+        cluster.node(3)?.configure(&three_nodes(NEW, 2))?;
+        cluster.start_node(3)?;
+        wait_for_service(cluster, &[1, 3]).map(drop)
     })
 }
 
