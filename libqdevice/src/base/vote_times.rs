@@ -62,14 +62,18 @@ pub fn silent(heartbeat: Millis) -> Millis {
 }
 
 /// Returns the longest heartbeat with which the server gives up a silent node a second before `limit`.
+pub fn heartbeat_within(limit: Millis) -> Millis {
+    millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / 15)
+}
+
+/// Returns the heartbeat to use if one of at most `longest` is wanted.
 ///
 /// If that is less than usual for `timeout`, its lease is shorter than `timeout`. A lease just above it would hardly ever allow a poll.
-pub fn heartbeat_within(limit: Millis, timeout: Millis) -> Millis {
-    let longest = u64::from(limit.0.saturating_sub(1_000)) * 10 / 15;
-    if longest >= four_fifths(timeout) {
-        return millis(longest);
+pub fn usable_heartbeat(longest: Millis, timeout: Millis) -> Millis {
+    if u64::from(longest.0) >= four_fifths(timeout) {
+        return longest;
     }
-    millis(longest.min(times(timeout, 7) / 10))
+    longest.min(millis(times(timeout, 7) / 10))
 }
 
 /// Returns how long the server waits for the vote of a C node, after its last message.

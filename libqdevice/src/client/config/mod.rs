@@ -362,11 +362,11 @@ fn short_heartbeat(
             .unwrap_or(0)
     };
     let ring = totem("token").saturating_add(totem("consensus"));
-    let longest = vote_times::heartbeat_within(
-        Millis(ring.saturating_add(timeouts.sync.0)),
-        timeouts.normal,
-    );
-    let short = settings.net_adaptive_heartbeat_interval.unwrap_or(longest);
+    let automatic = vote_times::heartbeat_within(Millis(ring.saturating_add(timeouts.sync.0)));
+    let longest = settings
+        .net_adaptive_heartbeat_interval
+        .unwrap_or(automatic);
+    let short = vote_times::usable_heartbeat(longest, timeouts.normal);
     (settings.net_adaptive_heartbeat).then_some(short.max(settings.net_heartbeat_interval_min))
 }
 
@@ -745,6 +745,8 @@ pub(super) mod tests {
         };
         assert_eq!(short(2_000, 1_000, true), Some(Millis(2_000)));
         assert_eq!(short(2_000, 3_000, true), Some(Millis(3_000)));
+        // The lease of 7.2 s would leave only 80 ms for the reply that allows a poll.
+        assert_eq!(short(7_200, 1_000, true), Some(Millis(7_000)));
         assert_eq!(short(8_000, 1_000, true), None);
         assert_eq!(short(2_000, 1_000, false), None);
     }

@@ -72,7 +72,8 @@ settings! {
         /// Whether to use a short heartbeat while all nodes are members. Not in the C program.
         net_adaptive_heartbeat: bool = true;
         /// Short heartbeat, in milliseconds. It makes failover faster, but shorter outages then stop the service. With auto it is
-        /// short only if corosync would not wait for the server otherwise. Not in the C program.
+        /// short only if corosync would not wait for the server otherwise. A value between 0.7 and 0.8 times
+        /// quorum.device.timeout is lowered to the former. Not in the C program.
         net_adaptive_heartbeat_interval: Option<Millis> = None, 500..=u32::MAX;
         /// Shortest connect timeout that can be configured, in milliseconds.
         net_min_connect_timeout: Millis = Millis(1000), 1..=u32::MAX;
