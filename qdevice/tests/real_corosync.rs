@@ -22,16 +22,49 @@ use test_support::corosync::ENCRYPTION;
 #[test]
 fn library_works_with_real_corosync() {
     if is_inside("library_works_with_real_corosync") {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async {
-            tokio::time::timeout(Duration::from_secs(60), inside())
-                .await
-                .expect("hangs");
-        });
+        complete(inside());
     }
+}
+
+#[test]
+fn reports_whether_votequorum_waits_for_all() {
+    if is_inside("reports_whether_votequorum_waits_for_all") {
+        complete(follows_wait_for_all());
+    }
+}
+
+fn complete(test: impl Future<Output = ()>) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        tokio::time::timeout(Duration::from_secs(60), test)
+            .await
+            .expect("hangs");
+    });
+}
+
+/// A node that starts alone expects two votes, so that of the device ends its wait.
+async fn follows_wait_for_all() {
+    hide_system_directories();
+    let file = configuration("first", "").replace("quorum {", "quorum {\nwait_for_all: 1");
+    let mut corosync = start_corosync(&file);
+    let mut library = Library::open(0).await.unwrap();
+    library.follow_config().await.unwrap();
+    assert_eq!(library.next_event().await, Event::WaitsForAll(true));
+    library.register("Qdevice").await.unwrap();
+    loop {
+        match library.next_event().await {
+            Event::Membership { ring, .. } => {
+                library.cast(Poll { ring, vote: true }).await.unwrap();
+            }
+            Event::WaitsForAll(false) => break,
+            event => assert!(!matches!(event, Event::Config(_)), "{event:?}"),
+        }
+    }
+    corosync.kill().unwrap();
+    corosync.wait().unwrap();
 }
 
 async fn inside() {
@@ -117,6 +150,7 @@ async fn registers(library: &mut Library) -> RingId {
             Event::Votequorum(new) => running = Some(new),
             Event::ExpectedVotes(votes) => assert!(votes == 2 || votes == 3),
             event @ (Event::Group(_)
+            | Event::WaitsForAll(_)
             | Event::Announced { .. }
             | Event::Config(_)
             | Event::Lost(_)) => panic!("{event:?}"),
@@ -268,6 +302,7 @@ async fn loses_both_services(library: &mut Library) {
             | Event::Quorum { .. }
             | Event::Votequorum(_)
             | Event::ExpectedVotes(_)
+            | Event::WaitsForAll(_)
             | Event::Group(_)
             | Event::Announced { .. }
             | Event::Config(_) => {}

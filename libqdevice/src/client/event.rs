@@ -86,6 +86,10 @@ pub enum Corosync {
         /// All nodes known to votequorum, including the device (node id 0).
         nodes: NodeList,
     },
+    /// Whether votequorum waits for all nodes at present: the cmap key `runtime.votequorum.wait_for_all_status`.
+    ///
+    /// A node that never gets this event assumes that votequorum waits whenever it has `wait_for_all` and no quorum.
+    WaitsForAll(bool),
     /// The number of expected votes has changed.
     ExpectedVotes {
         votes: u32,

@@ -14,6 +14,11 @@ pub(super) struct Membership {
     /// All nodes known to votequorum, including the device.
     pub(super) quorum_nodes: NodeList,
     pub(super) running: RunningVotes,
+    /// Whether votequorum has said that it does not wait for all nodes.
+    ///
+    /// That can be so without quorum. When the members withdraw their votes, the message of the last one still has the flag
+    /// "quorate", which ends the wait of the others. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
+    pub(super) has_ended_wait: bool,
 }
 
 impl Membership {
@@ -29,14 +34,21 @@ impl Membership {
 
     /// Whether the members can be quorate with the vote of the device.
     ///
-    /// With `wait_for_all`, a node without quorum needs all expected votes.
+    /// A node that waits for all nodes needs all expected votes.
     pub(super) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
-        let needed = match (self.running.wait_for_all, self.quorate) {
-            (WaitForAll::Yes, Quorate::No) => self.running.expected_votes.into(),
-            (WaitForAll::Yes, Quorate::Yes) | (WaitForAll::No, _) => quorum,
-        };
-        with_device >= needed
+        if self.is_waiting_for_all() {
+            with_device >= self.running.expected_votes.into()
+        } else {
+            with_device >= quorum
+        }
+    }
+
+    /// A node without quorum begins to wait in every new ring, and cmap cannot tell that before the ring has formed.
+    fn is_waiting_for_all(&self) -> bool {
+        self.running.wait_for_all == WaitForAll::Yes
+            && self.quorate == Quorate::No
+            && (self.forming || !self.has_ended_wait)
     }
 
     /// Returns the votes of the members together with those of the device, and the votes that a partition needs.

@@ -124,6 +124,8 @@ pub enum Event {
         nodes: NodeList,
     },
     ExpectedVotes(u32),
+    /// Whether votequorum waits for all nodes at present. Reported at the start and after each change, if it has `wait_for_all`.
+    WaitsForAll(bool),
     /// The configuration has changed. The event contains the whole new configuration.
     Config(CmapSnapshot),
     /// The process group has changed, and has members on these nodes.

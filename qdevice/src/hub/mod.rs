@@ -360,6 +360,7 @@ impl<C: Corosync> Hub<'_, C> {
     async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
         let event = match event {
             CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
+            CorosyncEvent::WaitsForAll(is_waiting) => FromCorosync::WaitsForAll(is_waiting),
             CorosyncEvent::Membership { ring, nodes } => {
                 self.event_publisher
                     .publish(|builder, events| builder.membership(ring, &nodes, events));

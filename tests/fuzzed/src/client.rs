@@ -158,6 +158,7 @@ impl Session {
                     device_votes: 1,
                     wait_for_all: self.node.config().wait_for_all,
                 })));
+                self.feed(Event::Corosync(Corosync::WaitsForAll(votes % 2 == 0)));
                 Event::Corosync(Corosync::ExpectedVotes {
                     votes,
                     facts: libqdevice::vote::VoteFacts::default(),

@@ -61,6 +61,7 @@ fn read_status(
             }
             Event::Votequorum(_)
             | Event::ExpectedVotes(_)
+            | Event::WaitsForAll(_)
             | Event::Config(_)
             | Event::Group(_)
             | Event::Announced { .. }

@@ -325,6 +325,16 @@ impl ServerLink {
         self.report(turn, Session::report_quorum);
     }
 
+    /// Tells the server that the partition now has a use for the vote, or no longer has one. A C server does not ask that.
+    pub(super) fn report_use_of_vote(&mut self, turn: &mut Turn<'_>) {
+        let Some(session) = self.connection.session_mut() else {
+            return;
+        };
+        if session.running_since().is_some() && session.server().lease {
+            session.report_quorum(turn);
+        }
+    }
+
     pub(super) fn on_reload(&mut self, has_new_nodes: bool, turn: &mut Turn<'_>) {
         self.lengthen_heartbeat(turn);
         if has_new_nodes {

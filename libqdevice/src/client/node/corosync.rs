@@ -33,6 +33,14 @@ impl Node {
                     .each(turn, |link, turn| link.on_quorum(is_lost, turn));
                 self.voter.on_quorum(now);
             }
+            Corosync::WaitsForAll(is_waiting) => {
+                let could_use_vote = self.local.can_use_vote();
+                self.local.membership.has_ended_wait = !is_waiting;
+                if self.local.can_use_vote() != could_use_vote {
+                    let turn = &mut Turn::new(now, &self.local, actions);
+                    self.servers.each(turn, ServerLink::report_use_of_vote);
+                }
+            }
             Corosync::ExpectedVotes { votes, facts } => {
                 let checked = config.strategy.check_votes(&config.nodes, &facts);
                 membership.running.expected_votes = votes;

@@ -171,3 +171,22 @@ fn waiting_node_has_no_use_for_the_vote() {
     assert_eq!(reported(Quorate::No, &[1, 2]), None);
     assert_eq!(reported(Quorate::Yes, &[1]), None);
 }
+
+#[test]
+fn node_that_does_not_wait_has_use_for_the_vote() {
+    let mut bench = Bench::init_sent(config());
+    let mut reply = init_reply(2);
+    reply.supported_options = Some(OptType::offered().map(OptType::number).collect());
+    bench.receive(Message::InitReply(reply));
+    bench.start_with(WaitForAll::Yes);
+    bench.membership(OTHER_RING, &[1]);
+    bench.quorum(Quorate::No);
+    for (is_waiting, expected) in [(false, None), (true, Some(LeaseUpdate::CannotUse))] {
+        bench.actions();
+        bench.corosync(Corosync::WaitsForAll(is_waiting));
+        let Some(Message::NodeList(list)) = bench.sent().pop() else {
+            panic!("the change was not reported")
+        };
+        assert_eq!(list.lease, expected);
+    }
+}

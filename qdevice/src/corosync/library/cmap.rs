@@ -20,16 +20,10 @@ impl Connection for CmapClient {
     }
 
     fn dispatch(&mut self) {
-        let event = match self.changed() {
-            Ok(Some(snapshot)) => Event::Config(snapshot),
-            Ok(None) => return,
-            Err(_) => {
-                self.connection = None;
-                Event::Lost(Service::Cmap)
-            }
-        };
-        // The receiver is dropped at shutdown.
-        let _ = self.events.send(event);
+        if self.report_changes().is_err() {
+            self.connection = None;
+            self.report(Event::Lost(Service::Cmap));
+        }
     }
 }
 
@@ -49,13 +43,14 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Starts to report changes of the configuration. [C: qdevice-cmap.c]
+    /// Starts to report changes of the configuration, and of the wait for all nodes. [C: qdevice-cmap.c]
     pub(super) fn follow(&mut self) -> Result<(), FollowFault> {
         for (key, track, name) in FOLLOWED {
             self.connected()
                 .and_then(|cmap| cmap.track(key, track))
                 .map_err(|error| FollowFault { key: name, error })?;
         }
+        self.report_wait_status();
         Ok(())
     }
 
@@ -82,11 +77,34 @@ impl CmapClient {
         }
     }
 
-    /// Returns the new configuration, if a tracked key has changed and no reload is in progress.
-    fn changed(&mut self) -> Result<Option<CmapSnapshot>, CsError> {
-        if self.connected()?.dispatch()?.is_empty() {
-            return Ok(None);
+    fn report_changes(&mut self) -> Result<(), CsError> {
+        if self.has_config_changed()? {
+            if let Some(snapshot) = self.consistent_snapshot()? {
+                self.report(Event::Config(snapshot));
+            }
         }
+        Ok(())
+    }
+
+    /// Reads the pending notifications, and reports a change of the wait for all nodes. Returns whether another key has changed.
+    fn has_config_changed(&mut self) -> Result<bool, CsError> {
+        let keys = self.connected()?.dispatch()?;
+        if keys.iter().any(|key| key == WAIT_STATUS) {
+            self.report_wait_status();
+        }
+        Ok(keys.iter().any(|key| key != WAIT_STATUS))
+    }
+
+    /// Reports nothing if the key is missing, as it is without `wait_for_all`. The next dispatch notices a lost connection.
+    fn report_wait_status(&mut self) {
+        let value = self.connected().and_then(|cmap| cmap.get(WAIT_STATUS));
+        if let Ok(Some(CmapValue::U8(status))) = value {
+            self.report(Event::WaitsForAll(status != 0));
+        }
+    }
+
+    /// Returns the configuration. `None` while a reload is in progress.
+    fn consistent_snapshot(&mut self) -> Result<Option<CmapSnapshot>, CsError> {
         for _ in 0..ATTEMPTS {
             if self.reload_in_progress()? {
                 // The end of the reload causes another notification.
@@ -95,7 +113,7 @@ impl CmapClient {
             let snapshot = self.snapshot()?;
             // corosync applies a reload between two requests. Without a change in the meantime, the snapshot
             // is consistent.
-            if self.connected()?.dispatch()?.is_empty() {
+            if !self.has_config_changed()? {
                 return Ok(Some(snapshot));
             }
         }
@@ -117,6 +135,11 @@ impl CmapClient {
     fn connected(&mut self) -> Result<&mut Cmap, CsError> {
         self.connection.as_mut().ok_or(CsError::LIBRARY)
     }
+
+    fn report(&self, event: Event) {
+        // The receiver is dropped at shutdown.
+        let _ = self.events.send(event);
+    }
 }
 
 fn is_in_progress(parsing: Option<&CmapValue>, reloading: Option<&CmapValue>) -> bool {
@@ -125,14 +148,16 @@ fn is_in_progress(parsing: Option<&CmapValue>, reloading: Option<&CmapValue>) ->
 
 const TOTEM_RELOAD: &str = "config.totemconfig_reload_in_progress";
 const RELOAD: &str = "config.reload_in_progress";
+const WAIT_STATUS: &str = "runtime.votequorum.wait_for_all_status";
 
 /// Tracked keys, with the name used in error messages.
-const FOLLOWED: [(&str, Track, &str); 5] = [
+const FOLLOWED: [(&str, Track, &str); 6] = [
     (TOTEM_RELOAD, Track::Key, "totemconfig_reload_in_progress"),
     (RELOAD, Track::Key, "reload_in_progress"),
     ("nodelist.", Track::Prefix, "nodelist"),
     ("logging.", Track::Prefix, "logging"),
     ("quorum.device.", Track::Prefix, "quorum.device"),
+    (WAIT_STATUS, Track::Key, "wait_for_all_status"),
 ];
 
 /// Maximum number of attempts to read all keys without a change in between.
