@@ -49,8 +49,12 @@ impl Plan {
         script.at = begin;
         script.add_procedure();
         let end = script.at;
-        for _ in 0..=script.rng.below(2) {
-            script.add_isolation(begin, end);
+        if script.rng.chance(35) {
+            script.add_settled_split(end);
+        } else {
+            for _ in 0..=script.rng.below(2) {
+                script.add_isolation(begin, end);
+            }
         }
         script.spare_new_arbiter();
         let Script {
@@ -327,9 +331,7 @@ impl Script {
         };
         let length = self.rng.between(10_000, 150_000);
         self.plan.faults_end = self.plan.faults_end.max(at + length.min(100_000));
-        let apart = self.rng.index(self.plan.nodes);
-        let part_of = |node| u8::from(node == apart || self.rng.chance(25));
-        let parts: Vec<u8> = (0..self.plan.nodes).map(part_of).collect();
+        let parts = self.draw_parts();
         for part in [0, 1] {
             let (loses_arbiter, boots) = (self.rng.chance(50), self.rng.chance(30));
             let delay = if self.rng.chance(50) {
@@ -354,6 +356,39 @@ impl Script {
             }
         }
         self.add(at, length, FaultKind::Partition(parts));
+    }
+
+    /// Adds a split after the procedure. When it has settled, one part loses the arbiter for longer than any server waits.
+    /// The other part may boot meanwhile.
+    ///
+    /// A wrong belief about the settings often shows only then, and [`Self::add_isolation`] rarely draws all of that.
+    fn add_settled_split(&mut self, end: u64) {
+        let split_at = end + self.rng.between(5_000, 15_000);
+        let cut_at = split_at + self.rng.between(5_000, 20_000);
+        let length = self.rng.between(50_000, 70_000);
+        let parts = self.draw_parts();
+        let cut_part = u8::from(self.rng.chance(35));
+        let others_boot = self.rng.chance(40);
+        let off = self.rng.between(1_000, 20_000);
+        for (node, &part) in parts.iter().enumerate() {
+            if part == cut_part {
+                let (up, down) = (true, true);
+                self.add(cut_at, length, FaultKind::Cut { node, up, down });
+            } else if others_boot {
+                self.add(cut_at, off, FaultKind::Crash(node));
+            }
+        }
+        self.plan.faults_end = self.plan.faults_end.max(cut_at + length);
+        let split_length = cut_at - split_at + length + self.rng.below(20_000);
+        self.add(split_at, split_length, FaultKind::Partition(parts));
+    }
+
+    /// Returns the part of each node in a split. Part 1 is usually the smaller one.
+    fn draw_parts(&mut self) -> Vec<u8> {
+        let nodes = self.plan.nodes;
+        let apart = self.rng.index(nodes);
+        let part_of = |node| u8::from(node == apart || self.rng.chance(25));
+        (0..nodes).map(part_of).collect()
     }
 
     fn reload(&mut self) {

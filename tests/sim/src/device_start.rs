@@ -48,12 +48,14 @@ impl World {
         }
         node_state.device.wakeup = None;
         node_state.device.has_cast = false;
+        node_state.device.known_wait = None;
         let master_wins = node_state.votequorum.set_master_wins(self.plan.master_wins);
         master_wins.expect("the device has just registered");
         let votequorum = &node_state.votequorum;
         for event in events(votequorum, votequorum.track().into()) {
             self.notify(node, event);
         }
+        self.report_wait_status(node);
         self.request_token(node);
         self.update_group(node);
     }

@@ -104,12 +104,18 @@ impl World {
             return Some(Difference::NewServer);
         }
         let of_partition = |members: &Vec<usize>| {
-            if self.could_serve(members) {
-                return members.iter().find_map(|&node| self.cause_of_loss(node));
-            }
-            let waiting = members.iter().map(|&node| &self.nodes[node]);
-            let mut waiting = waiting.filter(|node| node.votequorum.waits_for_all());
-            waiting.find_map(|node| node.lost_quorum_by)
+            let present_cause = if self.could_serve(members) {
+                members.iter().find_map(|&node| self.cause_of_loss(node))
+            } else {
+                None
+            };
+            // With `wait_for_all`, a loss of quorum outlasts its cause.
+            let earlier_cause = members
+                .iter()
+                .map(|&node| &self.nodes[node])
+                .filter(|node| node.votequorum.waits_for_all())
+                .find_map(|node| node.lost_quorum_by);
+            present_cause.or(earlier_cause)
         };
         self.partitions.iter().find_map(of_partition)
     }

@@ -117,6 +117,11 @@ impl Plan {
 }
 
 /// Returns the id of a node that is numbered from 0.
-pub(crate) fn id_of(node: usize) -> u32 {
+///
+/// # Panics
+///
+/// The number does not fit into a node id.
+#[must_use]
+pub fn id_of(node: usize) -> u32 {
     u32::try_from(node + 1).expect("few nodes")
 }

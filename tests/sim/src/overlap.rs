@@ -1,11 +1,13 @@
 //! Finds nodes that claim quorum beside another partition, and the limits that allow it.
 
+use crate::driver::running_votes;
 use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
 use crate::limit::Limit;
 use crate::node::{Claim, Node};
 use crate::stored::SETTLING_TIME;
 use crate::world::World;
 use libqdevice::base::Algorithm;
+use libqdevice::vote::WaitForAll;
 
 /// Time that a notification of a new ring and the following poll may take, in milliseconds.
 const NOTIFICATION_TIME: u64 = 100;
@@ -43,7 +45,7 @@ impl World {
             let is_apart = |other: &usize| !own.members().contains(&self.nodes[*other].id);
             let rivals: Vec<usize> = serving.iter().copied().filter(is_apart).collect();
             if serving.contains(&node) {
-                self.check_split_brain(node, &rivals)?;
+                self.check_split_brain(node, &rivals, length)?;
             } else if self.nodes[node].is_claiming() {
                 // Fewer limits apply beside a node that has the vote.
                 let rival = rivals
@@ -75,12 +77,20 @@ impl World {
         nodes.iter().map(active).collect()
     }
 
-    fn check_split_brain(&mut self, node: usize, rivals: &[usize]) -> Checked {
+    fn check_split_brain(&mut self, node: usize, rivals: &[usize], length: u64) -> Checked {
+        let until = self.now + length;
         for &other in rivals {
-            let Some(limit) = self.limit_of_pair(node, other) else {
+            let rings = [node, other].map(|index| self.nodes[index].votequorum.ring());
+            if let Some(limit) = self.limit_of_pair(node, other) {
+                self.limits.insert(limit);
+                self.excused_until.insert(rings, until);
+                continue;
+            }
+            // The cause of a limit may have gone, but the node must still hear that it has lost the vote.
+            let excused_until = self.excused_until.get(&rings);
+            if excused_until.is_none_or(|end| until > end + LONGEST_DELAY) {
                 return one_partition(&self.active(&[node, other]));
-            };
-            self.limits.insert(limit);
+            }
         }
         Ok(())
     }
@@ -96,19 +106,18 @@ impl World {
         }
         let of_pair = self.limit_of_pair(node, rival);
         let limit = of_pair.unwrap_or_else(|| self.limit_of_claim(node, rival));
-        let before_limit = match claim.limit {
-            Some((same, before)) if same == limit => before,
-            Some(_) | None => claim.length,
-        };
-        claim.limit = Some((limit, before_limit));
+        let bound = self.longest_claim(node, limit);
+        if claim.allowance != Some((limit, bound)) {
+            claim.allowance = Some((limit, bound));
+            claim.earlier_length = claim.length;
+        }
         // A ring without the token has ended. Totem alone decides when the next one begins.
         if self.has_token(node) {
             claim.length += length;
         }
         self.nodes[node].claim = claim;
         self.times.longest_claim = self.times.longest_claim.max(claim.length);
-        let bound = self.longest_claim(node, limit);
-        if claim.length - before_limit > bound {
+        if claim.length - claim.earlier_length > bound {
             let (node, rival) = (node + 1, rival + 1);
             let how = format!(
                 "node {node} claims quorum in a forming ring for more than {bound} ms while node {rival} serves ({})",
@@ -229,7 +238,9 @@ impl World {
             && self.heard_servers(node) * 2 <= node.list.len();
         if node.paused_in == Some(node.votequorum.ring()) {
             Some(Limit::PausedMachine)
-        } else if self.keeps_votes(index) && (node.has_unprotected_vote() || outlasts_wait) {
+        } else if self.keeps_votes(index)
+            && (node.has_unprotected_vote() || outlasts_wait || self.has_missed_restart(index))
+        {
             Some(Limit::KeptVote)
         } else if node.has_unprotected_vote() {
             Some(Limit::Suspend)
@@ -244,6 +255,15 @@ impl World {
         } else {
             None
         }
+    }
+
+    /// Returns whether another node has started without `wait_for_all`, and has been apart from this one since.
+    fn has_missed_restart(&self, index: usize) -> bool {
+        let mut others = self.nodes.iter().zip(&self.nodes[index].met_at);
+        others.any(|(other, &met_at)| {
+            other.started_at > met_at
+                && running_votes(&other.votequorum).wait_for_all == WaitForAll::No
+        })
     }
 
     fn limit_of_c_node(&self, index: usize) -> Option<Limit> {

@@ -93,7 +93,8 @@ impl World {
     /// That is only known while every node can reach our servers. [`Rule::BesideC`] judges all other clusters.
     pub(crate) fn check_stable(&mut self) -> Checked {
         let has_split_brain = self.has_split_brain();
-        self.is_unserved |= !self.serves() || has_split_brain;
+        self.is_unserved |= !self.serves();
+        self.is_split |= has_split_brain;
         if !self.serves() && self.limit_of_service() == Some(Limit::NoDeadPeerDetection) {
             self.limits.insert(Limit::NoDeadPeerDetection);
         }
@@ -140,7 +141,7 @@ impl World {
             .next()
             .is_some_and(|first| arbiters.any(|other| other != first));
         let is_dead = |link: &Link| link.server_open && (link.is_silent() || !link.client_open);
-        if self.have_read_different_lists() {
+        if self.have_read_different_lists() || self.have_read_different_votes() {
             // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
             Some(Limit::DifferentVotes)
         } else if self.plan.c_nodes > 0 && uses_several {
@@ -159,9 +160,11 @@ impl World {
         }
     }
 
+    /// Returns whether the nodes have different node lists in cmap. A node that is off counts with its last list, because a
+    /// server cannot tell it from one that is cut off.
     pub(crate) fn have_read_different_lists(&self) -> bool {
-        let running = self.nodes.iter().filter(|node| node.runs());
-        let mut lists = running.map(|node| &node.votequorum.conf().nodes);
+        let installed = self.nodes.iter().filter(|node| node.is_installed);
+        let mut lists = installed.map(|node| &node.votequorum.conf().nodes);
         lists
             .next()
             .is_some_and(|first| lists.any(|other| other != first))

@@ -29,8 +29,7 @@ impl Plan {
 }
 
 /// Removes faults and simplifies settings as long as `holds` accepts the plan. Returns the resulting plan.
-#[must_use]
-pub fn shrink(plan: &Plan, holds: impl Fn(&Plan) -> bool) -> Plan {
+fn shrink(plan: &Plan, holds: impl Fn(&Plan) -> bool) -> Plan {
     let mut best = plan.clone();
     loop {
         let before = best.clone();

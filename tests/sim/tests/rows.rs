@@ -1,10 +1,10 @@
 //! Simulates faults after which the C programs leave both partitions quorate, or none.
 //!
-//! All clusters have two nodes and default settings.
+//! Most clusters have two nodes and default settings.
 
 use libqdevice::base::{Algorithm, TieBreaker};
 use sim::invariants::Rule;
-use sim::{Fault, FaultKind, Flaw, Plan, World, simulate};
+use sim::{Fault, FaultKind, Flaw, Plan, Votes, World, simulate};
 
 const FOR_EVER: u64 = 1_000_000;
 
@@ -322,4 +322,26 @@ fn whole_cluster_has_votes_soon_after_boot() {
             assert!(at < 5_000, "votes after {at} ms: {plan}");
         }
     }
+}
+
+/// Nodes 1 and 2 lose the arbiter and their quorum. Unlike node 3, they do not wait for all nodes afterwards.
+#[test]
+fn vote_returns_to_partition_that_does_not_wait_for_all() {
+    let mut plan = Plan::quiet(20_915, Algorithm::Lms, 3);
+    plan.wait_for_all = true;
+    plan.votes = Some(Votes {
+        nodes: vec![1, 1, 1],
+        device: Some(1),
+        expected: None,
+    });
+    plan.faults_end = 120_000;
+    plan.faults = [
+        (18_000, FOR_EVER, FaultKind::Partition(vec![0, 0, 1])),
+        (48_000, 70_000, cut(0)),
+        (48_000, 70_000, cut(1)),
+    ]
+    .map(|(at, duration, kind)| Fault { at, duration, kind })
+    .into();
+    let outcome = simulate(&plan, Flaw::None);
+    assert_eq!((outcome.violation, outcome.end.quorate), (None, vec![1, 2]));
 }

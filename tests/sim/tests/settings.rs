@@ -66,6 +66,10 @@ const KEYS_NOT_DRAWN: &[(&str, &[&str])] = &[
     ),
     ("they affect only the log", &["logging."]),
     ("corosync signals a reload with them", &["config."]),
+    (
+        "it is no setting, and the model of votequorum reports it",
+        &["runtime.votequorum.wait_for_all_status"],
+    ),
 ];
 
 const NODE_SETTINGS_NOT_DRAWN: &[(&str, &[&str])] = &[

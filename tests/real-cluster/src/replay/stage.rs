@@ -12,8 +12,9 @@ use crate::program::Side;
 use crate::votes::Present;
 use anyhow::{Result, bail};
 use libqdevice::base::NodeId;
-use sim::{FaultKind, Plan};
+use sim::{FaultKind, Plan, id_of};
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::time::Duration;
 use votequorum::Conf;
 
@@ -56,6 +57,8 @@ struct Stage<'a> {
     /// Numbers of the faults that have begun and not ended.
     active: Vec<usize>,
     arbiters: Vec<Option<Daemon>>,
+    /// Commands of the administrator that may still wait for corosync.
+    commands: Vec<Daemon>,
 }
 
 impl<'a> Stage<'a> {
@@ -75,6 +78,7 @@ impl<'a> Stage<'a> {
                 .collect(),
             active: Vec::new(),
             arbiters: (0..plan.all_servers()).map(|_| None).collect(),
+            commands: Vec::new(),
             cluster,
             plan,
             conf,
@@ -245,9 +249,9 @@ impl<'a> Stage<'a> {
                 self.set_host_key(*node)?;
                 self.restart_device(*node)
             }
-            FaultKind::Reload(node) => self.command(*node, "corosync-cfgtool", &["-R"]),
+            FaultKind::Reload(node) => self.start_command(*node, "corosync-cfgtool", &["-R"]),
             FaultKind::ExpectVotes(node, votes) => {
-                self.command(*node, "corosync-quorumtool", &["-e", &votes.to_string()])
+                self.start_command(*node, "corosync-quorumtool", &["-e", &votes.to_string()])
             }
             FaultKind::TakeOverOn(node) => {
                 // The daemon may refuse, as in the simulation.
@@ -297,12 +301,15 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Runs a command of corosync on a node that is up. It may fail, because the administrator may choose a bad moment.
-    fn command(&self, node: usize, program: &str, args: &[&str]) -> Result<()> {
-        if self.is_node_off(node) {
-            return Ok(());
+    /// Starts a command of corosync on a node that is up.
+    ///
+    /// The administrator may choose a bad moment. So the command may fail, or wait until a ring has formed.
+    fn start_command(&mut self, node: usize, program: &str, args: &[&str]) -> Result<()> {
+        if !self.is_node_off(node) {
+            let command = Daemon::start(self.host(node)?, Path::new(program), args)?;
+            self.commands.push(command);
         }
-        self.host(node)?.run(program, args).map(drop)
+        Ok(())
     }
 
     /// Sets the arbiters of one node in cmap. A reload would apply the files of all nodes.
@@ -311,11 +318,11 @@ impl<'a> Stage<'a> {
         let Some(hosts) = text.lines().find_map(|line| line.strip_prefix(" host: ")) else {
             bail!("the file of node {} has no device", id_of(node));
         };
-        self.command(
-            node,
-            "corosync-cmapctl",
-            &["-s", "quorum.device.net.host", "str", hosts],
-        )
+        if !self.is_node_off(node) {
+            let args = ["-s", "quorum.device.net.host", "str", hosts];
+            self.host(node)?.run("corosync-cmapctl", &args)?;
+        }
+        Ok(())
     }
 
     fn write_files(&self) -> Result<()> {
@@ -383,9 +390,4 @@ fn settings_for(side: Side, settings: &str) -> impl Iterator<Item = &str> {
         .split_whitespace()
         .filter(move |setting| side == Side::Ours || !is_only_ours(setting));
     known.flat_map(|setting| ["-S", setting])
-}
-
-/// Returns the id of a node that the simulator numbers from 0.
-fn id_of(node: usize) -> u32 {
-    u32::try_from(node + 1).expect("few nodes")
 }

@@ -30,23 +30,29 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         let about = "the simulated world of a limit ends in the same way on real nodes";
         Scenario::new(name, about, move |stage| replay(stage, &limit.world())).against_c()
     };
-    let random = Scenario::new(
+    let reduced = Scenario::new(
         "replay",
         "the simulated world of --seed, reduced to its fewest steps, ends in the same way on real nodes",
+        |stage| replay(stage, &chosen_world(stage)?.shrunk()),
+    );
+    let whole = Scenario::new(
+        "replay-whole",
+        "the simulated world of --seed, with all its steps, ends in the same way on real nodes",
         |stage| replay(stage, &chosen_world(stage)?),
     );
     let mut all = vec![
         of_limit(Limit::CNodeIgnoresVotes),
-        random.against_c().by_name_only(),
+        reduced.against_c().by_name_only(),
+        whole.against_c().by_name_only(),
     ];
     all.extend(LIMITS.map(|limit| of_limit(limit).by_name_only()));
     all
 }
 
-/// Returns the reduced world of the seed. Without a seed, it is a whole random world that can be played in a few minutes.
+/// Returns the world of the seed. Without a seed, it is a random world that can be played in a few minutes.
 fn chosen_world(stage: &Stage<'_>) -> Result<Plan> {
     if let Some(seed) = stage.random.seed {
-        return Ok(Plan::with_administration(seed).shrunk());
+        return Ok(Plan::with_administration(seed));
     }
     let first = u64::from(stage.random.numbers("replay").below(u32::MAX));
     let has_programs = |plan: &Plan| plan.servers == 1 || stage.pairing.qdevice == Side::Ours;
