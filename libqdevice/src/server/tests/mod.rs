@@ -2,9 +2,12 @@
 
 mod admission;
 mod events;
+mod other_server;
 mod outage;
+mod protection;
 mod relay;
 mod requests;
+mod returning_node;
 mod vote_expiry;
 
 use super::fixture::{
@@ -24,3 +27,15 @@ use crate::wire::{
     Relay, VoteReply, algorithm_number,
 };
 use std::collections::BTreeSet;
+
+fn start_tls(seq: u32) -> Message {
+    Message::StartTls(Plain { seq: Some(seq) })
+}
+
+fn with_tls(tls: TlsSupport) -> Bench {
+    Bench::with(ServerConfig {
+        tls,
+        client_cert_required: true,
+        ..ServerConfig::default()
+    })
+}
