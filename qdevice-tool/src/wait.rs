@@ -142,35 +142,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 mod tests {
     use super::*;
     use libqdevice::base::NodeName;
-    use libqdevice::report::{Moment, VoterReport};
 
     #[test]
     fn names_what_each_node_lacks() {
-        let node = |id, state, device: &[&str]| VoterReport {
-            id: NodeId(id),
-            state,
-            votes: 1,
-            device: device.iter().map(ToString::to_string).collect(),
-        };
-        let view = QuorumView {
-            heading: Heading::of("qdevice-quorum", Moment(0)),
-            node: NodeId(1),
-            quorate: true,
-            expected_votes: 6,
-            highest_expected: 6,
-            total_votes: 4,
-            quorum: 4,
-            flags: Vec::new(),
-            nodes: vec![
-                node(1, NodeState::Member, &["registered", "alive", "cast-vote"]),
-                node(2, NodeState::Member, &["registered", "alive"]),
-                node(3, NodeState::Member, &[]),
-                node(4, NodeState::Dead, &["registered", "alive", "cast-vote"]),
-            ],
-            device_votes: 1,
-            token_ms: None,
-            consensus_ms: None,
-        };
+        let view = QuorumView::example(&[
+            (NodeState::Member, &["registered", "alive", "cast-vote"]),
+            (NodeState::Member, &["registered", "alive"]),
+            (NodeState::Member, &[]),
+            (NodeState::Dead, &["registered", "alive", "cast-vote"]),
+        ]);
         let names = NodeNames::from_iter([(NodeId(2), NodeName::new(b"db2"))]);
         assert_eq!(
             missing(&names, &NodeList::of_ids([1, 2, 3, 4, 5]), &view),

@@ -167,31 +167,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 mod tests {
     use super::*;
     use libqdevice::base::NodeState;
-    use libqdevice::report::{Heading, Moment, VoterReport};
 
     /// Returns the ids for which node 1 of three waits.
     fn awaited(nodes: [(NodeState, &[&str]); 3]) -> Vec<u32> {
-        let voters = (1..).zip(nodes).map(|(id, (state, device))| VoterReport {
-            id: NodeId(id),
-            state,
-            votes: 1,
-            device: device.iter().map(ToString::to_string).collect(),
-        });
-        let view = QuorumView {
-            heading: Heading::of("qdevice-quorum", Moment(0)),
-            node: NodeId(1),
-            quorate: true,
-            expected_votes: 5,
-            highest_expected: 5,
-            total_votes: 3,
-            quorum: 3,
-            flags: Vec::new(),
-            nodes: voters.collect(),
-            device_votes: 2,
-            token_ms: None,
-            consensus_ms: None,
-        };
-        let awaited = awaited_nodes(&view, (1..=3).map(NodeId));
+        let awaited = awaited_nodes(&QuorumView::example(&nodes), (1..=3).map(NodeId));
         awaited.into_iter().map(|node| node.0).collect()
     }
 

@@ -1,4 +1,4 @@
-use super::Heading;
+use super::{Heading, Moment};
 use crate::base::{NodeId, NodeState};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,37 @@ pub struct QuorumView {
 }
 
 impl QuorumView {
+    /// Creates a view for tests: that of node 1 in a quorate cluster, in which each node and the device have one vote.
+    ///
+    /// `nodes` has the state and the device flags of the nodes 1, 2 and so on.
+    #[doc(hidden)]
+    pub fn example(nodes: &[(NodeState, &[&str])]) -> Self {
+        let voters: Vec<VoterReport> = (1..)
+            .zip(nodes)
+            .map(|(id, (state, device))| VoterReport {
+                id: NodeId(id),
+                state: *state,
+                votes: 1,
+                device: device.iter().map(ToString::to_string).collect(),
+            })
+            .collect();
+        let total = 1 + voters.iter().map(|voter| voter.votes).sum::<u32>();
+        Self {
+            heading: Heading::of("qdevice-quorum", Moment(0)),
+            node: NodeId(1),
+            quorate: true,
+            expected_votes: total,
+            highest_expected: total,
+            total_votes: total,
+            quorum: total / 2 + 1,
+            flags: Vec::new(),
+            nodes: voters,
+            device_votes: 1,
+            token_ms: None,
+            consensus_ms: None,
+        }
+    }
+
     /// Whether the device of a node casts its vote.
     pub fn has_vote(&self, node: NodeId) -> bool {
         let mut voters = self.nodes.iter().filter(|voter| voter.id == node);

@@ -81,29 +81,14 @@ const MAX_EXPECTED: u32 = 510;
 mod tests {
     use super::*;
     use libqdevice::base::NodeState;
-    use libqdevice::report::{Heading, Moment, VoterReport};
 
     /// Returns the state of a node that is alone and has no quorum.
     fn alone() -> QuorumView {
-        let node = |id, state| VoterReport {
-            id: NodeId(id),
-            state,
-            votes: 1,
-            device: Vec::new(),
-        };
         QuorumView {
-            heading: Heading::of("qdevice-quorum", Moment(0)),
-            node: NodeId(1),
             quorate: false,
-            expected_votes: 3,
-            highest_expected: 3,
             total_votes: 1,
-            quorum: 2,
             flags: vec!["wait-for-all".into(), "qdevice".into()],
-            nodes: vec![node(1, NodeState::Member), node(2, NodeState::Dead)],
-            device_votes: 1,
-            token_ms: None,
-            consensus_ms: None,
+            ..QuorumView::example(&[(NodeState::Member, &[]), (NodeState::Dead, &[])])
         }
     }
 
