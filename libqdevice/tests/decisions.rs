@@ -113,7 +113,11 @@ impl Table {
         match words[..] {
             ["cluster", ref options @ ..] => self.set_up(options),
             ["together", ring] => self.together(ring),
-            ["join", ref ids @ ..] => ids.iter().for_each(|id| self.join(number(id))),
+            ["join", ref ids @ ..] => {
+                for id in ids {
+                    self.join(number(id));
+                }
+            }
             ["keep", id, flag] => {
                 let keep = if flag == "on" {
                     KeepActivePartition::Enabled

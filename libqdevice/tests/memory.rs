@@ -30,7 +30,9 @@ fn history_needs_less_than_640_bytes_per_client() {
     let plain = measured(Fleet::connect);
     let full = measured(|fleet| {
         fleet.connect();
-        (0..20).for_each(|_| fleet.split_and_heal());
+        for _ in 0..20 {
+            fleet.split_and_heal();
+        }
     });
     assert!(full - plain < 640, "{} bytes", full - plain);
 }

@@ -150,8 +150,8 @@ mod tests {
 
     #[test]
     fn ambiguous_names_are_not_shown() {
-        let names = ["a", "b", "a", "7", ""].map(|name| NodeName::new(name.as_bytes()));
-        let names: NodeNames = (1..).map(NodeId).zip(names).collect();
+        let given = ["a", "b", "a", "7", ""].map(|name| NodeName::new(name.as_bytes()));
+        let names: NodeNames = (1..).map(NodeId).zip(given).collect();
         let nodes: Vec<NodeId> = (1..=6).map(NodeId).collect();
         assert_eq!(names.list(&nodes), "1, b, 3, 4, 5, 6");
         assert_eq!([1, 2].map(|id| names.phrase(NodeId(id))), ["node 1", "b"]);

@@ -293,8 +293,8 @@ fn decode(text: &str, length: usize) -> Option<Zeroizing<Vec<u8>>> {
     let mut letters = text.chars();
     for at in 0..length {
         let letter = letters.find(|letter| !letter.is_whitespace())?;
-        let letter = u8::try_from(letter).ok()?.to_ascii_lowercase();
-        let value = LETTERS.iter().position(|known| *known == letter)?;
+        let byte = u8::try_from(letter).ok()?.to_ascii_lowercase();
+        let value = LETTERS.iter().position(|known| *known == byte)?;
         for bit in 0..5 {
             let set = (value >> (4 - bit) & 1) == 1;
             let place = at * 5 + bit;

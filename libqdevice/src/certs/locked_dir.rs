@@ -25,8 +25,7 @@ impl LockedDir {
     /// Locks the directory. If another process holds the lock, waits for at most `timeout`.
     pub fn lock(dir: &Path, timeout: Duration) -> Result<Self, CertError> {
         loop {
-            let handle = open(dir)?;
-            let handle = lock_handle(handle, timeout).map_err(|error| {
+            let handle = lock_handle(open(dir)?, timeout).map_err(|error| {
                 if error.kind() == io::ErrorKind::TimedOut {
                     let dir = dir.to_owned();
                     CertError::Busy { dir }
@@ -183,8 +182,9 @@ impl<'a> Staging<'a> {
         mkdirat(target, Self::NAME, Mode::RWXU).map_err(|e| failed(e.into()))?;
         // Another user with write access may have replaced the directory, so check that it is ours.
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let handle = openat(target, Self::NAME, flags, Mode::empty());
-        let handle = File::from(handle.map_err(|e| failed(e.into()))?);
+        let handle = openat(target, Self::NAME, flags, Mode::empty())
+            .map(File::from)
+            .map_err(|e| failed(e.into()))?;
         let owner = handle.metadata().map_err(failed)?.uid();
         if owner != rustix::process::geteuid().as_raw() {
             return Err(failed(io::ErrorKind::PermissionDenied.into()));
@@ -207,8 +207,9 @@ impl<'a> Staging<'a> {
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), CertError> {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let failed = |error| CertError::file(self.path.join(name), error);
-        let file = openat(&self.handle, name, flags, Mode::RUSR | Mode::WUSR);
-        let mut file = File::from(file.map_err(|e| failed(e.into()))?);
+        let mut file = openat(&self.handle, name, flags, Mode::RUSR | Mode::WUSR)
+            .map(File::from)
+            .map_err(|e| failed(e.into()))?;
         file.write_all(bytes).map_err(failed)
     }
 

@@ -97,8 +97,7 @@ mod tests {
         let key = generate_key(KeyKind::P256).unwrap();
         let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
         let der = authority.certificate().to_der().unwrap();
-        let pem = authority.certificate().to_pem().unwrap();
-        let pem = String::from_utf8(pem).unwrap();
+        let pem = String::from_utf8(authority.certificate().to_pem().unwrap()).unwrap();
         let units = format!("\u{feff}{pem}").encode_utf16().collect::<Vec<_>>();
         for saved in [
             der.clone(),

@@ -54,8 +54,8 @@ fn bits(bytes: &[u8]) -> Vec<u8> {
 
 /// Encodes a DER element.
 fn element(tag: u8, content: &[u8]) -> Vec<u8> {
-    let length = content.len().to_be_bytes();
-    let length = &length[length.iter().take_while(|byte| **byte == 0).count()..];
+    let padded = content.len().to_be_bytes();
+    let length = &padded[padded.iter().take_while(|byte| **byte == 0).count()..];
     let mut der = vec![tag];
     if content.len() >= 0x80 {
         der.push(0x80 | u8::try_from(length.len()).expect("a usize has at most 8 bytes"));

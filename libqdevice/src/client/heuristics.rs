@@ -88,12 +88,10 @@ impl Runs {
         Some(self.finish(&purposes, Heuristics::Fail, turn))
     }
 
-    /// Like [`request`](Self::request) for a new connection, but reuses the last result unless a membership waits for a new one.
-    ///
-    /// A vote from an earlier connection is renewed only after the first report, and its lease may end before another run does.
-    pub(super) fn request_for_kept_vote(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
-        if self.awaited.contains(&Purpose::Membership) || self.results.is_empty() {
-            return self.request(Purpose::Connect, turn);
+    /// Returns the result of the last run. `None` before the first one, and while a membership waits for a new one.
+    pub(super) fn last_outcome(&self) -> Option<Outcome> {
+        if self.results.is_empty() || self.awaited.contains(&Purpose::Membership) {
+            return None;
         }
         Some(Outcome {
             result: self.latest,
@@ -106,8 +104,15 @@ impl Runs {
         let plan = &turn.local.config.heuristics;
         (self.run, self.started_at) = (self.run.wrapping_add(1), turn.now);
         if plan.mode != HeuristicsMode::Off {
-            let (run, timeout) = (self.run, plan.timeout_of_run(turn.local.membership.forming));
-            turn.act(Action::RunHeuristics { run, timeout });
+            let timeout = if turn.local.membership.forming {
+                plan.sync_timeout
+            } else {
+                plan.timeout
+            };
+            turn.act(Action::RunHeuristics {
+                run: self.run,
+                timeout,
+            });
         }
     }
 
@@ -172,25 +177,26 @@ impl Runs {
         may_start
     }
 
-    /// Applies reloaded settings. Repeats the current run if the commands have changed.
-    pub(super) fn on_reload(
-        &mut self,
-        has_new_commands: bool,
-        turn: &mut Turn<'_>,
-    ) -> Option<Outcome> {
-        self.schedule(turn);
-        self.is_slow &= !has_new_commands;
-        let purpose = *self.awaited.first().filter(|_| has_new_commands)?;
+    /// Repeats the current run, because a reload has changed the commands. Returns its result if heuristics are now off.
+    pub(super) fn on_new_commands(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
+        self.is_slow = false;
+        let purpose = *self.awaited.first()?;
         self.start(turn);
-        let is_off = turn.local.config.heuristics.mode == HeuristicsMode::Off;
-        is_off.then(|| self.request(purpose, turn))?
+        if turn.local.config.heuristics.mode == HeuristicsMode::Off {
+            self.request(purpose, turn)
+        } else {
+            None
+        }
     }
 
     /// Schedules the next regular run, unless one is scheduled. Only the mode `on` has them.
-    fn schedule(&mut self, turn: &Turn<'_>) {
+    pub(super) fn schedule(&mut self, turn: &Turn<'_>) {
         let plan = &turn.local.config.heuristics;
-        let next = self.next_at.unwrap_or(turn.now.after(plan.interval));
-        self.next_at = (plan.mode == HeuristicsMode::On).then_some(next);
+        if plan.mode != HeuristicsMode::On {
+            self.next_at = None;
+        } else if self.next_at.is_none() {
+            self.next_at = Some(turn.now.after(plan.interval));
+        }
     }
 
     /// Returns the last results.

@@ -56,8 +56,10 @@ impl LastServers {
         let words = text.as_deref().unwrap_or_default().split_whitespace();
         let addresses = words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'));
         // corosync uses the loopback address while its interface is down.
-        let addresses = addresses.filter(|one| !["127.0.0.1", "::1"].contains(one));
-        let addresses: BTreeSet<String> = addresses.map(str::to_owned).collect();
+        let addresses: BTreeSet<String> = addresses
+            .filter(|one| !["127.0.0.1", "::1"].contains(one))
+            .map(str::to_owned)
+            .collect();
         if addresses.is_empty() {
             return false;
         }
@@ -85,8 +87,11 @@ impl LastServers {
 
     /// Returns [`StartFacts::last_server`](super::StartFacts::last_server) for the connection to `host`.
     pub fn id(&self, host: &str) -> Option<u64> {
-        let known = self.ids.get(host).copied();
-        known.or((!self.ids.is_empty()).then_some(OTHER_SERVER))
+        match self.ids.get(host) {
+            Some(id) => Some(*id),
+            None if self.ids.is_empty() => None,
+            None => Some(OTHER_SERVER),
+        }
     }
 
     /// Stores the id of the server at `host`. Removes servers that are no longer configured.

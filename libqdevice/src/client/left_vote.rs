@@ -30,8 +30,7 @@ impl LeftVote {
         cast_at: Time,
         turn: &Turn<'_>,
     ) -> Option<Self> {
-        let outlasts =
-            |lease: &Lease| lease.limit(turn.local.config.timeout, false) >= Some(cast_at);
+        let outlasts = |lease: &Lease| lease.limit(turn.local.config.timeout) >= Some(cast_at);
         let mut leases = BTreeMap::new();
         // The next daemon does not know yet which name leads to another server than the agreed one.
         for (server, link) in servers.iter().enumerate() {
@@ -50,9 +49,11 @@ impl LeftVote {
             );
         }
         let is_backed = quorum.suffice(|server| leases.contains_key(servers[server].host()));
-        let ring = turn.local.membership.ring.filter(|_| is_backed)?;
+        if !is_backed {
+            return None;
+        }
         Some(Self {
-            ring,
+            ring: turn.local.membership.ring?,
             cast_at,
             leases,
         })

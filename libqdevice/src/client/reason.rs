@@ -214,20 +214,37 @@ impl Reason {
         }
     }
 
-    /// Returns the reason to log for the vote after a disconnect with this `next` step.
-    ///
-    /// `None` keeps the old reason, if the connection ended before the server could send a vote.
-    pub(super) const fn vote_reason(&self, next: Next, was_running: bool) -> Option<VoteReason> {
-        match (next, self) {
-            (Next::Exit { ok: true }, _) => Some(VoteReason::Shutdown),
-            (Next::Exit { ok: false }, _) => Some(VoteReason::Failure),
-            _ if !was_running => None,
-            (_, Self::EchoTimeout | Self::OtherAddress(_) | Self::Stalled) => {
-                Some(VoteReason::ServerSilent)
-            }
-            (_, Self::Overslept(_)) => Some(VoteReason::Overslept),
-            (_, Self::TooFewServers) => Some(VoteReason::TooFewServers),
-            _ => Some(VoteReason::ServerLost),
+    /// Returns the reason to log for the vote if this has ended a session, and the daemon continues.
+    pub(super) const fn vote_reason(&self) -> VoteReason {
+        match self {
+            Self::EchoTimeout | Self::OtherAddress(_) | Self::Stalled => VoteReason::ServerSilent,
+            Self::Overslept(_) => VoteReason::Overslept,
+            Self::TooFewServers => VoteReason::TooFewServers,
+            Self::Unexpected(_)
+            | Self::Malformed(_)
+            | Self::IncompatibleTls { .. }
+            | Self::RequestsTooShort { .. }
+            | Self::RepliesTooLong { .. }
+            | Self::WrongSequence
+            | Self::OptionMissing(_)
+            | Self::CannotSend(_)
+            | Self::NoNodeList
+            | Self::PollFailed(_)
+            | Self::InitRefused(_)
+            | Self::ServerError(_)
+            | Self::AlgorithmUnknownToServer
+            | Self::HeuristicsUnknownToServer
+            | Self::LinkLost(_)
+            | Self::NoReply
+            | Self::CorosyncLost(_)
+            | Self::ShutdownRequested
+            | Self::DeviceRemoved
+            | Self::ConnectTimeout
+            | Self::StrategyRefused(_)
+            | Self::UnexpectedEcho
+            | Self::ForeignServer(_)
+            | Self::OtherServerAtAddress
+            | Self::FirstHeuristicsTimeout => VoteReason::ServerLost,
         }
     }
 

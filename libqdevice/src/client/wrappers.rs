@@ -248,8 +248,8 @@ mod tests {
     fn server_set_has_a_client_for_each_server() {
         let configs = config_with_servers(&["a", "b", "c"]).each_server();
         let client = |config| Client::new(config, start(), 7).unwrap();
-        let servers = ServerSet::new(configs.into_iter().map(client).collect());
-        let mut servers = servers.agreeing(StoredAgreement::default(), 1);
+        let mut servers = ServerSet::new(configs.into_iter().map(client).collect())
+            .agreeing(StoredAgreement::default(), 1);
         let text = |servers: &ServerSet| {
             status_text(&servers.clients()[1], Verbosity::Brief, &|_| String::new())
         };

@@ -27,8 +27,9 @@ impl CorosyncConf {
         if let Some(fault) = self.fault() {
             return Err(fault.clone().into());
         }
-        let found = self.key("quorum.device.model");
-        let found = found.map(|key| (key.line, String::from_utf8_lossy(key.value).into_owned()));
+        let found = self
+            .key("quorum.device.model")
+            .map(|key| (key.line, String::from_utf8_lossy(key.value).into_owned()));
         match found {
             Some((line, model)) if !["", "net"].contains(&&*model) => {
                 return Err(Refusal::OtherModel { line, model });
@@ -190,13 +191,15 @@ impl CorosyncConf {
 
     /// Returns the indentation of a new line in a section that ends at `end`: that of the first line in it.
     fn indent(&self, section: usize, end: usize) -> String {
-        let mut start = self.lines[..end].iter();
-        let start = start
+        let start = self.lines[..end]
+            .iter()
             .rposition(|line| line.item == Item::Start(section))
             .unwrap_or(end);
-        let first = self.lines[start..end].iter().skip(1);
-        let mut first = first.filter(|line| line.item != Item::Nothing);
-        match first.next() {
+        let first = self.lines[start..end]
+            .iter()
+            .skip(1)
+            .find(|line| line.item != Item::Nothing);
+        match first {
             Some(line) => blanks(line),
             None => blanks(&self.lines[end]) + &self.step(),
         }

@@ -14,8 +14,11 @@ impl CorosyncConf {
         // For each open section, the names of the sections in it.
         let mut open = vec![BTreeSet::new()];
         for line in &self.lines {
-            let words = line.bytes.split(|byte| b" \t\r\n\x0b\x0c".contains(byte));
-            let words: Vec<&[u8]> = words.filter(|word| !word.is_empty()).collect();
+            let words: Vec<&[u8]> = line
+                .bytes
+                .split(|byte| b" \t\r\n\x0b\x0c".contains(byte))
+                .filter(|word| !word.is_empty())
+                .collect();
             let reason = match (&line.item, &words[..]) {
                 (Item::Nothing, _) => None,
                 (Item::End(_), _) => {
@@ -86,8 +89,13 @@ mod tests {
     #[test]
     fn example_of_the_manual_fits() {
         let manual = include_str!("../../../man/corosync-qdevice.8");
-        let example = manual.split(".EX\nquorum {\n").nth(1).unwrap();
-        let example = example.split("\n}\n.EE").next().unwrap();
+        let example = manual
+            .split(".EX\nquorum {\n")
+            .nth(1)
+            .unwrap()
+            .split("\n}\n.EE")
+            .next()
+            .unwrap();
         assert!(example.contains("exec_"));
         assert_eq!(unfit(example), []);
     }

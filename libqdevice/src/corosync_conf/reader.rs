@@ -89,8 +89,7 @@ impl CorosyncConf {
         let mut rest = bytes;
         while !rest.is_empty() {
             let (line, after) = rest.split_at(line_length(rest));
-            let is_last = after.is_empty() && line.len() < BUFFER && !line.ends_with(b"\n");
-            match parser.item(line, is_last) {
+            match parser.item(line, after) {
                 Ok(item) => parser.conf.lines.push(Line {
                     number: parser.conf.lines.len() + 1,
                     bytes: line.to_owned(),
@@ -206,18 +205,21 @@ struct Parser {
 }
 
 impl Parser {
-    /// Returns the meaning of a line, in the order in which corosync looks for it.
-    fn item(&mut self, line: &[u8], is_last: bool) -> Result<Item, Reason> {
+    /// Returns the meaning of a line, in the order in which corosync looks for it. `after` is the rest of the file.
+    fn item(&mut self, line: &[u8], after: &[u8]) -> Result<Item, Reason> {
+        let is_last = after.is_empty() && line.len() < BUFFER && !line.ends_with(b"\n");
         // C reads the line as a string, which ends at the first NUL.
         let length = line.iter().position(|byte| *byte == 0);
         let string = &line[..length.unwrap_or(line.len())];
         if string.is_empty() {
             return Ok(Item::Nothing);
         }
-        let Some(text) = string.strip_suffix(b"\n").or(is_last.then_some(string)) else {
-            return Err(Reason::TooLong);
+        let unended = match string.strip_suffix(b"\n") {
+            Some(unended) => unended,
+            None if is_last => string,
+            None => return Err(Reason::TooLong),
         };
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let text = unended.strip_suffix(b"\r").unwrap_or(unended);
         let whole = without_blanks(text, 0..text.len());
         let content = &text[whole.clone()];
         if content.is_empty() || content[0] == b'#' {
@@ -371,8 +373,9 @@ fn shown(text: &[u8]) -> String {
 
 /// Parses a number like C's `strtoll`, which ignores white space before it.
 fn number(text: &[u8]) -> Option<u64> {
-    let text = std::str::from_utf8(text).ok()?;
-    let text = text.trim_start_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r']);
+    let text = std::str::from_utf8(text)
+        .ok()?
+        .trim_start_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r']);
     text.parse().ok()
 }
 

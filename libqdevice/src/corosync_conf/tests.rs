@@ -141,8 +141,10 @@ fn existing_device_keeps_its_settings() {
     let old = "device {\n  model: net\n  timeout: 9\n  votes: 1\n  heuristics {\n   exec_x: /bin/sh -c \"true; }\"\n  }\n  net {\n\
                \x20  host :  old\n   port: 1 # x\n   algorithm: lms\n  }\n}\n";
     let (new, changes) = configured(&clinic(old));
-    let expected = old.replace("old", "h").replace("1 # x", "5403");
-    let expected = expected.replace("lms\n", "lms\n   tls: required\n");
+    let expected = old
+        .replace("old", "h")
+        .replace("1 # x", "5403")
+        .replace("lms\n", "lms\n   tls: required\n");
     assert_eq!(new, clinic(&expected));
     assert_eq!(changes, [""; 0]);
     let other = refusal(&clinic(&old.replace("net\n", "disk\n")));

@@ -204,7 +204,7 @@ impl CorosyncConf {
                 }
             }
             _ if wanted != device => {
-                let (votes, needed) = device.zip(wanted)?;
+                let (votes, needed) = (device?, wanted?);
                 (
                     line_of(DEVICE_VOTES),
                     Problem::VotesWithLms { votes, needed },

@@ -91,9 +91,9 @@ mod tests {
 
     #[test]
     fn split_accepts_names_of_nodes() {
-        let names = [("a", 1), ("b.example", 2), ("c", 3), ("c", 4)]
+        let given = [("a", 1), ("b.example", 2), ("c", 3), ("c", 4)]
             .map(|(name, id)| (NodeId(id), NodeName::new(name.as_bytes())));
-        let names = NodeNames::from_iter(names);
+        let names = NodeNames::from_iter(given);
         let split = Split::parse(b"a, 3/ b.example", b"b.example", &names).unwrap();
         assert_eq!(split.parts_text(), "1,3/2");
         assert_eq!(split.unreachable_text(), "2");

@@ -213,8 +213,11 @@ impl NodeReport {
 impl ClusterReport {
     /// Returns the known names of the nodes, connected or not.
     pub fn names(&self) -> NodeNames {
-        let configured = self.nodes.iter().flat_map(|node| &node.configured);
-        let configured = configured.map(|node| (node.id, &node.name));
+        let configured = self
+            .nodes
+            .iter()
+            .flat_map(|node| &node.configured)
+            .map(|node| (node.id, &node.name));
         let connected = self.nodes.iter().map(|node| (node.id, &node.name));
         let all = configured.chain(connected);
         all.filter_map(|(id, name)| Some((id, name.clone()?)))

@@ -454,8 +454,9 @@ mod tests {
         for (stopped_at, votes) in [(60_000, &[(1, Some(Vote::Ack))][..]), (0, &[])] {
             let mut bench = Bench::new();
             bench.now = 61_000;
-            let memory = Memory::from_text(text).unwrap();
-            let memory = memory.or_saved("boot", Time::from_millis(stopped_at));
+            let memory = Memory::from_text(text)
+                .unwrap()
+                .or_saved("boot", Time::from_millis(stopped_at));
             assert_eq!(memory.boot_id(), "boot");
             let now = Time::from_millis(bench.now);
             bench.server.restore(now, Some(memory));

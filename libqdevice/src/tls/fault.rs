@@ -45,14 +45,14 @@ impl TlsFault {
 
     /// Describes a server certificate that is not for the name `wanted`.
     pub(super) fn wrong_name(names: &[Vec<u8>], wanted: &str) -> Self {
-        let names: Vec<String> = names
+        let quoted: Vec<String> = names
             .iter()
             .map(|name| format!("\"{}\"", String::from_utf8_lossy(name).escape_debug()))
             .collect();
-        let names = if names.is_empty() {
+        let names = if quoted.is_empty() {
             "nobody".to_owned()
         } else {
-            names.join(", ")
+            quoted.join(", ")
         };
         let text = format!(
             "{SERVER_FAILED} It is for {names}, not for \"{wanted}\". Check the address of the \

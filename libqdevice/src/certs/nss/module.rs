@@ -167,8 +167,8 @@ mod tests {
 
     #[test]
     fn escapes_quotes_in_path() {
-        let text = parameters(Path::new(r"/a b/c'd\e"), Access::Write);
-        let text = String::from_utf8(text).unwrap();
+        let bytes = parameters(Path::new(r"/a b/c'd\e"), Access::Write);
+        let text = String::from_utf8(bytes).unwrap();
         assert!(text.starts_with(r"configdir='sql:/a b/c\'d\\e' certPrefix="));
     }
 }

@@ -337,8 +337,7 @@ mod tests {
         let key = generate_key(KeyKind::P256).unwrap();
         let certificate = |byte| {
             let mut builder = X509::builder().unwrap();
-            let number = BigNum::from_u32(7).unwrap();
-            let number = Asn1Integer::from_bn(&number).unwrap();
+            let number = Asn1Integer::from_bn(&BigNum::from_u32(7).unwrap()).unwrap();
             builder.set_serial_number(&number).unwrap();
             builder.set_pubkey(&key).unwrap();
             let until = Asn1Time::days_from_now(byte).unwrap();

@@ -100,8 +100,9 @@ impl ConfigFault {
             | Self::Comment { .. } => return self,
         };
         // The texts of C leave out "net." in one name.
-        let value = cmap.text(&key);
-        let value = value.or_else(|| cmap.text("quorum.device.net.connect_timeout"));
+        let value = cmap
+            .text(&key)
+            .or_else(|| cmap.text("quorum.device.net.connect_timeout"));
         match value {
             Some(value) if value.contains('#') => Self::Comment {
                 fault: Box::new(self),

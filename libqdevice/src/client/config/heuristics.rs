@@ -69,15 +69,6 @@ impl HeuristicsPlan {
         self.mode = HeuristicsMode::Off;
         self.commands.clear();
     }
-
-    /// Returns the time limit for a run, which is longer while corosync forms a membership.
-    pub(in crate::client) const fn timeout_of_run(&self, forming: bool) -> Millis {
-        if forming {
-            self.sync_timeout
-        } else {
-            self.timeout
-        }
-    }
 }
 
 /// How long votequorum keeps a vote without a poll.

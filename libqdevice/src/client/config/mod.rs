@@ -281,10 +281,11 @@ impl ClusterConfig {
         let mut notices = Vec::new();
         let heuristics = heuristics(cmap, settings, &mut notices);
         let timeouts = poll_timeouts(cmap);
-        let (normal, sync) = timeouts
-            .as_ref()
-            .map(|all| (all.normal, all.sync))
-            .unwrap_or_default();
+        let (normal, sync) = match &timeouts {
+            Ok(valid) => (valid.normal, valid.sync),
+            // A reload with invalid timeouts keeps the old heartbeats, and ignores those that follow from these values.
+            Err(_) => (Millis(0), Millis(0)),
+        };
         Ok(Self {
             nodes: configured_nodes(cmap)?,
             names: node_names(cmap),
@@ -357,6 +358,9 @@ fn short_heartbeat(
     timeouts: PollTimeouts,
     settings: &QdeviceSettings,
 ) -> Option<Millis> {
+    if !settings.net_adaptive_heartbeat {
+        return None;
+    }
     let totem = |name| {
         cmap.u32(&format!("runtime.config.totem.{name}"))
             .unwrap_or(0)
@@ -367,7 +371,7 @@ fn short_heartbeat(
         .net_adaptive_heartbeat_interval
         .unwrap_or(automatic);
     let short = vote_times::usable_heartbeat(longest, timeouts.normal);
-    (settings.net_adaptive_heartbeat).then_some(short.max(settings.net_heartbeat_interval_min))
+    Some(short.max(settings.net_heartbeat_interval_min))
 }
 
 fn tls(cmap: &CmapSnapshot) -> Result<TlsSupport, ConfigFault> {
@@ -508,8 +512,7 @@ pub(super) mod tests {
             ("nodelist.node.0.nodeid", Some(CmapValue::U32(1))),
             ("nodelist.node.1.nodeid", Some(CmapValue::U32(2))),
         ];
-        let all = keys.into_iter().chain(changes.iter().cloned());
-        let all: BTreeMap<_, _> = all.collect();
+        let all: BTreeMap<_, _> = keys.into_iter().chain(changes.iter().cloned()).collect();
         all.into_iter()
             .filter_map(|(key, value)| Some((key, value?)))
             .collect()
@@ -754,12 +757,12 @@ pub(super) mod tests {
     #[test]
     fn short_sync_timeout_shortens_heartbeat() {
         let short = |sync_timeout| {
-            let keys = [
+            let times = [
                 ("runtime.config.totem.token", 3_000),
                 ("runtime.config.totem.consensus", 3_600),
                 ("quorum.device.sync_timeout", sync_timeout),
             ];
-            let keys = keys.map(|(key, value)| (key, Some(CmapValue::U32(value))));
+            let keys = times.map(|(key, value)| (key, Some(CmapValue::U32(value))));
             let mut reloaded = read(&[]).unwrap();
             reloaded.reload(
                 ClusterConfig::from_cmap(&cmap(&keys), &QdeviceSettings::default()).unwrap(),

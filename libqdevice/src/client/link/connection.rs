@@ -3,7 +3,7 @@
 use super::handshake::Handshake;
 use super::lease::Lease;
 use super::session::{Features, LastSeq, News, Session};
-use crate::base::{Millis, Quorate, SplitMix64, Time};
+use crate::base::{Millis, Protection, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Next, Reason};
@@ -155,7 +155,12 @@ impl Connection {
                 return Ok(Some(News::ConnectFailed(fault)));
             }
             (Phase::Handshake(handshake, _), Link::TlsUp { has_certificate }) => {
-                handshake.on_tls_up(has_certificate, &self.host, turn);
+                let best = if has_certificate {
+                    Protection::Verified
+                } else {
+                    Protection::Encrypted
+                };
+                handshake.on_tls_up(best, &self.host, turn);
             }
             (Phase::Handshake(handshake, _), Link::Certified(id)) => handshake.on_certified(id),
             (Phase::Handshake(handshake, until), Link::Received(Ok(message))) => {
@@ -249,7 +254,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn retry_without_quorum(&mut self, now: Time) {
+    pub(in crate::client) fn retry_without_quorum(&mut self, now: Time) {
         self.connect_by(now.after(RETRY_WITHOUT_QUORUM));
     }
 

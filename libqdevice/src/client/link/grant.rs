@@ -174,8 +174,12 @@ impl Grant {
     /// must also do if the connected server allows no longer one.
     fn backing_of_lease(&self, lease: Lease, local: &Local) -> Backing {
         let must_cover = local.needs_device() && (self.kept.is_some() || lease.awaits_longer());
-        match lease.limit(local.config.timeout, must_cover) {
+        match lease.limit(local.config.timeout) {
             Some(limit) => Backing::Leased { limit },
+            // The lease is too short, so no poll may follow its renewal.
+            None if must_cover => Backing::Leased {
+                limit: lease.renewed_at(),
+            },
             None => Backing::Unleased,
         }
     }
@@ -212,16 +216,17 @@ impl Grant {
         self.wait(Vote::WaitForReply, turn);
     }
 
-    /// Handles a new membership. No vote of the old one counts in it.
+    /// Handles a new membership while the server is connected. No vote of the old one counts in it.
+    pub(super) fn on_membership(&mut self) {
+        self.kept
+            .take_if(|kept| !matches!(kept, Kept::Inherited { .. }));
+        self.progress = Progress::Unreported;
+    }
+
+    /// Handles a new membership while the server is not connected.
     ///
     /// corosync claims its old quorum until the node polls. So the node waits only as long as the old vote would have lasted.
-    pub(super) fn on_membership(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
-        if is_connected {
-            self.kept
-                .take_if(|kept| !matches!(kept, Kept::Inherited { .. }));
-            self.progress = Progress::Unreported;
-            return;
-        }
+    pub(super) fn on_membership_without_server(&mut self, turn: &mut Turn<'_>) {
         self.progress = Progress::Undecided;
         if self.deadline().is_some() && is_quorum_at_stake(turn.local) {
             self.wait(Vote::WaitForReply, turn);
@@ -309,10 +314,10 @@ impl Grant {
         }
     }
 
-    /// Ends a kept vote that has reached its [deadline](Self::deadline).
-    pub(super) fn expire(&mut self, is_connected: bool, turn: &mut Turn<'_>) {
+    /// Ends a kept vote that has reached its [deadline](Self::deadline) while the server is connected again.
+    pub(super) fn expire_with_server(&mut self, turn: &mut Turn<'_>) {
         let is_leased = matches!(self.kept, Some(Kept::Leased(_)));
-        if is_leased && is_connected && matches!(self.state, State::Awaited { .. }) {
+        if is_leased && matches!(self.state, State::Awaited { .. }) {
             // The node has returned within its lease, so the server asks it before others get the vote. The session's lease
             // applies now.
             self.kept = None;
@@ -329,7 +334,7 @@ impl Grant {
     }
 
     /// Ends a vote that no lease covers, unless it needs none.
-    fn end_lease(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn end_lease(&mut self, turn: &mut Turn<'_>) {
         if self.has_grant() && self.progress == Progress::Decided && turn.local.keeps_vote() {
             self.kept = Some(Kept::Unleased);
         } else {

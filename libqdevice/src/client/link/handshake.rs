@@ -161,13 +161,14 @@ impl Handshake {
         Ok(())
     }
 
-    pub(super) fn on_tls_up(&mut self, has_certificate: bool, host: &str, turn: &mut Turn<'_>) {
+    /// Sends INIT inside TLS. `best` is the protection that the node has if the server requests its certificate.
+    pub(super) fn on_tls_up(&mut self, best: Protection, host: &str, turn: &mut Turn<'_>) {
         if let Step::StartTls {
             certificate_requested,
         } = self.step
         {
-            let protection = if certificate_requested && has_certificate {
-                Protection::Verified
+            let protection = if certificate_requested {
+                best
             } else {
                 Protection::Encrypted
             };
@@ -240,9 +241,9 @@ fn accept(
         Some(0) => {}
         Some(code) => return Err(Reason::InitRefused(code)),
     }
-    let sizes = reply.max_request_size.zip(reply.max_reply_size);
-    let (Some((send, receive)), Some(messages), Some(options), Some(algorithms)) = (
-        sizes,
+    let (Some(send), Some(receive), Some(messages), Some(options), Some(algorithms)) = (
+        reply.max_request_size,
+        reply.max_reply_size,
         &reply.supported_messages,
         &reply.supported_options,
         &reply.supported_algorithms,

@@ -21,8 +21,10 @@ pub(in crate::client) struct Lease {
     heartbeat: Millis,
     /// Send time of the last message that the server has answered.
     renewed_at: Time,
-    /// Sequence number of the last echo request, and its send time until the reply arrives.
-    echo: (u32, Option<Time>),
+    /// Sequence number of the last echo request.
+    echo_seq: u32,
+    /// Send time of that request. `None` once the reply has arrived.
+    echo_sent: Option<Time>,
     /// Arrival of the last echo reply.
     echo_reply_at: Option<Time>,
     /// Heartbeat change that the server has not answered yet.
@@ -47,7 +49,8 @@ impl Lease {
             confirmed: heartbeat,
             heartbeat,
             renewed_at,
-            echo: (0, None),
+            echo_seq: 0,
+            echo_sent: None,
             echo_reply_at: None,
             change: None,
             refused: false,
@@ -74,10 +77,9 @@ impl Lease {
     /// Returns the latest time for a poll in favour. After a poll, votequorum keeps the vote for `timeout`, even if this process
     /// is killed. The vote must not outlast the lease.
     ///
-    /// A lease that is shorter than `timeout` allows no more polls if it `must_cover` them. Otherwise the result is `None`.
-    pub(in crate::client) fn limit(&self, timeout: Millis, must_cover: bool) -> Option<Time> {
-        let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0);
-        let spare = spare.or(must_cover.then_some(0))?;
+    /// `None` if the lease is shorter than `timeout`.
+    pub(in crate::client) fn limit(&self, timeout: Millis) -> Option<Time> {
+        let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0)?;
         Some(self.renewed_at.after(Millis(spare)))
     }
 
@@ -86,30 +88,37 @@ impl Lease {
         self.change.is_some_and(|change| change.to > self.heartbeat)
     }
 
+    pub(super) const fn renewed_at(&self) -> Time {
+        self.renewed_at
+    }
+
     pub(in crate::client) const fn echo_reply_at(&self) -> Option<Time> {
         self.echo_reply_at
     }
 
     /// Returns the time of the next echo request. `None` while one is pending.
     pub(super) fn next_echo(&self) -> Option<Time> {
-        let (_, sent) = self.echo;
-        let next = self.renewed_at.after(vote_times::echo(self.heartbeat));
-        sent.is_none().then_some(next)
+        if self.echo_sent.is_some() {
+            return None;
+        }
+        Some(self.renewed_at.after(vote_times::echo(self.heartbeat)))
     }
 
     /// Registers the next echo request and returns its sequence number.
     pub(super) const fn start_echo(&mut self, now: Time) -> u32 {
-        let seq = self.echo.0.wrapping_add(1);
-        self.echo = (seq, Some(now));
-        seq
+        self.echo_seq = self.echo_seq.wrapping_add(1);
+        self.echo_sent = Some(now);
+        self.echo_seq
     }
 
     /// Renews the lease after an echo reply. Returns the round-trip time in milliseconds.
     ///
     /// `None` if no request with this number is pending.
     pub(super) fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
-        let sent = self.echo.1.filter(|_| self.echo.0 == seq)?;
-        self.echo = (seq, None);
+        if seq != self.echo_seq {
+            return None;
+        }
+        let sent = self.echo_sent.take()?;
         self.renewed_at = self.renewed_at.max(sent);
         self.echo_reply_at = Some(now);
         Some(now.since(sent))
@@ -117,13 +126,13 @@ impl Lease {
 
     /// Returns why the lease has expired: the server did not reply, or this process was suspended. `None` while it runs.
     pub(super) fn expiry(&self, now: Time) -> Option<Reason> {
-        let is_silent = self.echo.1.is_some() && now.since(self.end()) < MAX_LATENESS;
-        let overslept = Reason::Overslept(now.since(self.renewed_at));
-        (self.end() <= now).then_some(if is_silent {
-            Reason::EchoTimeout
+        if now < self.end() {
+            None
+        } else if self.echo_sent.is_some() && now.since(self.end()) < MAX_LATENESS {
+            Some(Reason::EchoTimeout)
         } else {
-            overslept
-        })
+            Some(Reason::Overslept(now.since(self.renewed_at)))
+        }
     }
 
     /// Returns the last announced heartbeat, even if the server has not confirmed it.
@@ -220,11 +229,11 @@ mod tests {
     fn vote_after_last_poll_ends_with_lease() {
         for timeout in [1_250, 2_000, 5_000, 10_000, 30_000, 150_000] {
             let lease = lease(timeout / 5 * 4);
-            let last = lease.limit(Millis(timeout), false).unwrap();
+            let last = lease.limit(Millis(timeout)).unwrap();
             assert_eq!(last.after(Millis(timeout)), lease.end(), "{timeout}");
         }
-        assert_eq!(lease(8_000).limit(Millis(10_000), false), Some(at(1_200)));
-        assert_eq!(lease(2_000).limit(Millis(10_000), false), None);
+        assert_eq!(lease(8_000).limit(Millis(10_000)), Some(at(1_200)));
+        assert_eq!(lease(2_000).limit(Millis(10_000)), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::event::{Action, Link};
 use super::heuristics::Outcome;
 use super::reason::{Next, Reason};
 use super::turn::{Local, Turn};
-use crate::base::{Diagnostic, Time, Vote, VoteReason};
+use crate::base::{Diagnostic, Heuristics, Time, Vote, VoteReason};
 use crate::report::HeuristicsMode;
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
@@ -37,6 +37,23 @@ pub(super) struct ServerLink {
     /// When to treat the server with this id as the last one, because an administrator has asked for a take-over.
     take_over: Option<(Time, u64)>,
     log: Diagnostic<LinkLog>,
+}
+
+/// Vote of a server that the previous daemon on this node has left behind.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum OldVote {
+    None,
+    /// It has stopped, and passed this lease on.
+    Left(Lease),
+    /// It was killed, and votequorum still counts its vote.
+    OfKilledDaemon,
+}
+
+/// The configured nodes after a reload of corosync.conf, compared with those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReloadedNodes {
+    Same,
+    Changed,
 }
 
 impl Deref for ServerLink {
@@ -139,7 +156,11 @@ impl ServerLink {
     /// Ends the vote and the connection if their leases have expired. Call this before anything else.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         if self.grant.deadline().is_some_and(|end| end <= turn.now) {
-            self.grant.expire(self.is_running(), turn);
+            if self.is_running() {
+                self.grant.expire_with_server(turn);
+            } else {
+                self.grant.end_lease(turn);
+            }
             self.hurry_if_needed(turn.now);
         }
         if let Some(reason) = self.session().and_then(|one| one.lease().expiry(turn.now)) {
@@ -203,18 +224,23 @@ impl ServerLink {
         } else {
             None
         };
-        let news = self
+        let news = match self
             .connection
             .on_event(event, self.grant.kept_lease(), turn)
-            .unwrap_or_else(|reason| {
-                let is_duplicate =
-                    reason == Reason::InitRefused(ReplyErrorCode::DuplicateNodeId.number());
-                let is_refusal = matches!(reason, Reason::InitRefused(_));
+        {
+            Ok(news) => news?,
+            Err(reason @ Reason::InitRefused(code)) => {
                 self.disconnect(reason, turn);
-                is_refusal.then_some(News::Refused {
-                    duplicate_at: run.filter(|_| is_duplicate),
-                })
-            })?;
+                let is_duplicate = code == ReplyErrorCode::DuplicateNodeId.number();
+                News::Refused {
+                    duplicate_at: if is_duplicate { run } else { None },
+                }
+            }
+            Err(reason) => {
+                self.disconnect(reason, turn);
+                return None;
+            }
+        };
         match &news {
             News::ConnectFailed(fault) => {
                 self.log.on_connect_failed(fault.clone(), turn);
@@ -257,8 +283,12 @@ impl ServerLink {
     fn remember_server(&mut self, vote: Vote, id: Option<u64>, turn: &mut Turn<'_>) {
         let has_id = self.session().is_some_and(|one| one.server().id.is_some());
         let is_unnamed = !has_id && vote == Vote::Ack && turn.local.agreed.is_some();
-        let id = id.or(is_unnamed.then_some(SERVER_WITHOUT_ID));
-        if let Some(id) = id.filter(|id| self.last_server != Some(*id)) {
+        let id = match id {
+            Some(id) => id,
+            None if is_unnamed => SERVER_WITHOUT_ID,
+            None => return,
+        };
+        if self.last_server != Some(id) {
             self.last_server = Some(id);
             turn.act(Action::RememberServer(id));
         }
@@ -290,16 +320,11 @@ impl ServerLink {
     }
 
     /// Starts with the vote that the last process has left. Otherwise waits while votequorum counts that of a killed one.
-    pub(super) fn on_first_membership(
-        &mut self,
-        left: Option<Lease>,
-        has_old_vote: bool,
-        turn: &mut Turn<'_>,
-    ) {
-        match left {
-            Some(lease) => self.grant.take_over(lease, turn),
-            None if has_old_vote => self.grant.inherit(turn),
-            None => self.grant.lapse(turn),
+    pub(super) fn on_first_membership(&mut self, old_vote: OldVote, turn: &mut Turn<'_>) {
+        match old_vote {
+            OldVote::Left(lease) => self.grant.take_over(lease, turn),
+            OldVote::OfKilledDaemon => self.grant.inherit(turn),
+            OldVote::None => self.grant.lapse(turn),
         }
     }
 
@@ -310,16 +335,16 @@ impl ServerLink {
     }
 
     pub(super) fn on_membership(&mut self, turn: &mut Turn<'_>) {
-        self.grant.on_membership(self.is_running(), turn);
+        if self.is_running() {
+            self.grant.on_membership();
+        } else {
+            self.grant.on_membership_without_server(turn);
+        }
         self.hurry_if_needed(turn.now);
         self.lengthen_heartbeat(turn);
     }
 
-    /// Handles a quorum notification. `is_lost`: whether it ends the quorum.
-    pub(super) fn on_quorum(&mut self, is_lost: bool, turn: &mut Turn<'_>) {
-        if is_lost {
-            self.retry_without_quorum(turn.now);
-        }
+    pub(super) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
         self.lengthen_heartbeat(turn);
         self.renew_if_late(turn);
         self.report(turn, Session::report_quorum);
@@ -335,9 +360,9 @@ impl ServerLink {
         }
     }
 
-    pub(super) fn on_reload(&mut self, has_new_nodes: bool, turn: &mut Turn<'_>) {
+    pub(super) fn on_reload(&mut self, nodes: ReloadedNodes, turn: &mut Turn<'_>) {
         self.lengthen_heartbeat(turn);
-        if has_new_nodes {
+        if nodes == ReloadedNodes::Changed {
             self.report(turn, |session, turn| {
                 session.report_config(NodeListKind::ChangedConfig, None, turn);
             });
@@ -365,37 +390,50 @@ impl ServerLink {
         }
     }
 
-    /// Sends the reports that need a result of the heuristics. After the first membership, connects instead.
+    /// Sends the reports that need a result of the heuristics. The first membership lets the link connect.
     pub(super) fn on_heuristics(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
-        let (result, is_running) = (outcome.result, self.is_running());
+        if self.is_running() {
+            self.report_outcome(outcome, turn);
+            return;
+        }
         if outcome.of_membership {
-            self.report(turn, |session, turn| {
-                session.report_membership(result, None, turn);
-            });
-            if is_running {
-                self.grant.on_reported(turn);
-            } else if self.is_starting() {
+            // No server can vote on this membership yet.
+            self.grant.lapse(turn);
+            if self.is_starting() {
                 self.connect(turn);
             }
         }
+        self.send_first_reports(outcome.result, turn);
+    }
+
+    /// Reports a result to a server that knows this node: with the new membership, as a regular result, or both.
+    fn report_outcome(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
+        let Some(session) = self.connection.session_mut() else {
+            return;
+        };
+        if outcome.of_membership {
+            session.report_membership(outcome.result, None, turn);
+            self.grant.on_reported(turn);
+        }
+        if outcome.is_regular {
+            session.report_heuristics(outcome.result, turn);
+        }
+    }
+
+    /// Sends all reports to a server that has just accepted this node. Does nothing before it has.
+    ///
+    /// A vote from an earlier connection stays if the server knows leases. Otherwise the node waits for the server's vote.
+    fn send_first_reports(&mut self, result: Heuristics, turn: &mut Turn<'_>) {
         let last_server = self.last_server(turn.local);
         let Some(session) = self.connection.session_mut() else {
             return;
         };
-        if !is_running {
-            let is_kept = session.server().lease && self.grant.is_granted();
-            session.report_all(
-                result,
-                last_server,
-                is_kept.then_some(LeaseUpdate::Kept),
-                turn,
-            );
-            self.log.on_connected(self.connection.host(), turn);
-            if !is_kept {
-                self.grant.on_vote(Vote::WaitForReply, turn);
-            }
-        } else if outcome.is_regular {
-            session.report_heuristics(result, turn);
+        let is_kept = session.server().lease && self.grant.is_granted();
+        let lease = is_kept.then_some(LeaseUpdate::Kept);
+        session.report_all(result, last_server, lease, turn);
+        self.log.on_connected(self.connection.host(), turn);
+        if !is_kept {
+            self.grant.on_vote(Vote::WaitForReply, turn);
         }
     }
 
@@ -412,7 +450,13 @@ impl ServerLink {
             Next::GiveUp if !persists || self.is_starting() => Next::Exit { ok: false },
             next @ (Next::Retry | Next::GiveUp | Next::Exit { .. }) => next,
         };
-        let why = reason.vote_reason(next, self.is_running());
+        let why = match next {
+            Next::Exit { ok: true } => Some(VoteReason::Shutdown),
+            Next::Exit { ok: false } => Some(VoteReason::Failure),
+            Next::Retry | Next::GiveUp if self.is_running() => Some(reason.vote_reason()),
+            // The connection has ended before the server could send a vote, so the old reason stays.
+            Next::Retry | Next::GiveUp => None,
+        };
         let has_other_way = matches!(
             reason,
             Reason::OtherAddress(_) | Reason::Stalled | Reason::ForeignServer(_)

@@ -166,12 +166,17 @@ impl Session {
                 // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
                 // the old vote stays. The C client stops casting it.
                 let stays = reply.kind == Some(NodeListKind::ChangedConfig) && undecided;
-                let vote = stays.then_some(Vote::NoChange).or(reply.vote);
-                (reply.kind.and(vote), reply.ring, None)
+                let vote = match reply.kind {
+                    None => None,
+                    Some(_) if stays => Some(Vote::NoChange),
+                    Some(_) => reply.vote,
+                };
+                (vote, reply.ring, None)
             }
             Message::HeuristicsChangeReply(reply) if is_running => {
                 let is_complete = reply.heuristics != Heuristics::Undefined;
-                (reply.vote.filter(|_| is_complete), reply.ring, None)
+                let vote = if is_complete { reply.vote } else { None };
+                (vote, reply.ring, None)
             }
             Message::PreInit(_)
             | Message::PreInitReply(_)
@@ -390,8 +395,15 @@ impl Session {
     /// Reports the quorum state and its node list. The list omits the device (node id 0).
     pub(super) fn report_quorum(&mut self, turn: &mut Turn<'_>) {
         let membership = &turn.local.membership;
-        let nodes = membership.quorum_nodes.0.iter().copied();
-        let nodes = NodeList(nodes.filter(|node| node.id.0 != 0).collect());
+        let nodes = NodeList(
+            membership
+                .quorum_nodes
+                .0
+                .iter()
+                .copied()
+                .filter(|node| node.id.0 != 0)
+                .collect(),
+        );
         let lease = if self.server.lease && turn.local.may_keep_vote() {
             Some(LeaseUpdate::Kept)
         } else {

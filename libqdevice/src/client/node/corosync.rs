@@ -5,7 +5,7 @@ use crate::base::{NodeList, Quorate, RingId, Time};
 use crate::client::config::{ClusterConfig, ConfigFault, same_nodes};
 use crate::client::event::{Action, CastFault, Corosync};
 use crate::client::heuristics::Purpose;
-use crate::client::link::ServerLink;
+use crate::client::link::{OldVote, ReloadedNodes, ServerLink};
 use crate::client::notice::Notice;
 use crate::client::reason::Reason;
 use crate::client::turn::{Actions, Local, Turn};
@@ -29,8 +29,11 @@ impl Node {
                 (membership.forming, membership.quorate) = (false, quorate);
                 membership.quorum_nodes = nodes;
                 let turn = &mut Turn::new(now, &self.local, actions);
-                self.servers
-                    .each(turn, |link, turn| link.on_quorum(is_lost, turn));
+                if is_lost {
+                    self.servers
+                        .each(turn, |link, _| link.retry_without_quorum(now));
+                }
+                self.servers.each(turn, ServerLink::on_quorum);
                 self.voter.on_quorum(now);
             }
             Corosync::WaitsForAll(is_waiting) => {
@@ -106,8 +109,12 @@ impl Node {
         if is_first {
             let left = self.start.left_vote.take();
             self.servers.each(turn, |link, turn| {
-                let lease = left.as_ref().and_then(|left| left.lease(link.host(), turn));
-                link.on_first_membership(lease, self.start.has_old_vote, turn);
+                let old_vote = match left.as_ref().and_then(|left| left.lease(link.host(), turn)) {
+                    Some(lease) => OldVote::Left(lease),
+                    None if self.start.has_old_vote => OldVote::OfKilledDaemon,
+                    None => OldVote::None,
+                };
+                link.on_first_membership(old_vote, turn);
             });
             let is_backed = self.quorum().suffice(|one| self.servers[one].is_backing());
             if let (Some(left), true) = (left, is_backed) {
@@ -130,9 +137,15 @@ impl Node {
     ) -> Result<(), Reason> {
         let withheld_vote = self.local.withholds_vote();
         let config = &mut self.local.config;
-        let has_new_nodes = !same_nodes(&config.nodes, &new.nodes);
+        let nodes = if same_nodes(&config.nodes, &new.nodes) {
+            ReloadedNodes::Same
+        } else {
+            ReloadedNodes::Changed
+        };
         let votes = config.strategy.check_votes(&new.nodes, facts);
-        if has_new_nodes || matches!(votes, Err(StrategyFault::DeviceVotes { .. })) {
+        if nodes == ReloadedNodes::Changed
+            || matches!(votes, Err(StrategyFault::DeviceVotes { .. }))
+        {
             votes?;
         }
         let commands = config.heuristics.commands.clone();
@@ -143,12 +156,15 @@ impl Node {
         self.local.votes = config.configured_votes();
         let turn = &mut Turn::new(now, &self.local, actions);
         self.servers
-            .each(turn, |link, turn| link.on_reload(has_new_nodes, turn));
+            .each(turn, |link, turn| link.on_reload(nodes, turn));
         if withheld_vote != self.local.withholds_vote() {
             self.servers.each(turn, ServerLink::on_withholding_changed);
         }
-        let outcome = self.heuristics.on_reload(has_new_commands, turn);
-        report(outcome, &mut self.servers, turn);
+        self.heuristics.schedule(turn);
+        if has_new_commands {
+            let outcome = self.heuristics.on_new_commands(turn);
+            report(outcome, &mut self.servers, turn);
+        }
         Ok(())
     }
 }

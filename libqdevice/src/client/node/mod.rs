@@ -352,10 +352,11 @@ impl Node {
                     self.servers[server].on_other_server(&mut turn.of(server));
                 }
                 self.servers.on_init_reply(None, &mut turn.of(server));
-                let outcome = if self.servers[server].lasting_lease().is_some() {
-                    self.heuristics.request_for_kept_vote(turn)
-                } else {
-                    self.heuristics.request(Purpose::Connect, turn)
+                let has_kept_vote = self.servers[server].lasting_lease().is_some();
+                let outcome = match self.heuristics.last_outcome() {
+                    // Only the first report renews a kept vote, and its lease may end before another run does.
+                    Some(last) if has_kept_vote => Some(last),
+                    Some(_) | None => self.heuristics.request(Purpose::Connect, turn),
                 };
                 report(outcome, &mut self.servers, turn);
             }

@@ -49,11 +49,15 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         name: config.names.get(node.id).cloned(),
     });
     // Skips the entry of the device itself.
-    let voters = membership.quorum_nodes.0.iter();
-    let voters = voters.filter(|node| node.id.0 != 0).map(|node| QuorumNode {
-        id: node.id,
-        state: node.state,
-    });
+    let voters = membership
+        .quorum_nodes
+        .0
+        .iter()
+        .filter(|node| node.id.0 != 0)
+        .map(|node| QuorumNode {
+            id: node.id,
+            state: node.state,
+        });
     DeviceReport {
         heading,
         node: config.node,

@@ -7,7 +7,7 @@ use crate::base::{
     Vote,
 };
 use crate::client::config::AddressFamily;
-use crate::client::link::{ServerLink, Session};
+use crate::client::link::ServerLink;
 use crate::client::node::Node;
 use crate::client::observer::View;
 use crate::report::{ConnectionState, HeuristicsMode};
@@ -286,8 +286,10 @@ impl Report<'_> {
     }
 
     fn connection(&self, out: &mut String) -> fmt::Result {
-        let session = self.link.session();
-        let Some((session, since)) = session.zip(session.and_then(Session::running_since)) else {
+        let Some(session) = self.link.session() else {
+            return Ok(());
+        };
+        let Some(since) = session.running_since() else {
             return Ok(());
         };
         writeln!(

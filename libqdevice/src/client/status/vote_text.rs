@@ -23,8 +23,11 @@ pub fn vote_text(node: &Node) -> String {
         Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "no vote yet",
     };
     let noun = if nodes.len() == 1 { "node" } else { "nodes" };
-    let reason = view.observer.changes().last();
-    let reason = reason.map_or("this daemon has just started", |last| last.reason.clause());
+    let reason = view
+        .observer
+        .changes()
+        .last()
+        .map_or("this daemon has just started", |last| last.reason.clause());
     format!("{vote} for {noun} {}: {reason}", nodes.join(", "))
 }
 

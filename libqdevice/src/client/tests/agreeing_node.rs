@@ -40,8 +40,7 @@ impl Node {
     }
 
     pub(super) fn with(config: ClientConfig, stored: StoredAgreement) -> Self {
-        let servers = node(config, StartFacts::default(), 7);
-        let servers = servers.agreeing(stored.clone(), 1_000);
+        let servers = node(config, StartFacts::default(), 7).agreeing(stored.clone(), 1_000);
         let mut node = Self {
             servers,
             stored,
@@ -84,8 +83,7 @@ impl Node {
             match action {
                 Action::StoreAgreement(state) => storing = Some(state),
                 Action::Confirm(Message::Relay(relay)) => {
-                    let text = relay.text.unwrap();
-                    let text = Announcement::from_text(&text).unwrap();
+                    let text = Announcement::from_text(&relay.text.unwrap()).unwrap();
                     assert_eq!(text.agreement, self.stored.agreement, "not stored");
                     self.texts.push((server, text));
                 }

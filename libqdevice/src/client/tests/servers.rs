@@ -141,8 +141,7 @@ fn late_reply_does_not_cost_vote() {
         let reply = Message::EchoReply(Echo::new(1));
         receive_at(2_300, &mut servers, server, Link::Received(Ok(reply)));
     }
-    let withdrawn = vote_info(1, Vote::Nack, RING);
-    let withdrawn = Link::Received(Ok(withdrawn));
+    let withdrawn = Link::Received(Ok(vote_info(1, Vote::Nack, RING)));
     assert_eq!(
         cast_vote(&receive_at(2_310, &mut servers, 2, withdrawn)),
         None

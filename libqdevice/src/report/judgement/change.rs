@@ -33,8 +33,8 @@ impl Case<'_> {
     pub(super) fn unfinished(&self, code: Code, change: &AgreementReport) -> Finding {
         let (old, new) = (change.servers.join(", "), change.configured.join(", "));
         let state = if old == new {
-            let other = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
-            let other = if other.is_empty() { new } else { other };
+            let uncounted = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
+            let other = if uncounted.is_empty() { new } else { uncounted };
             format!("The vote of {other} does not count, because it has another CA than before")
         } else if self.reaches_agreed() {
             format!("The nodes count the vote of {old}, not yet of {new} as in corosync.conf")

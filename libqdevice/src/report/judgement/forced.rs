@@ -29,13 +29,14 @@ impl Case<'_> {
             && !self.absent.is_empty()
             && !self.servers.iter().any(answers)
             && self.has_enough_votes_with_device();
-        may_help.then(|| {
-            format!(
-                "If no arbiter is left and {} {} certainly off, run corosync-qdevice-tool force-quorum",
-                self.nodes(&self.absent),
-                verb(&self.absent, "is", "are")
-            )
-        })
+        if !may_help {
+            return None;
+        }
+        Some(format!(
+            "If no arbiter is left and {} {} certainly off, run corosync-qdevice-tool force-quorum",
+            self.nodes(&self.absent),
+            verb(&self.absent, "is", "are")
+        ))
     }
 
     /// Assumes one vote for each node. The daemon checks the real votes when it gets the command.

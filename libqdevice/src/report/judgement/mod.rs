@@ -101,6 +101,9 @@ impl<'a> Case<'a> {
         } else {
             &self.report.other_name
         };
+        if others.is_empty() {
+            return None;
+        }
         let who = self.nodes(others);
         let text = format!(
             "{} {} another cluster_name than this node{}",
@@ -116,12 +119,10 @@ impl<'a> Case<'a> {
         if yields && self.check_take_over().is_ok() {
             remedy = format!("{remedy}. Or, if {who} will stay off, {TAKE_OVER}");
         }
-        (!others.is_empty()).then(|| {
-            (
-                HealthState::OtherName,
-                Finding::error(Code::OtherName, text, remedy),
-            )
-        })
+        Some((
+            HealthState::OtherName,
+            Finding::error(Code::OtherName, text, remedy),
+        ))
     }
 
     /// A server accepts only one connection of a node.
@@ -206,13 +207,11 @@ impl<'a> Case<'a> {
 
     fn vote_not_counted(&self) -> Problem {
         let change = self.change?;
-        let is_so = !self.has_vote() && !self.reaches_agreed() && self.reaches_configured();
-        is_so.then(|| {
-            (
-                HealthState::VoteNotCounted,
-                self.unfinished(Code::VoteNotCounted, change),
-            )
-        })
+        if self.has_vote() || self.reaches_agreed() || !self.reaches_configured() {
+            return None;
+        }
+        let finding = self.unfinished(Code::VoteNotCounted, change);
+        Some((HealthState::VoteNotCounted, finding))
     }
 
     fn no_arbiter(&self) -> Problem {
@@ -225,7 +224,7 @@ impl<'a> Case<'a> {
             None => one.counts,
         };
         let lost = self.lost(Code::NoArbiter, |one| is_needed(one) && !one.is_connected())?;
-        let remedy = if self.report.quorate || self.absent.is_empty() {
+        let repair = if self.report.quorate || self.absent.is_empty() {
             lost.remedy
         } else if lost.code == Code::NoArbiter && self.is_cut_off() {
             format!(
@@ -237,8 +236,8 @@ impl<'a> Case<'a> {
             format!("start {}, or {}", self.nodes(&self.absent), lost.remedy)
         };
         let remedy = match self.force_as_last_resort(lost.code) {
-            Some(last_resort) => format!("{remedy}. {last_resort}"),
-            None => remedy,
+            Some(last_resort) => format!("{repair}. {last_resort}"),
+            None => repair,
         };
         Some((
             HealthState::NoArbiter,

@@ -265,9 +265,9 @@ mod tests {
         let large = Finding::Partition { nodes, reason };
         decision_log.add(3, 1, Time::default(), &entry(&large));
         assert!(decision_log.bytes.capacity() > 2000);
-        (2..5).for_each(|sequence| {
+        for sequence in 2..5 {
             decision_log.add(3, sequence, Time::default(), &entry(&Finding::Nobody));
-        });
+        }
         assert!(decision_log.bytes.capacity() <= 128);
         assert_eq!(decision_log.decisions(&wall).count(), 3);
     }

@@ -140,7 +140,9 @@ mod tests {
         for (depth, kept) in [(3, vec![3, 4, 5]), (0, vec![])] {
             let mut server = ServerHistory::new(depth);
             let mut history = ClusterHistory::default();
-            (0..5).for_each(|_| decide(&mut server, &mut history));
+            for _ in 0..5 {
+                decide(&mut server, &mut history);
+            }
             assert_eq!(numbers(&history), kept);
         }
     }

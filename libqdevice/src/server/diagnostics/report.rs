@@ -297,8 +297,9 @@ mod tests {
 
     /// Returns an INIT with these names of nodes.
     fn naming(node: u32, names: &[(u32, &str)]) -> Init {
-        let names = names.iter();
-        let names = names.map(|(id, name)| (NodeId(*id), NodeName::new(name.as_bytes())));
+        let names = names
+            .iter()
+            .map(|(id, name)| (NodeId(*id), NodeName::new(name.as_bytes())));
         Init {
             node_names: names.collect(),
             ..init(node)

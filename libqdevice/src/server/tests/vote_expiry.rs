@@ -81,7 +81,9 @@ fn shorter_heartbeat_does_not_shorten_cast_vote() {
     bench.admit_with(3, "K", restarted);
     bench.send(3, config(&[1, 2]));
     bench.send(3, membership(RingId::new(1, 12), &[1]));
-    (3..6).for_each(|seq| drop(bench.send(2, confirmation(seq))));
+    for seq in 3..6 {
+        bench.send(2, confirmation(seq));
+    }
     assert_eq!(bench.granted(), [1]);
     assert_eq!(advance(&mut bench, 6_000), []);
     assert_eq!(advance(&mut bench, 5_999), []);
