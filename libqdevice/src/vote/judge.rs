@@ -89,12 +89,17 @@ impl Judge {
         }
     }
 
-    /// Handles a node's report whether its last server was this one.
+    /// Handles a node's report that its last server was this one.
+    pub const fn note_same_server(&mut self) {
+        self.votes.round.note_same_server();
+    }
+
+    /// Handles a node's report that its last server was another one.
     ///
     /// Returns true if no partition gets the vote from now on, until all nodes are connected: see
     /// [`awaits_nodes`](Self::awaits_nodes).
-    pub fn note_last_server(&mut self, is_this: bool) -> bool {
-        self.rules != Rules::Test && self.votes.round.note_last_server(is_this)
+    pub fn note_other_server(&mut self) -> bool {
+        self.rules != Rules::Test && self.votes.round.note_other_server()
     }
 
     /// Whether no partition may have the vote, because a node may still get it from another server.

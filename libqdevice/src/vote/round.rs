@@ -82,17 +82,20 @@ impl Round {
         }
     }
 
-    /// Handles a node's report whether its last server was this one.
+    /// Handles a node's report that its last server was this one.
+    pub const fn note_same_server(&mut self) {
+        self.last_server = LastServer::This;
+    }
+
+    /// Handles a node's report that its last server was another one. Only the first report of a cluster counts.
     ///
     /// Returns true if the vote is withheld from now on: see [`awaits_nodes`](Self::awaits_nodes).
-    pub fn note_last_server(&mut self, is_this: bool) -> bool {
-        let before = self.last_server;
-        if is_this {
-            self.last_server = LastServer::This;
-        } else if before == LastServer::Unknown {
+    pub fn note_other_server(&mut self) -> bool {
+        let is_first = self.last_server == LastServer::Unknown;
+        if is_first {
             self.last_server = LastServer::Other;
         }
-        self.last_server == LastServer::Other && before != LastServer::Other
+        is_first
     }
 
     /// Whether no partition may have the vote, because a node may still get it from another server.
@@ -130,6 +133,8 @@ impl Round {
         if !is_valid {
             return false;
         }
+        // The winners of a running round may be waiting for just this vote to expire.
+        self.cancel();
         self.outstanding_grants.remove(&node);
         self.nodes.entry(node).or_default().grant = Some(grant);
         true
@@ -876,6 +881,17 @@ mod tests {
         open_half(&mut round, &members, 3);
         let blocking = round.blocking_grant(NOW);
         assert_eq!(blocking.map(|grant| grant.until), Some(at(20)));
+    }
+
+    #[test]
+    fn kept_vote_stops_winners_that_wait_for_it() {
+        let (mut round, mut members) = (recovering(), halves());
+        let returning = members.remove(&NodeId(1)).unwrap();
+        members.remove(&NodeId(2));
+        assert_eq!(open_half(&mut round, &members, 3), []);
+        assert!(round.reclaim(NOW, NodeId(1), &returning));
+        members.insert(NodeId(1), returning);
+        assert_eq!(round.expire_grants(at(10), &members), []);
     }
 
     #[test]

@@ -149,7 +149,9 @@ impl Cluster {
         } else {
             return;
         };
-        if self.judge.note_last_server(counts_this_server) {
+        if counts_this_server {
+            self.judge.note_same_server();
+        } else if self.judge.note_other_server() {
             turn.tell(Notice::OtherServer(self.name.clone()));
         }
     }
