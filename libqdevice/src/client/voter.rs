@@ -96,14 +96,28 @@ enum Choice {
     Wait,
 }
 
+/// What a poll tells votequorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Ballot {
+    Against,
+    InFavour {
+        /// Latest time for such a poll, as far as it was known then. `None` if the last process has polled.
+        limit: Option<Time>,
+    },
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Poll {
     at: Time,
-    vote: bool,
-    /// Latest time for a poll in favour, as far as it was known then.
-    limit: Option<Time>,
+    ballot: Ballot,
     /// When to repeat the poll.
     again_at: Time,
+}
+
+impl Poll {
+    const fn is_in_favour(&self) -> bool {
+        matches!(self.ballot, Ballot::InFavour { .. })
+    }
 }
 
 /// Effect of the last poll.
@@ -121,13 +135,15 @@ enum PollResult {
 impl Voter {
     /// Returns the time and the vote of the last poll.
     pub(super) fn last_poll(&self) -> Option<(Time, bool)> {
-        self.last.map(|poll| (poll.at, poll.vote))
+        self.last.map(|poll| (poll.at, poll.is_in_favour()))
     }
 
     /// Returns when the vote was last cast in the current ring. `None` if it is withdrawn.
     pub(super) fn cast_at(&self) -> Option<Time> {
-        let poll = self.last.filter(|poll| poll.vote && !self.is_due());
-        poll.map(|poll| poll.at)
+        match self.last {
+            Some(poll) if poll.is_in_favour() && !self.is_due() => Some(poll.at),
+            Some(_) | None => None,
+        }
     }
 
     /// Whether corosync waits for a poll with the current ring.
@@ -163,8 +179,7 @@ impl Voter {
     pub(super) const fn take_over(&mut self, at: Time) {
         self.last = Some(Poll {
             at,
-            vote: true,
-            limit: None,
+            ballot: Ballot::InFavour { limit: None },
             again_at: at,
         });
         self.result = PollResult::Accepted;
@@ -184,7 +199,7 @@ impl Voter {
         self.repeat(now);
         if let (PollResult::Outdated, Some(last)) = (self.result, &mut self.last) {
             // The ring has formed without a poll, so votequorum has given up the vote. It must not get it back.
-            last.vote = false;
+            last.ballot = Ballot::Against;
             self.result = PollResult::Accepted;
         }
         if self.is_withdrawn() {
@@ -207,7 +222,7 @@ impl Voter {
     ///
     /// corosync claims the quorum of the old vote until the node polls in that ring. So a withdrawal is repeated there.
     pub(super) fn on_old_ring(&mut self) {
-        self.has_missed_withdrawal = self.last.is_some_and(|last| !last.vote);
+        self.has_missed_withdrawal = self.last.is_some_and(|last| !last.is_in_favour());
         self.held.append(&mut self.released);
     }
 
@@ -228,14 +243,20 @@ impl Voter {
         }
         let choice = self.choose(backers, turn);
         match choice {
-            Choice::Cast => self.poll_if_needed(backers.limit(), backers, turn),
-            Choice::Withdraw => self.poll_if_needed(None, backers, turn),
+            Choice::Cast => self.poll_if_needed(
+                Ballot::InFavour {
+                    limit: backers.limit(),
+                },
+                backers,
+                turn,
+            ),
+            Choice::Withdraw => self.poll_if_needed(Ballot::Against, backers, turn),
             Choice::StopWaiting => {
                 self.has_unannounced_quorum |= self.is_due() && !backers.wait_for_node();
-                self.poll_if_needed(None, backers, turn);
+                self.poll_if_needed(Ballot::Against, backers, turn);
             }
             Choice::Wait if self.is_withdrawn() && self.must_poll(turn) => {
-                self.poll_if_needed(None, backers, turn);
+                self.poll_if_needed(Ballot::Against, backers, turn);
             }
             Choice::Wait => {}
         }
@@ -302,32 +323,24 @@ impl Voter {
         turn.tells_withdrawal() || self.next_at.is_some_and(|at| at <= turn.now)
     }
 
-    /// Polls in favour if there is a `limit` for that, and against otherwise. Skips a needless repetition.
-    fn poll_if_needed(&mut self, limit: Option<Time>, backers: &Backers<'_>, turn: &mut Turn<'_>) {
-        let (now, vote) = (turn.now, limit.is_some());
+    /// Polls, unless that would only repeat the last poll without need.
+    fn poll_if_needed(&mut self, ballot: Ballot, backers: &Backers<'_>, turn: &mut Turn<'_>) {
         let Some(ring) = turn.local.membership.ring else {
             return;
         };
-        let again_at = match self.last {
-            Some(last)
-                if !self.is_due()
-                    && (last.vote, last.limit) == (vote, limit)
-                    && now < last.again_at =>
-            {
-                if !self.must_poll(turn) {
-                    return;
-                }
-                // A poll that only repeats the last one does not move the regular one.
-                last.again_at
-            }
-            Some(_) | None => now.after(turn.local.config.cast_interval),
+        let again_at = match self.same_poll(ballot, turn.now) {
+            Some(_) if !self.must_poll(turn) => return,
+            // A poll that only repeats the last one does not move the regular one.
+            Some(last) => last.again_at,
+            None => turn.now.after(turn.local.config.cast_interval),
         };
-        self.last = Some(Poll {
-            at: now,
-            vote,
-            limit,
+        let poll = Poll {
+            at: turn.now,
+            ballot,
             again_at,
-        });
+        };
+        let vote = poll.is_in_favour();
+        self.last = Some(poll);
         self.result = PollResult::Accepted;
         self.has_missed_withdrawal = false;
         if vote {
@@ -337,6 +350,12 @@ impl Voter {
         self.cover.clear();
         self.update_cover(backers);
         turn.actions.insert(0, (0, Action::Cast { ring, vote }));
+    }
+
+    /// Returns the last poll if it had this ballot, was made in the current ring, and is not yet due to be repeated.
+    fn same_poll(&self, ballot: Ballot, now: Time) -> Option<Poll> {
+        self.last
+            .filter(|last| last.ballot == ballot && !self.is_due() && now < last.again_at)
     }
 
     /// Adds the servers whose leases outlast the last poll, and removes those whose grants have ended.
