@@ -74,8 +74,8 @@ impl Expected {
             ReplyErrorCode::TlsRequired,
             ReplyErrorCode::InvalidHeartbeatInterval,
             ReplyErrorCode::DuplicateNodeId,
-        ];
-        let errors = errors.map(|code| Some(code.number()));
+        ]
+        .map(|code| Some(code.number()));
         match kind {
             MsgType::PreInit => vec![Message::PreInit(PreInit::new(
                 self.seq,

@@ -172,9 +172,9 @@ pub(crate) fn host(name: usize) -> String {
 
 /// Returns the number of a name from [`host`].
 pub(crate) fn name_of(host: &str) -> usize {
-    let server = host.strip_prefix("server").map(str::parse);
-    let server = server.map(|server| RENAMED + server.unwrap_or(0));
-    let address = host.strip_prefix("192.0.2.").map(str::parse);
-    let address = address.map(|address| address.unwrap_or(100) - 100);
-    server.or(address).expect("a name from `host`")
+    let number = |text: &str| text.parse::<usize>().expect("a name from `host`");
+    match host.strip_prefix("server") {
+        Some(server) => RENAMED + number(server),
+        None => number(host.trim_start_matches("192.0.2.")) - 100,
+    }
 }

@@ -106,8 +106,10 @@ impl World {
         let mut watches = std::mem::take(&mut device.watches);
         let connections = node_state.list.iter().map(|&name| {
             let arbiter = node_state.arbiter(name);
-            let known = old.iter().position(|one| one.name == name);
-            let known = known.map(|at| old.swap_remove(at));
+            let known = old
+                .iter()
+                .position(|one| one.name == name)
+                .map(|at| old.swap_remove(at));
             // The name may lead to another server now, but a vote that the last process left is from the old one.
             let watch = known.as_ref().and_then(|one| watches.get(&one.arbiter));
             if let Some(watch) = watch.cloned() {
@@ -131,12 +133,13 @@ impl World {
         let node_state = &mut self.nodes[node];
         let hosts = node_state.device.ours().into_iter().flat_map(Node::hosts);
         let names = hosts.skip(node_state.device.connections.len()).map(name_of);
-        let connections = names.map(|name| Connection {
-            name,
-            arbiter: node_state.arbiter(name),
-            ..Connection::default()
-        });
-        let connections: Vec<Connection> = connections.collect();
+        let connections: Vec<Connection> = names
+            .map(|name| Connection {
+                name,
+                arbiter: node_state.arbiter(name),
+                ..Connection::default()
+            })
+            .collect();
         node_state.device.connections.extend(connections);
     }
 

@@ -8,10 +8,10 @@ use libqdevice::client::Corosync;
 impl World {
     /// Reports the members of the group to the nodes in the ring of this one, if they have changed.
     pub(crate) fn update_group(&mut self, node: usize) {
-        let ring = self.nodes[node].members().collect::<Vec<_>>();
-        let members = ring.iter().filter(|&&index| self.is_in_group(index));
-        let members: Vec<(usize, u64)> = members
-            .map(|&index| (index, self.nodes[index].device.incarnation))
+        let members: Vec<(usize, u64)> = self.nodes[node]
+            .members()
+            .filter(|&index| self.is_in_group(index))
+            .map(|index| (index, self.nodes[index].device.incarnation))
             .collect();
         for &(index, _) in &members {
             if self.can_send(index) && self.nodes[index].device.group != members {

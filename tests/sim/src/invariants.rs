@@ -291,7 +291,7 @@ impl ServerWatch {
                         }
                         Message::VoteInfo(info) if !state.test => {
                             let nack = info.vote == Some(Vote::Nack);
-                            state.pending_nack = info.seq.filter(|_| nack);
+                            state.pending_nack = if nack { info.seq } else { None };
                             if nack {
                                 acks.remove(peer);
                             } else {

@@ -48,11 +48,13 @@ fn main() -> ExitCode {
     }
     let servers = usize::try_from(number("--servers").unwrap_or(1)).unwrap_or(1);
     let replace = words.iter().any(|word| word == "--replace");
-    let kinds = words.iter().position(|word| word == "--with");
-    let kinds = kinds
+    let kinds = words
+        .iter()
+        .position(|word| word == "--with")
         .and_then(|at| words.get(at + 1))
-        .map_or("", String::as_str);
-    let kinds = kinds.split(',').filter(|kind| !kind.is_empty());
+        .map_or("", String::as_str)
+        .split(',')
+        .filter(|kind| !kind.is_empty());
     let Some(extras) = kinds.map(Extra::named).collect::<Option<Vec<Extra>>>() else {
         eprint!("--with has an unknown kind.\n{USAGE}");
         return ExitCode::FAILURE;
@@ -114,12 +116,14 @@ fn show_scenarios(name: &str, shows_log: bool) -> ExitCode {
                 .map(|millis| format!("{}.{} s", millis / 1_000, millis % 1_000 / 100));
             let violation = outcome
                 .violation
-                .map(|(at, violation)| format!(" (ends at {at}: {violation})"));
-            let violation = violation.unwrap_or_default();
+                .map(|(at, violation)| format!(" (ends at {at}: {violation})"))
+                .unwrap_or_default();
             println!("  {programs:<4} two serve for {two}, nobody for {nobody}{violation}");
             if shows_log {
                 print!("{plan}");
-                outcome.trace.iter().for_each(|line| println!("{line}"));
+                for line in &outcome.trace {
+                    println!("{line}");
+                }
             }
         }
     }

@@ -51,11 +51,10 @@ impl World {
             |other: &&Node| refused_at < other.lost_quorum_at + self.longest_round_trip();
         let limit = if self.have_read_different_votes() {
             Some(Limit::DifferentVotes)
+        } else if others.iter().any(is_unreported) {
+            Some(Limit::LateReport)
         } else {
-            others
-                .iter()
-                .any(is_unreported)
-                .then_some(Limit::LateReport)
+            None
         };
         self.useless_handover = Some((self.now, limit));
     }
@@ -248,11 +247,10 @@ fn are_absent_quorate(votequorum: &Votequorum) -> bool {
         wait_for_all: None,
         ..votequorum.conf().clone()
     };
-    let absent = file
+    let mut absent: Vec<Votequorum> = file
         .nodes
         .keys()
-        .filter(|id| !votequorum.members().contains(id));
-    let mut absent: Vec<Votequorum> = absent
+        .filter(|id| !votequorum.members().contains(id))
         .map(|&id| started(id, &file, RingId::new(id, 1)))
         .collect();
     form_at_once(

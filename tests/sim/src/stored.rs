@@ -82,9 +82,12 @@ impl World {
     pub(crate) fn remember_server(&mut self, node: usize, server: usize, id: u64) {
         if self.nodes[node].full_disk == 0 {
             let device = &mut self.nodes[node].device;
-            let hosts = device.connections.iter().map(|one| host(one.name));
-            let hosts: Vec<String> = hosts.collect();
-            let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
+            let names: Vec<String> = device
+                .connections
+                .iter()
+                .map(|one| host(one.name))
+                .collect();
+            let hosts: Vec<&str> = names.iter().map(String::as_str).collect();
             device.last_servers.store(hosts[server], id, &hosts);
         }
     }

@@ -69,9 +69,9 @@ fn rebooted_c_node_takes_vote_that_it_cannot_use() {
             kind,
         })
         .into();
-    let differences =
-        (0..20).filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference);
-    let differences: Vec<Difference> = differences.collect();
+    let differences: Vec<Difference> = (0..20)
+        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
+        .collect();
     assert!(
         differences.contains(&Difference::CNodeWaitsForAll),
         "{differences:?}"
