@@ -67,7 +67,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Write the keys and certificates of this server to a file'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Take the keys and certificates from a backup'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Replace a cluster\'s earlier server that no longer runs'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for nodes that are down, after a change of the server'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l json -d 'Print JSON'

@@ -100,7 +100,7 @@ pub(crate) enum Command {
     Backup(BackupOptions),
     /// Take the keys and certificates from a backup
     Restore(RestoreOptions),
-    /// Replace a cluster's earlier server that no longer runs
+    /// Stop waiting for nodes that are down, after a change of the server
     TakeOver {
         /// The cluster
         #[arg(value_name = "CLUSTER")]
