@@ -44,7 +44,10 @@ pub(crate) struct KeySource {
 impl KeySource {
     /// Returns the location of the keys, or `None` if TLS is disabled.
     pub(crate) fn of(config: &ClientConfig, settings: &QdeviceSettings) -> Option<Self> {
-        (config.tls != TlsSupport::Unsupported).then(|| Self {
+        if config.tls == TlsSupport::Unsupported {
+            return None;
+        }
+        Some(Self {
             dir: settings.net_nss_db_dir.clone().into(),
             nickname: settings.net_nss_client_cert_nickname.clone(),
             server_name: settings.net_nss_qnetd_cn.clone(),
@@ -72,8 +75,10 @@ impl KeySource {
                 None
             }
         };
-        let anchors = identity.anchors.iter();
-        let anchors = anchors.map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Node));
+        let anchors = identity
+            .anchors
+            .iter()
+            .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Node));
         let certificate = own.as_ref().map(|own| &own.certificate);
         let lifetime = certificate.map(|own| Lifetime::of(own, Role::Cluster, Side::Node));
         let lifetimes: Vec<_> = anchors.chain(lifetime).collect();
@@ -125,8 +130,11 @@ impl KeySource {
             .iter()
             .any(|name| self.cluster.matches_certified(name))
         {
-            let names = names.into_iter().map(ClusterName::new);
-            let names: Vec<String> = names.map(|name| format!("\"{name}\"")).collect();
+            let names: Vec<String> = names
+                .into_iter()
+                .map(ClusterName::new)
+                .map(|name| format!("\"{name}\""))
+                .collect();
             let fix = enrol_command(&self.cluster.to_string(), "SERVER");
             tell!(
                 Warning,

@@ -32,8 +32,10 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             };
         }
     };
-    if let Some(text) = options::ignored(&cli::command(), &args).filter(|_| !is_daemon()) {
-        print_error(&text);
+    if !is_daemon() {
+        if let Some(text) = options::ignored(&cli::command(), &args) {
+            print_error(&text);
+        }
     }
     match place(&options) {
         Ok(RunsIn::ThisProcess(readiness)) => serve(&options, readiness),
@@ -135,7 +137,11 @@ pub async fn daemon(
 
 async fn leave(corosync: &mut impl Corosync) {
     match timeout(SHUTDOWN_TIMEOUT, corosync.leave()).await {
-        Ok(faults) => faults.iter().for_each(|fault| tell(Level::Warning, fault)),
+        Ok(faults) => {
+            for fault in &faults {
+                tell(Level::Warning, fault);
+            }
+        }
         Err(_) => tell!(Warning, "Unable to unregister votequorum device. No answer"),
     }
 }

@@ -206,11 +206,10 @@ async fn wait_for_device(
     snapshot: CmapSnapshot,
     readiness: &mut Option<Readiness>,
 ) -> Result<CmapSnapshot, StartError> {
-    let read = |file: &str| corosync_conf::read(file.as_ref()).unwrap_or_default();
     let is_coming = || {
         [CONF, PROXMOX_CONF]
             .into_iter()
-            .any(|file| has_device(&read(file)))
+            .any(|file| corosync_conf::read(file.as_ref()).is_ok_and(|conf| has_device(&conf)))
     };
     if snapshot.get(MODEL).is_some() || !is_coming() {
         return Ok(snapshot);
@@ -346,8 +345,9 @@ async fn keys(
             .map_err(|cause| error(format_args!("Can't start {}", Numbered(&cause))))?;
         return Ok((Keys::default(), None));
     };
-    let loaded = tokio::task::spawn_blocking(move || source.load_first()).await;
-    let loaded = loaded.map_err(|cause| crit(format_args!("Can't init nss: {cause}")))?;
+    let loaded = tokio::task::spawn_blocking(move || source.load_first())
+        .await
+        .map_err(|cause| crit(format_args!("Can't init nss: {cause}")))?;
     let (first, follower) = loaded.map_err(|cause| {
         let cause = with_remedy(&cause, Side::Node, settings.net_nss_db_dir.as_ref());
         error(format_args!(
@@ -355,8 +355,8 @@ async fn keys(
              disabled with quorum.device.net.tls: off"
         ))
     })?;
-    let keys = Keys::of(&first, follower, certificate_events);
-    let keys = keys.map_err(|cause| error(format_args!("Can't start {}", Numbered(&cause))))?;
+    let keys = Keys::of(&first, follower, certificate_events)
+        .map_err(|cause| error(format_args!("Can't start {}", Numbered(&cause))))?;
     Ok((keys, Some(first.connector)))
 }
 

@@ -270,10 +270,11 @@ fn configuration(other: Option<(&str, &Value)>) -> String {
     let mut nodes = String::new();
     let default_value = "ring0_addr=127.0.0.1 nodeid=1; ring0_addr=127.0.0.2 nodeid=2";
     for node in text("nodelist", default_value).split(';') {
-        let keys = node
+        let keys: Vec<String> = node
             .split_whitespace()
-            .filter_map(|key| key.split_once('='));
-        let keys: Vec<String> = keys.map(|(key, value)| format!("{key}: {value}")).collect();
+            .filter_map(|key| key.split_once('='))
+            .map(|(key, value)| format!("{key}: {value}"))
+            .collect();
         if !keys.is_empty() {
             nodes = format!("{nodes} node {{\n  {}\n }}\n", keys.join("\n  "));
         }

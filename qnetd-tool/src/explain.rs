@@ -125,19 +125,23 @@ fn state(names: &NodeNames, cluster: &ClusterReport, node: &NodeReport) -> Optio
         return None;
     };
     let this = words::sentence(&names.phrase(node.id));
-    if node.may_cast {
-        return (!nodes.contains(&node.id)).then(|| {
-            format!("{this} may still cast the vote: it has not confirmed the NACK yet.")
-        });
+    let is_winner = nodes.contains(&node.id);
+    if node.may_cast && is_winner {
+        return None;
     }
-    if let (Some(waits), true) = (cluster.waits_for, nodes.contains(&node.id)) {
+    if node.may_cast {
+        return Some(format!(
+            "{this} may still cast the vote: it has not confirmed the NACK yet."
+        ));
+    }
+    if let (Some(waits), true) = (cluster.waits_for, is_winner) {
         return Some(format!(
             "{this} waits for the vote until {}: disconnected {} may still cast it.",
             words::local(waits.until_ms),
             names.phrase(waits.node)
         ));
     }
-    if nodes.contains(&node.id) && cluster.algorithm != Algorithm::Test {
+    if is_winner && cluster.algorithm != Algorithm::Test {
         return Some(format!(
             "{this} waits for the vote until all other nodes have confirmed their NACK."
         ));
@@ -217,19 +221,21 @@ fn disagreement(names: &NodeNames, inputs: &[Input]) -> String {
 /// Lists the latest decisions, one line each.
 fn latest_decisions(names: &NodeNames, history: &History) -> String {
     let shown = history.decisions.len().saturating_sub(LAST);
-    let lines = history.decisions[shown..].iter().map(|decision| {
-        format!(
-            "    {}  {}; {}\n",
-            words::local(decision.at_ms),
-            words::trigger(names, decision.trigger, decision.node),
-            words::finding(names, &decision.finding)
-        )
-    });
-    let lines: String = lines.collect();
+    let lines: Vec<String> = history.decisions[shown..]
+        .iter()
+        .map(|decision| {
+            format!(
+                "    {}  {}; {}\n",
+                words::local(decision.at_ms),
+                words::trigger(names, decision.trigger, decision.node),
+                words::finding(names, &decision.finding)
+            )
+        })
+        .collect();
     if lines.is_empty() {
         "No decision yet.\n".to_owned()
     } else {
-        format!("Latest decisions:\n{lines}")
+        format!("Latest decisions:\n{}", lines.concat())
     }
 }
 

@@ -6,11 +6,9 @@ use libqdevice::report::{ClusterList, ServerReport};
 /// Returns a summary line of the server and the table of its clusters.
 pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> String {
     let clients = &status.clients;
-    let unverified = clients.plain + clients.encrypted;
-    let unverified = if unverified == 0 {
-        String::new()
-    } else {
-        format!(", {unverified} without a certificate")
+    let unverified = match clients.plain + clients.encrypted {
+        0 => String::new(),
+        count => format!(", {count} without a certificate"),
     };
     format!(
         "{}  {} clusters, {} clients{unverified}\n\n{}",

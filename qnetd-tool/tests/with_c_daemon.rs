@@ -11,8 +11,12 @@ const OURS: &str = env!("CARGO_BIN_EXE_corosync-qnetd-tool");
 /// Returns stdout, stderr and exit code of a tool.
 fn ask(server: &Server, tool: &str, args: &[&str]) -> (Vec<u8>, Vec<u8>, Option<i32>) {
     let mut command = Command::new(tool);
-    let output = command.arg("-p").arg(server.socket()).args(args).output();
-    let output = output.expect("a tool can be started");
+    let output = command
+        .arg("-p")
+        .arg(server.socket())
+        .args(args)
+        .output()
+        .expect("a tool can be started");
     (output.stdout, output.stderr, output.status.code())
 }
 

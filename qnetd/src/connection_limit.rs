@@ -161,8 +161,8 @@ mod tests {
     #[test]
     fn one_address_gets_half_of_all_handshakes() {
         let limit = ConnectionLimit::new(1024, None);
-        let slots = ["192.0.2.1", "192.0.2.1", "192.0.2.2"];
-        let slots = slots.map(|from| limit.reserve(0, address(from)).unwrap());
+        let sources = ["192.0.2.1", "192.0.2.1", "192.0.2.2"];
+        let slots = sources.map(|from| limit.reserve(0, address(from)).unwrap());
         let [one, same, other] = slots.each_ref().map(|slot| &slot.handshakes);
         assert!(Arc::ptr_eq(one, same) && !Arc::ptr_eq(one, other));
         assert_eq!(one.available_permits(), MAX_ACTIVE / 2);

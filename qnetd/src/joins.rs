@@ -120,8 +120,8 @@ impl Joins {
         let mut child = WatchedChild::start(&mut command)?;
         // This copy of the connection must not outlive the program.
         drop(command);
-        let output = child.take_stdout().ok_or(io::ErrorKind::BrokenPipe)?;
-        let mut output = pipe::Receiver::from_owned_fd(output.into())?.take(MAX_RESULT);
+        let stdout = child.take_stdout().ok_or(io::ErrorKind::BrokenPipe)?;
+        let mut output = pipe::Receiver::from_owned_fd(stdout.into())?.take(MAX_RESULT);
         let mut result = Vec::new();
         let read = timeout(TIMEOUT, output.read_to_end(&mut result)).await;
         // The program has written its result and ends, or it is too slow.

@@ -121,8 +121,8 @@ fn addresses(listen: &Listen) -> io::Result<Vec<SocketAddr>> {
             Family::V6 => vec![any],
         });
     };
-    let found = (host.as_str(), *port).to_socket_addrs()?;
-    let mut found: Vec<SocketAddr> = found
+    let mut found: Vec<SocketAddr> = (host.as_str(), *port)
+        .to_socket_addrs()?
         .filter(|address| matches_family(*address, *family))
         .collect();
     if host.parse::<IpAddr>().is_err() && !has_ipv6() {

@@ -73,8 +73,9 @@ impl Quota {
             self.shared.retain(|_, token_bucket| !idle(token_bucket));
         }
         let token_bucket = self.shared.entry(rate_key).or_default();
-        let wait = token_bucket.charge(now, cost, rate, rate.saturating_mul(BURST))?;
-        let wait = wait.clamp(1, MAX_WAIT);
+        let wait = token_bucket
+            .charge(now, cost, rate, rate.saturating_mul(BURST))?
+            .clamp(1, MAX_WAIT);
         // Randomize the wait, or all clients that waited the maximum would return in the same moment.
         let earlier = self.rng.below(u32::try_from(wait / 4).unwrap_or(u32::MAX));
         Some(Duration::from_millis(wait - u64::from(earlier)))

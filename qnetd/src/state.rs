@@ -46,7 +46,10 @@ impl StateFile {
     ///
     /// Must be called before this server creates its lock file and its local socket.
     pub(crate) fn new(settings: &QnetdSettings, database: Option<PathBuf>) -> Option<Self> {
-        (!settings.state_file.is_empty()).then(|| Self {
+        if settings.state_file.is_empty() {
+            return None;
+        }
+        Some(Self {
             path: PathBuf::from(&settings.state_file),
             last_run: last_run(settings),
             database,
@@ -266,8 +269,8 @@ fn read_id(path: &Path) -> Result<Option<u64>, StateError> {
         text => text.map_err(StateError::Unreadable)?,
     };
     check_version(text_version(&text), &[1]).map_err(StateError::Content)?;
-    let text = String::from_utf8_lossy(&text);
-    let text = text.trim();
+    let decoded = String::from_utf8_lossy(&text);
+    let text = decoded.trim();
     if text.is_empty() {
         return Ok(None);
     }

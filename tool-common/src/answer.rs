@@ -135,8 +135,8 @@ impl<'a> Source<'a> {
 }
 
 fn refusal(text: &[u8]) -> Failed {
-    let text = String::from_utf8_lossy(text);
-    let text = text.strip_prefix("Error: ").unwrap_or(&text);
+    let whole = String::from_utf8_lossy(text);
+    let text = whole.strip_prefix("Error: ").unwrap_or(&whole);
     if text.starts_with("Unknown command 'json'") {
         Failed::NoJson
     } else {

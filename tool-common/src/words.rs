@@ -148,8 +148,8 @@ pub fn ago(then: Moment, now: Moment) -> String {
 /// Describes the last failure of the connection to the server.
 pub fn failure(failure: &LinkFailure, now: Moment) -> String {
     // The text may come from the server.
-    let text = failure.text.replace(char::is_control, " ");
-    let text = text.trim_end_matches('.');
+    let printable = failure.text.replace(char::is_control, " ");
+    let text = printable.trim_end_matches('.');
     format!("Last failure {} ago: {text}", ago(failure.at_ms, now))
 }
 
@@ -163,8 +163,8 @@ mod tests {
     fn reads_words_of_later_releases() {
         let unnamed = NodeNames::default();
         let ring = json!({"node": 1, "seq": 8});
-        let change = json!({"sequence": 1, "at_ms": 1, "old": "ack", "new": "nack", "ring": ring, "reason": "later"});
-        let change: VoteChange = from_value(change).unwrap();
+        let json = json!({"sequence": 1, "at_ms": 1, "old": "ack", "new": "nack", "ring": ring, "reason": "later"});
+        let change: VoteChange = from_value(json).unwrap();
         assert_eq!(
             because(change.reason),
             "this version does not know the reason"

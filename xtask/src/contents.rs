@@ -21,8 +21,8 @@ pub(crate) fn check(root: &Path) -> Outcome {
         }
         Ok(()) | Err(_) => {}
     }
-    let listed = read(&root.join(LIST))?;
-    let listed: BTreeSet<String> = lines(&listed).map(str::to_owned).collect();
+    let list = read(&root.join(LIST))?;
+    let listed: BTreeSet<String> = lines(&list).map(str::to_owned).collect();
     create_placeholders(&folder.join("build"), &listed)?;
     let mut installed = BTreeSet::new();
     for part in ["qnetd", "qdevice"] {

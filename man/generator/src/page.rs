@@ -203,8 +203,12 @@ fn options(program: &Command, added: &[&str]) -> Result<String, Mistake> {
             heading = option.get_help_heading();
             text.extend([".SS ", heading.unwrap_or("Other"), "\n"]);
         }
-        let help = option.get_help().map(ToString::to_string);
-        let help = sentence(&help.unwrap_or_default());
+        let help = sentence(
+            &option
+                .get_help()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+        );
         text.extend([".TP\n", &usage(option), "\n", &help, "\n"]);
         let name = typed(option);
         if let Some(at) = added.iter().position(|(of, _)| *of == name) {

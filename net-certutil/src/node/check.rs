@@ -72,7 +72,7 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
     findings.append_at_most(of_connections, Severity::Error);
 }
 
-/// What the servers demand of this node.
+/// Whether the servers demand a certificate of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Demand {
     /// A server asks for a certificate, or has not answered.
@@ -102,8 +102,7 @@ fn check_own(
     check_policy(own, &identity.anchors, [&remedy, on_server], findings);
     let Some(cluster) = &conf.cluster else { return };
     let certified = certified_names(&own.certificate);
-    let shown = String::from_utf8_lossy(cluster);
-    let shown = shown.escape_debug();
+    let shown = String::from_utf8_lossy(cluster).escape_debug().to_string();
     if certified.contains(cluster) {
         findings.ok(format!(
             "The certificate is for cluster \"{shown}\", as in corosync.conf"
@@ -172,17 +171,19 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
             return Demand::Certificate;
         }
     };
-    let targets = server_names(hosts).map(|host| Target {
-        host: host.to_owned(),
-        port,
-        cluster: ClusterName::new(cluster.as_slice()),
-    });
-    let targets: Vec<Target> = targets.collect();
+    let targets: Vec<Target> = server_names(hosts)
+        .map(|host| Target {
+            host: host.to_owned(),
+            port,
+            cluster: ClusterName::new(cluster.as_slice()),
+        })
+        .collect();
     // At the same time, because each may take seconds if it fails.
     let outcomes: Vec<_> = thread::scope(|scope| {
-        let probes = targets.iter();
-        let probes = probes.map(|target| scope.spawn(|| probe(target, &connector)));
-        let probes: Vec<_> = probes.collect();
+        let probes: Vec<_> = targets
+            .iter()
+            .map(|target| scope.spawn(|| probe(target, &connector)))
+            .collect();
         probes.into_iter().map(ScopedJoinHandle::join).collect()
     });
     let mut demand = Demand::NoCertificate;
@@ -362,8 +363,11 @@ impl NodeConf {
     /// Several servers have the same CA, so the command needs only the first.
     fn enrol_command(&self) -> String {
         let cluster = self.cluster_text();
-        let server = self.host.as_deref().map(server_names);
-        let server = server.and_then(|mut names| names.next());
+        let server = self
+            .host
+            .as_deref()
+            .map(server_names)
+            .and_then(|mut names| names.next());
         let cluster = cluster.as_deref().unwrap_or("CLUSTER");
         format!(
             "{} (over ssh; or corosync-qnetd-certutil --token --add -n {} on the server)",

@@ -163,8 +163,7 @@ mod tests {
             dir.0.path().join("real.conf"),
             dir.0.path().join("corosync.conf"),
         );
-        let mut file = OpenOptions::new();
-        let mut file = file
+        let mut file = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o640)

@@ -20,12 +20,11 @@ use std::path::{Path, PathBuf};
 
 /// Runs `--configure HOST...` on a node that is enrolled. Each host is an arbiter of the cluster.
 pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    let servers: Result<Vec<_>, _> = call
+    let servers = call
         .hosts
         .iter()
         .map(|host| option_values::host(host))
-        .collect();
-    let servers = servers?;
+        .collect::<Result<Vec<_>, _>>()?;
     let Some(&(_, port)) = servers.first() else {
         return Err(Failure::usage(
             "You have to specify the server: --configure HOST[:PORT]",
@@ -48,8 +47,9 @@ fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
     let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
     let own = identity.own?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).ok();
-    let name = conf.and_then(|conf| conf.cluster);
-    let name = name.or_else(|| certified_names(&own.certificate).into_iter().next());
+    let name = conf
+        .and_then(|conf| conf.cluster)
+        .or_else(|| certified_names(&own.certificate).into_iter().next());
     let target = Target {
         host: host.to_owned(),
         port,
@@ -216,9 +216,13 @@ pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
     for line in device_section(host, port) {
         env.print(format_args!("  {line}"));
     }
-    let conf = corosync_conf::read(&file(env)).unwrap_or_default();
-    let conflicts = CorosyncConf::parse(&conf).add_device(host, port);
-    let conflicts = conflicts.unwrap_or_default();
+    // A node that has no usable file yet has no settings to change either.
+    let Ok(conf) = corosync_conf::read(&file(env)) else {
+        return;
+    };
+    let Ok(conflicts) = CorosyncConf::parse(&conf).add_device(host, port) else {
+        return;
+    };
     print_conflicts(env, "Change these settings too", &conflicts);
     if conflicts.iter().any(|found| found.remedy.needs_restart()) {
         env.print(format_args!(
@@ -263,8 +267,8 @@ mod tests {
         let change = Change::prepare(&mut env, "h", 5403).unwrap();
         change.make(&mut env).unwrap();
         let new = fs::read_to_string(etc.join("corosync.conf")).unwrap();
-        let names = fs::read_dir(&etc).unwrap();
-        let mut names: Vec<_> = names
+        let mut names: Vec<_> = fs::read_dir(&etc)
+            .unwrap()
             .map(|file| file.unwrap().file_name().into_string().unwrap())
             .collect();
         names.sort();

@@ -80,9 +80,10 @@ pub(crate) fn request(
     // Store the key first: a request without its key is useless.
     locked.change(|database| database.import_key(&key))?;
     publish(&locked, REQUEST_FILE, &request, apply_umask(0o660))?;
-    let stored = dir.join(REQUEST_FILE);
-    let stored = stored.display();
-    env.print(format_args!("Certificate request stored in {stored}"));
+    env.print(format_args!(
+        "Certificate request stored in {}",
+        dir.join(REQUEST_FILE).display()
+    ));
     Ok(())
 }
 
@@ -132,8 +133,8 @@ pub(crate) fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failur
     let mut stored = database.certificates()?.into_iter();
     let earlier = stored.find(|one| shown_name(one.certificate.subject_name()) == subject);
     drop(database);
-    let nickname = earlier.map(|stored| stored.nickname).or(bundle.nickname);
-    let nickname = nickname.as_deref().unwrap_or(CLUSTER_NICKNAME);
+    let known = earlier.map(|stored| stored.nickname).or(bundle.nickname);
+    let nickname = known.as_deref().unwrap_or(CLUSTER_NICKNAME);
     locked.change(|database| {
         database.import_key(&bundle.key)?;
         database.import_certificate(&bundle.certificate, nickname)

@@ -39,13 +39,17 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     let token = token_of(&call.token)?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).unwrap_or_default();
     let is_in_cluster = call.configures || !conf.is_alone;
-    let configured = conf.cluster_text().filter(|_| is_in_cluster);
+    let configured = if is_in_cluster {
+        conf.cluster_text()
+    } else {
+        None
+    };
     // First, so that a faulty file prevents the enrolment.
     let change = prepare_change(env, call, &conf, &token)?;
     let server = host_text(&token.host, token.port);
     let renews = call.certificate == Existing::Replace;
     let accepted = accepted_cluster(&env.database(Side::Node), &token, configured.as_deref());
-    if let Some(cluster) = accepted.filter(|_| !renews) {
+    if let (Some(cluster), Existing::Keep) = (accepted, call.certificate) {
         env.print(format_args!(
             "This node is already enrolled in cluster \"{cluster}\", and {server} accepts it. The token was not used.\n\
              For a new certificate and key, add --renew."
@@ -127,8 +131,8 @@ pub(crate) fn accepted_cluster(
     let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
     let own = identity.own.ok()?;
     let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
-    let name = certified_names(&own.certificate).into_iter().next()?;
-    let name = String::from_utf8(name).ok()?;
+    let certified = certified_names(&own.certificate).into_iter().next()?;
+    let name = String::from_utf8(certified).ok()?;
     if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(&name)) {
         return None;
     }
@@ -290,9 +294,10 @@ impl Joining {
 
     async fn connect(&self) -> Result<TcpStream, Attempt> {
         let connect = TcpStream::connect((self.token.host.as_str(), self.token.port));
-        let connected = timeout(CONNECT_TIMEOUT, connect).await;
-        let connected = connected.unwrap_or_else(|late| Err(late.into()));
-        connected.map_err(|error| Attempt::Failed(self.unreachable(&error.to_string())))
+        timeout(CONNECT_TIMEOUT, connect)
+            .await
+            .unwrap_or_else(|late| Err(late.into()))
+            .map_err(|error| Attempt::Failed(self.unreachable(&error.to_string())))
     }
 
     /// Asks the server to start the enrolment.
@@ -387,11 +392,12 @@ impl Joining {
             fault,
         })?;
         let request = Request::new(&name, &self.key)?.to_der()?;
-        let pem = X509Req::from_der(&request).and_then(|request| request.to_pem());
-        let pem = pem.map_err(|error| CertError::OpenSsl {
-            operation: "encoding the request",
-            reason: error.to_string(),
-        })?;
+        let pem = X509Req::from_der(&request)
+            .and_then(|request| request.to_pem())
+            .map_err(|error| CertError::OpenSsl {
+                operation: "encoding the request",
+                reason: error.to_string(),
+            })?;
         let request = SignMe {
             node: host_name(),
             request: String::from_utf8_lossy(&pem).into_owned(),

@@ -30,12 +30,16 @@ pub(crate) fn run(env: &mut Env<'_>, call: NodeCall) -> Result<(), Failure> {
     let Some((first, others)) = nodes.split_first() else {
         return Err(Failure::usage("No nodes provided."));
     };
-    let database_option = call.database.as_ref();
-    let database_option =
-        database_option.map_or_else(String::new, |dir| format!(" --database {}", path(dir)));
+    let database_option = match &call.database {
+        Some(dir) => format!(" --database {}", path(dir)),
+        None => String::new(),
+    };
+    let program = std::path::absolute(&env.program).map_err(|error| {
+        Failure::failed(format!("Cannot find the path of this program: {error}"))
+    })?;
     let start = QuickStart {
         remote: Remote::new(&call.shell, &call.copy)?,
-        program: path(&std::path::absolute(&env.program).unwrap_or_default()) + &database_option,
+        program: path(&program) + &database_option,
         server_db: env.database(Side::Server),
         node_db: env.database(Side::Node),
         existing: call.existing,

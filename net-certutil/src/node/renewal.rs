@@ -18,9 +18,9 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
         identity.own.map(|own| own.certificate).map_err(|_| missing)
     })?;
-    let name = certified_names(&old).into_iter().next();
+    let certified = certified_names(&old).into_iter().next();
     let name = cluster_name(std::os::unix::ffi::OsStrExt::from_bytes(
-        name.unwrap_or_default().as_slice(),
+        certified.unwrap_or_default().as_slice(),
     ))?;
     if !call.name.is_empty() && call.name.as_encoded_bytes() != name.as_str().as_bytes() {
         return Err(CertError::NicknameTaken {

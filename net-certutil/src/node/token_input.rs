@@ -4,7 +4,7 @@ use crate::shared::failure::Failure;
 use libqdevice::base::StoredFault;
 use libqdevice::certs::JoinToken;
 use std::ffi::OsStr;
-use std::io::{self, BufRead, IsTerminal as _};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 
 /// Maximum length of the text in which a token is searched, in bytes.
 const MAX_INPUT: u64 = 64 * 1024;
@@ -12,7 +12,7 @@ const MAX_INPUT: u64 = 64 * 1024;
 /// Parses the token of a command line. `-` stands for the standard input.
 pub(crate) fn token_of(argument: &OsStr) -> Result<JoinToken, Failure> {
     let token = if argument == "-" {
-        read_token(io::stdin().lock(), io::stdin().is_terminal())?
+        read_token()?
     } else {
         JoinToken::parse(&argument.to_string_lossy())
     };
@@ -30,11 +30,9 @@ pub(crate) fn token_of(argument: &OsStr) -> Result<JoinToken, Failure> {
 }
 
 /// Reads lines until they contain a token. On a terminal, an empty line ends the input.
-fn read_token(
-    input: impl BufRead,
-    is_terminal: bool,
-) -> Result<Result<JoinToken, StoredFault>, Failure> {
-    let mut input = input.take(MAX_INPUT);
+fn read_token() -> Result<Result<JoinToken, StoredFault>, Failure> {
+    let is_terminal = io::stdin().is_terminal();
+    let mut input = io::stdin().lock().take(MAX_INPUT);
     let mut text = Vec::new();
     loop {
         let start = text.len();

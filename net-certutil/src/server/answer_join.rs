@@ -42,8 +42,11 @@ pub(crate) fn run(database: &OsString) -> u8 {
 
 fn serve(database: &Path) -> Result<JoinResult, String> {
     let context = context(database).map_err(|error| error.to_string())?;
-    let socket = io::stdin().as_fd().try_clone_to_owned();
-    let socket = std::net::TcpStream::from(socket.map_err(|error| error.to_string())?);
+    let socket = io::stdin()
+        .as_fd()
+        .try_clone_to_owned()
+        .map(std::net::TcpStream::from)
+        .map_err(|error| error.to_string())?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -60,9 +63,8 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
         let (reply, result) = match sign(database, id, &node, &request) {
             Ok(certificate) => {
                 let pem = certificate.to_pem().map_err(|error| error.to_string())?;
-                let pem = String::from_utf8_lossy(&pem).into_owned();
                 (
-                    Signed::Certificate(pem),
+                    Signed::Certificate(String::from_utf8_lossy(&pem).into_owned()),
                     Ok(JoinResult::Joined { cluster, node }),
                 )
             }
@@ -100,8 +102,9 @@ async fn prove(
     let hello = Hello::parse(&received).ok_or("sent an invalid token")?;
     let known = tokens.key(hello.id);
     let key = known.as_ref().unwrap_or(&unknown);
-    let is_proven = key.accepts_node(&hello.proof, link.ssl());
-    let is_proven = is_proven.map_err(|error| error.to_string())?;
+    let is_proven = key
+        .accepts_node(&hello.proof, link.ssl())
+        .map_err(|error| error.to_string())?;
     let own = key.proof(link.ssl()).map_err(|error| error.to_string())?;
     let fault = match tokens.token(hello.id) {
         Some(token) if is_proven => match token.fault(Utc::now().timestamp()) {

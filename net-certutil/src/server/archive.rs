@@ -34,8 +34,8 @@ pub(crate) fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
     let content = |name: &str| files.get(Path::new(name)).map_or(&[][..], Vec::as_slice);
     check_version(text_version(content("version")), &[1])
         .map_err(|fault| CertError::stored(source.to_owned(), &fault))?;
-    let found = checksums(&files);
-    let found: BTreeSet<&str> = found.lines().collect();
+    let computed = checksums(&files);
+    let found: BTreeSet<&str> = computed.lines().collect();
     let listed = String::from_utf8_lossy(content(CHECKSUMS));
     let Some(line) = listed.lines().find(|line| !found.contains(line)) else {
         return Ok(files);
@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn finds_every_cut_and_changed_byte() {
-        let files = ["key4.db", "revoked.txt"].map(|name| (name.into(), name.repeat(3).into()));
-        let files = Files::from(files);
+        let contents = ["key4.db", "revoked.txt"].map(|name| (name.into(), name.repeat(3).into()));
+        let files = Files::from(contents);
         let archive = write(&files).unwrap();
         // Damage may hit padding, which is harmless.
         let is_refused_or_whole = |archive: &[u8]| match read(SOURCE.as_ref(), archive) {

@@ -236,8 +236,10 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
             files => files?,
         };
         for file in files {
-            let name = file?.file_name().to_string_lossy().into_owned();
-            let name = Path::new(below).join(name).display().to_string();
+            let name = Path::new(below)
+                .join(file?.file_name())
+                .display()
+                .to_string();
             // The user of the daemon could create a link to a file of root.
             let is_file =
                 |path: PathBuf| path.symlink_metadata().is_ok_and(|found| found.is_file());
@@ -356,8 +358,8 @@ impl Stopped {
                 "corosync-qnetd is running. Stop it first: systemctl stop corosync-qnetd",
             )
         };
-        let dir = lock_directory(dir, FlockOperation::NonBlockingLockExclusive);
-        let dir = dir.map_err(|_| running())?;
+        let dir =
+            lock_directory(dir, FlockOperation::NonBlockingLockExclusive).map_err(|_| running())?;
         let path = PathBuf::from(QnetdSettings::default().lock_file);
         // A file that we create would belong to root, and the server could not open it.
         let process = if path.exists() {

@@ -40,8 +40,7 @@ pub(crate) fn print(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure>
         nickname: None,
         chain: vec![issuer.clone()],
     };
-    let bundle = bundle.to_der(CLUSTER_NICKNAME)?;
-    env.print(text(&name, &issuer, &bundle)?);
+    env.print(text(&name, &issuer, &bundle.to_der(CLUSTER_NICKNAME)?)?);
     env.written().map_err(|error| {
         // Only the incomplete output has the key.
         let _ = joined.withdraw(&certificate);
@@ -56,15 +55,14 @@ pub(crate) fn print(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure>
 /// Users paste the script into their shell. It runs in a subshell, so that an error does not close
 /// their shell.
 fn text(name: &CertifiedName, authority: &X509Ref, bundle: &[u8]) -> Result<String, CertError> {
-    let authority = authority.to_pem().map_err(|error| CertError::OpenSsl {
+    let pem = authority.to_pem().map_err(|error| CertError::OpenSsl {
         operation: "encoding a certificate",
         reason: error.to_string(),
     })?;
-    let authority = String::from_utf8_lossy(&authority);
-    let authority = authority.trim_end();
+    let authority = String::from_utf8_lossy(pem.trim_ascii_end());
     let encoded = encode_block(bundle);
-    let lines: Vec<_> = encoded.as_bytes().chunks(76).collect();
-    let lines = String::from_utf8_lossy(&lines.join(&b'\n')).into_owned();
+    let chunks: Vec<_> = encoded.as_bytes().chunks(76).collect();
+    let lines = String::from_utf8_lossy(&chunks.join(&b'\n')).into_owned();
     Ok(format!(
         "\
 # Enrols a node of cluster \"{name}\" with the quorum arbiter. Contains a private key: keep this text secret.

@@ -49,10 +49,9 @@ pub(crate) fn init(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
         }
         Ok(staged_files)
     })?;
-    let exported = dir.join(AUTHORITY_FILE);
-    let exported = exported.display();
     env.print(format_args!(
-        "QNetd CA certificate is exported as {exported}"
+        "QNetd CA certificate is exported as {}",
+        dir.join(AUTHORITY_FILE).display()
     ));
     Ok(())
 }

@@ -44,8 +44,9 @@ fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings
         Err(error) => findings.failed(&error),
     }
     let file = dir.join(AUTHORITY_FILE);
-    let exported = files::read(&file).and_then(|bytes| parse_certificate(&bytes));
-    let exported = exported.and_then(|certificate| certificate_der(&certificate));
+    let exported = files::read(&file)
+        .and_then(|bytes| parse_certificate(&bytes))
+        .and_then(|certificate| certificate_der(&certificate));
     let is_ours = exported.is_ok_and(|exported| {
         let mut anchors = identity.anchors.iter();
         anchors.any(|anchor| certificate_der(anchor).is_ok_and(|der| der == exported))

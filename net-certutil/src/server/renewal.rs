@@ -44,15 +44,17 @@ pub(crate) fn run(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     }
     let old = certificate_to_renew(&file, call, &name)?;
     env.print("Renewing cluster certificate");
-    let public = old.public_key();
-    let public = public.map_err(|_| CertError::Unsupported("the key of the certificate"))?;
+    let public = old
+        .public_key()
+        .map_err(|_| CertError::Unsupported("the key of the certificate"))?;
     must_not_be_revoked(&dir, &public, Utc::now())?;
     let authority = existing_authority(&dir)?.valid_for(call.days);
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
-    let path = file.path();
-    let path = path.display();
-    env.print(format_args!("Certificate stored in {path}"));
+    env.print(format_args!(
+        "Certificate stored in {}",
+        file.path().display()
+    ));
     let end = date(Description::of(&certificate)?.end);
     let file = shell_word(&format!("cluster-{name}.crt"));
     env.print(format_args!(

@@ -190,15 +190,19 @@ fn selected(
         return Ok(vec![Selected::of(&entry)?]);
     }
     let name = cluster_name(&call.name)?;
-    let of_cluster = entries.iter().filter(|entry| {
-        entry.role == Role::Cluster && entry.clusters.iter().any(|own| own == name.as_str())
-    });
-    let of_cluster: Vec<&Entry> = of_cluster.collect();
+    let of_cluster: Vec<&Entry> = entries
+        .iter()
+        .filter(|entry| {
+            entry.role == Role::Cluster && entry.clusters.iter().any(|own| own == name.as_str())
+        })
+        .collect();
     let is_selected =
         |entry: &&&Entry| call.node.is_empty() || entry.node.as_ref() == Some(&call.node);
-    let selected = of_cluster.iter().filter(is_selected);
-    let selected = selected.map(|entry| Selected::of(entry));
-    let selected = selected.collect::<Result<Vec<_>, _>>()?;
+    let selected = of_cluster
+        .iter()
+        .filter(is_selected)
+        .map(|entry| Selected::of(entry))
+        .collect::<Result<Vec<_>, _>>()?;
     if selected.is_empty() && !of_cluster.is_empty() {
         return Err(no_certificate_of_node(call, &name, &of_cluster));
     }

@@ -1,6 +1,6 @@
 use crate::shared::failure::Failure;
 use crate::shared::option_values::{
-    DEFAULT_TTL, DEFAULT_USES, days, directory, fingerprint, host, key_kind, only, ttl, uses,
+    DEFAULT_TTL, DEFAULT_USES, days, directory, fingerprint, host, key_kind, only_with, ttl, uses,
 };
 pub(crate) use crate::shared::option_values::{Existing, cluster_name};
 use crate::shared::options::{node_command, server_command};
@@ -143,22 +143,37 @@ impl ServerCall {
     fn check(&self) -> Result<(), Failure> {
         use ServerOperation::{Check, Init, List, Renew, Revoke, Sign, Token};
         let operation = self.operation;
-        let has_json = matches!(operation, List | Check | Token);
-        let json = self.format == Format::Json;
-        only("json", json, has_json, "--list, --check and --token")?;
-        only("add", self.adds, operation == Token, "--token")?;
+        if self.format == Format::Json && !matches!(operation, List | Check | Token) {
+            return Err(only_with("json", "--list, --check and --token"));
+        }
+        if self.adds && operation != Token {
+            return Err(only_with("add", "--token"));
+        }
         let makes_token = operation == Token || operation == Renew && !self.name.is_empty();
-        let creators = "--token and --renew -n";
-        only("host", self.host.is_some(), makes_token, creators)?;
-        only("ttl", self.ttl != DEFAULT_TTL, makes_token, creators)?;
-        only("uses", self.uses != DEFAULT_USES, makes_token, creators)?;
-        only("key-type", self.key_kind.is_some(), operation == Init, "-i")?;
-        let signs = matches!(operation, Sign | Renew);
-        only("days", self.days.is_some(), signs, "-s and --renew")?;
-        let is_given = self.fingerprint.is_some();
-        only("fingerprint", is_given, operation == Revoke, "--revoke")?;
-        let revokes = operation == Revoke && !self.name.is_empty();
-        only("node", !self.node.is_empty(), revokes, "--revoke -n")
+        let token_options = [
+            ("host", self.host.is_some()),
+            ("ttl", self.ttl != DEFAULT_TTL),
+            ("uses", self.uses != DEFAULT_USES),
+        ];
+        for (option, is_given) in token_options {
+            if is_given && !makes_token {
+                return Err(only_with(option, "--token and --renew -n"));
+            }
+        }
+        if self.key_kind.is_some() && operation != Init {
+            return Err(only_with("key-type", "-i"));
+        }
+        if self.days.is_some() && !matches!(operation, Sign | Renew) {
+            return Err(only_with("days", "-s and --renew"));
+        }
+        if self.fingerprint.is_some() && operation != Revoke {
+            return Err(only_with("fingerprint", "--revoke"));
+        }
+        let revokes_by_name = operation == Revoke && !self.name.is_empty();
+        if !self.node.is_empty() && !revokes_by_name {
+            return Err(only_with("node", "--revoke -n"));
+        }
+        Ok(())
     }
 }
 
@@ -189,15 +204,17 @@ impl NodeCall {
     fn check(&self) -> Result<(), Failure> {
         use NodeOperation::{Check, Init, List, QuickStart, Renew, Request};
         let operation = self.operation;
-        let creates = matches!(operation, Init | QuickStart);
-        let replaces = self.existing == Existing::Replace;
-        only("replace", replaces, creates, "-i and -Q")?;
-        let reads = matches!(operation, List | Check);
-        let json = self.format == Format::Json;
-        only("json", json, reads, "--list and --check")?;
+        if self.existing == Existing::Replace && !matches!(operation, Init | QuickStart) {
+            return Err(only_with("replace", "-i and -Q"));
+        }
+        if self.format == Format::Json && !matches!(operation, List | Check) {
+            return Err(only_with("json", "--list and --check"));
+        }
         let makes_key = matches!(operation, Request | Renew) && self.token.is_empty();
-        let is_given = self.key_kind.is_some();
-        only("key-type", is_given, makes_key, "-r and --renew")
+        if self.key_kind.is_some() && !makes_key {
+            return Err(only_with("key-type", "-r and --renew"));
+        }
+        Ok(())
     }
 }
 
@@ -242,7 +259,9 @@ fn read<Operation>(
     let is_of_scripts = last.long.is_none();
     let joins = others.iter().any(|other| is(other, "join"));
     let takes_hosts = last.letter == 'Q' || is(last, "configure") && !joins;
-    given.iter_mut().for_each(complete_token);
+    for option in &mut given {
+        complete_token(option);
+    }
     let mut ignored = None;
     if takes_hosts {
         operands.extend(given.iter_mut().flat_map(|given| take(&mut given.operands)));

@@ -79,8 +79,10 @@ impl Owner {
 
     /// Returns the owner of a directory, or the calling user if the process does not run as root.
     pub(crate) fn of(dir: &Path) -> Self {
-        let owner = fs::metadata(dir).map(|found| (found.uid(), found.gid()));
-        Self(owner.ok().filter(|_| geteuid().is_root()))
+        match fs::metadata(dir) {
+            Ok(found) if geteuid().is_root() => Self(Some((found.uid(), found.gid()))),
+            Ok(_) | Err(_) => Self(None),
+        }
     }
 
     /// Returns the calling user.

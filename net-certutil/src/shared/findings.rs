@@ -83,7 +83,9 @@ impl Findings {
             }),
             Format::Text => {
                 let text = checks::text(&self.found, "Run");
-                text.lines().for_each(|line| env.print(line));
+                for line in text.lines() {
+                    env.print(line);
+                }
             }
         }
         result as u8

@@ -167,8 +167,11 @@ pub(crate) fn from_files(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, C
     let failed = |error: io::Error| CertError::file(dir, error);
     let mut names = Vec::new();
     for file in fs::read_dir(dir).map_err(failed)? {
-        let name = file.map_err(failed)?.file_name();
-        let name = name.to_string_lossy().into_owned();
+        let name = file
+            .map_err(failed)?
+            .file_name()
+            .to_string_lossy()
+            .into_owned();
         let is_ours = name.starts_with("cluster-") || name.starts_with(REPLACED);
         if is_ours && name.strip_suffix(".crt").is_some() {
             names.push(name);
@@ -203,8 +206,11 @@ pub(crate) fn from_nodes(database: &Path, now: DateTime<Utc>) -> Result<Vec<Entr
     };
     let mut entries = Vec::new();
     for file in files {
-        let name = file.map_err(failed)?.file_name();
-        let name = name.to_string_lossy().into_owned();
+        let name = file
+            .map_err(failed)?
+            .file_name()
+            .to_string_lossy()
+            .into_owned();
         if !name.starts_with(JOINED_FILE) {
             continue;
         }
@@ -237,8 +243,7 @@ pub(crate) fn must_not_be_revoked<T: HasPublic>(
     now: DateTime<Utc>,
 ) -> Result<(), Failure> {
     let entries = certificates(dir, Side::Server, now)?;
-    let mut revoked = entries.iter();
-    let revoked = revoked.find(|entry| {
+    let revoked = entries.iter().find(|entry| {
         let public = entry.certificate.public_key();
         entry.status == Status::Revoked && public.is_ok_and(|public| public.public_eq(key))
     });

@@ -17,19 +17,9 @@ pub(crate) enum Existing {
     Replace,
 }
 
-/// Fails if an option is given without an operation that uses it.
-pub(crate) fn only(
-    option: &str,
-    is_given: bool,
-    is_valid: bool,
-    operations: &str,
-) -> Result<(), Failure> {
-    if is_given && !is_valid {
-        return Err(Failure::usage(format!(
-            "Option --{option} is only valid with {operations}"
-        )));
-    }
-    Ok(())
+/// Returns the failure for an option that is given without an operation that uses it.
+pub(crate) fn only_with(option: &str, operations: &str) -> Failure {
+    Failure::usage(format!("Option --{option} is only valid with {operations}"))
 }
 
 /// Checks the cluster name of option `-n`.
@@ -59,9 +49,9 @@ pub(crate) fn key_kind(value: &OsStr) -> Result<KeyKind, Failure> {
 }
 
 pub(crate) fn days(value: &OsStr) -> Result<Days, Failure> {
-    let number: Option<u64> = text(value).and_then(|text| text.parse().ok());
-    let number = number.filter(|days| (1..=MOST_DAYS).contains(days));
-    number
+    text(value)
+        .and_then(|text| text.parse::<u64>().ok())
+        .filter(|days| (1..=MOST_DAYS).contains(days))
         .map(Days::new)
         .ok_or_else(|| Failure::usage(format!("The number of days must be from 1 to {MOST_DAYS}")))
 }
@@ -92,19 +82,21 @@ pub(crate) fn ttl(value: &OsStr) -> Result<TimeDelta, Failure> {
         _ => None,
     };
     let number: Option<u32> = digits.trim_end().parse().ok();
-    let seconds = number
-        .zip(unit)
-        .map(|(number, unit)| i64::from(number) * unit);
-    let seconds = seconds.filter(|seconds| (1..=MOST_TTL_SECONDS).contains(seconds));
-    seconds.map(TimeDelta::seconds).ok_or_else(|| {
-        Failure::usage("The lifetime must be a time such as 30m, 1h or 2d, and at most 30d")
-    })
+    if let (Some(number), Some(unit)) = (number, unit) {
+        let seconds = i64::from(number) * unit;
+        if (1..=MOST_TTL_SECONDS).contains(&seconds) {
+            return Ok(TimeDelta::seconds(seconds));
+        }
+    }
+    Err(Failure::usage(
+        "The lifetime must be a time such as 30m, 1h or 2d, and at most 30d",
+    ))
 }
 
 pub(crate) fn uses(value: &OsStr) -> Result<u32, Failure> {
-    let number = text(value).and_then(|text| text.parse().ok());
-    let number = number.filter(|uses| (1..=MOST_USES).contains(uses));
-    number
+    text(value)
+        .and_then(|text| text.parse().ok())
+        .filter(|uses| (1..=MOST_USES).contains(uses))
         .ok_or_else(|| Failure::usage(format!("The number of nodes must be from 1 to {MOST_USES}")))
 }
 
@@ -127,7 +119,7 @@ pub(crate) fn fingerprint(value: &OsStr) -> Result<Fingerprint, Failure> {
     })
 }
 
-/// The same parsers for the options of `corosync-qnetd-tool`.
+/// The parsers of this module, for the options of `corosync-qnetd-tool token`.
 pub mod token_values {
     use crate::shared::failure::{CommandError, Failure};
     use libqdevice::base::Fingerprint;

@@ -18,8 +18,8 @@ pub(crate) fn server(program: &str) -> String {
 /// Usage text of the node's script. [C: corosync-qdevice-net-certutil.sh, `usage`]
 pub(crate) fn node(env: &Env<'_>) -> String {
     let program = &env.program;
-    let authority = env.database(Side::Server).join("qnetd-cacert.crt");
-    let authority = authority.display();
+    let exported = env.database(Side::Server).join("qnetd-cacert.crt");
+    let authority = exported.display();
     format!(
         "\
 {program}: [-i|-m|-M|-r|-s|-Q] [-c certificate] [-S ssh_command] [-C scp_command] [-n cluster_name]

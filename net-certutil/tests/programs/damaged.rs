@@ -44,8 +44,9 @@ fn names_damaged_database_and_writes_no_backup() {
             assert_fails(&backup, &text);
             assert!(!host.path("new.tar").exists());
 
-            let remedy = proposed(&backup.err).unwrap();
-            let remedy = remedy.replace("corosync-qnetd-certutil", OURS.server);
+            let remedy = proposed(&backup.err)
+                .unwrap()
+                .replace("corosync-qnetd-certutil", OURS.server);
             host.run_ok("sh", &["-c", &format!("cd /etc/corosync && {remedy}")]);
             host.run_ok(OURS.server, &["--check"]);
         }
@@ -160,7 +161,10 @@ fn edited_backup_needs_no_checksums() {
 
 #[test]
 fn lost_large_packets_are_named() {
-    let Some(host) = enrolled().filter(|_| !skip::without(&["nft", "ss"])) else {
+    if skip::without(&["nft", "ss"]) {
+        return;
+    }
+    let Some(host) = enrolled() else {
         return;
     };
     let conf =

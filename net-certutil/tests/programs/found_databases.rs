@@ -229,8 +229,8 @@ sys.stdin.read()
         return;
     };
     let file = format!("{SERVER_DB}/key4.db");
-    let mut holder = host.command("python3", &["-c", HOLD, &file]);
-    let mut holder = holder
+    let mut holder = host
+        .command("python3", &["-c", HOLD, &file])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -101,9 +101,9 @@ fn signs_only_the_name_of_the_token() {
     assert!(node.ask(&hello).contains("proven"));
     let key = generate_key(KeyKind::P256).unwrap();
     let name = CertifiedName::parse(b"other").unwrap();
-    let request = Request::new(&name, &key).unwrap().to_der().unwrap();
-    let request = X509Req::from_der(&request).unwrap().to_pem().unwrap();
-    let request = String::from_utf8(request).unwrap();
+    let der = Request::new(&name, &key).unwrap().to_der().unwrap();
+    let pem = X509Req::from_der(&der).unwrap().to_pem().unwrap();
+    let request = String::from_utf8(pem).unwrap();
     let line = serde_json::json!({"node": "n", "request": request}).to_string();
     let reply = node.ask(line.as_bytes());
     assert_eq!(reply, r#"{"failed":"the token is for cluster \"c\""}"#);

@@ -87,8 +87,12 @@ fn renewal_gives_joined_nodes_new_certificates() {
     let address = server.address.to_string();
     let renew = ["--renew", "-n", "c", "--host", &address];
     let line = server.host.run_ok(OURS.server, &renew);
-    let args = line.trim().strip_prefix("corosync-qdevice-net-certutil ");
-    let args: Vec<&str> = args.unwrap().split(' ').collect();
+    let args: Vec<&str> = line
+        .trim()
+        .strip_prefix("corosync-qdevice-net-certutil ")
+        .unwrap()
+        .split(' ')
+        .collect();
     let renewed = node.run(OURS.node, &args);
     assert_eq!(renewed.exit, Some(0), "{renewed:?}");
     assert!(

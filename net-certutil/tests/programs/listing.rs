@@ -36,8 +36,8 @@ fn lists_all_certificates() {
     assert_eq!(field("clusters")[2], json("[\"c\"]"));
     assert!(field("days_left")[2].as_i64() > Some(36000));
     // NSS's own tool prints the same fingerprint.
-    let theirs = host.run_ok("certutil", &["-L", "-d", NODE_DB, "-n", "Cluster Cert"]);
-    let theirs: String = theirs.split_whitespace().collect();
+    let listing = host.run_ok("certutil", &["-L", "-d", NODE_DB, "-n", "Cluster Cert"]);
+    let theirs: String = listing.split_whitespace().collect();
     let ours = field("fingerprint")[2].as_str().unwrap().to_uppercase();
     let pairs: Vec<&str> = (0..32).map(|at| &ours[2 * at..2 * at + 2]).collect();
     assert!(theirs.contains(&pairs.join(":")), "{ours}: {theirs}");

@@ -228,8 +228,11 @@ fn kill_moves(host: &Host, dir: &str) {
     host.run_ok(OURS.server, &["-i"]);
     for _ in 0..10 {
         let host = host.clone_host();
-        let mut run = host.command(OURS.server, &["--move", FILE]);
-        let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+        let mut run = host
+            .command(OURS.server, &["--move", FILE])
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let [part] = random().unwrap();
         crate::arbiter::pause_for(Duration::from_micros(400 * u64::from(part)));
         run.kill().unwrap();

@@ -284,8 +284,7 @@ fn examples_of_manual_pages_work() {
     ]
     .map(|program| program.get_after_help().unwrap().to_string());
     let lines: Vec<&str> = examples.iter().flat_map(|text| text.lines()).collect();
-    let quick_start = lines.iter().find(|line| line.contains(" -Q -n "));
-    let quick_start = quick_start.unwrap();
+    let quick_start = lines.iter().find(|line| line.contains(" -Q -n ")).unwrap();
     for pair in lines.chunks(2) {
         let [comment, line] = pair else {
             panic!("{pair:?}");
@@ -307,8 +306,10 @@ fn examples_of_manual_pages_work() {
             _ => &["n1"],
         };
         let run = |host: &str, line: &str| {
-            let line = line.replace("qnetd.example.org", "server");
-            let line = line.replace("node1", "n1").replace("node2", "n2");
+            let line = line
+                .replace("qnetd.example.org", "server")
+                .replace("node1", "n1")
+                .replace("node2", "n2");
             // A token is only for clusters that the server does not know yet.
             let cluster = if line.contains("--token") { "new" } else { "c" };
             fleet.run_example(host, &line.replace("CLUSTER", cluster))

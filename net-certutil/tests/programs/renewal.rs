@@ -6,8 +6,8 @@ use std::fs;
 /// Returns how many certificates and keys NSS finds on the node.
 fn counts(host: &Host) -> (usize, usize) {
     let certificates = host.run_ok("certutil", &["-L", "-d", NODE_DB]);
-    let keys = host.run_ok("certutil", &["-K", "-d", NODE_DB]);
-    let keys = keys.lines().filter(|line| line.starts_with("< "));
+    let listing = host.run_ok("certutil", &["-K", "-d", NODE_DB]);
+    let keys = listing.lines().filter(|line| line.starts_with("< "));
     (certificates.matches("Cluster Cert").count(), keys.count())
 }
 

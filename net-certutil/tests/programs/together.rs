@@ -44,8 +44,10 @@ fn only_one_concurrent_init_succeeds() {
     ] {
         let answers = at_once(&host, program, &vec![args; 4]);
         assert_eq!(count_successes(&answers), 1, "{answers:?}");
-        let losers = answers.iter().filter(|result| result.exit == Some(1));
-        let losers: Vec<_> = losers.collect();
+        let losers: Vec<_> = answers
+            .iter()
+            .filter(|result| result.exit == Some(1))
+            .collect();
         assert_eq!(losers.len(), 3, "{answers:?}");
         assert!(
             losers

@@ -13,18 +13,19 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
             "add a second node, or run corosync-qdevice-tool remove",
         ));
     }
-    (nodes % 2 == 1 && config.strategy.algorithm() == Algorithm::FfSplit).then(|| {
-        Finding::warning(
-            Code::OddNodes,
-            format!(
-                "{nodes} nodes with ffsplit depend on the arbiter: while it is down, {} may fail. Without a quorum device, {} \
+    if nodes % 2 == 0 || config.strategy.algorithm() != Algorithm::FfSplit {
+        return None;
+    }
+    Some(Finding::warning(
+        Code::OddNodes,
+        format!(
+            "{nodes} nodes with ffsplit depend on the arbiter: while it is down, {} may fail. Without a quorum device, {} \
                  may fail at any time",
-                nodes_that_may_fail(nodes, 1),
-                nodes_that_may_fail(nodes, 0)
-            ),
-            "run corosync-qdevice-tool remove on every node. Or add a node",
-        )
-    })
+            nodes_that_may_fail(nodes, 1),
+            nodes_that_may_fail(nodes, 0)
+        ),
+        "run corosync-qdevice-tool remove on every node. Or add a node",
+    ))
 }
 
 /// Describes how many nodes can fail while the device gives no vote.

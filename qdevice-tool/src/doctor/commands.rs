@@ -45,8 +45,7 @@ pub(crate) fn check(
         };
         match fault {
             None if last_run.is_some_and(|run| is_endless(name, run, plan)) => {
-                let command = String::from_utf8_lossy(command);
-                let command = command.escape_debug();
+                let command = String::from_utf8_lossy(command).escape_debug().to_string();
                 let cost = if plan.mode == HeuristicsMode::On {
                     "In a split, a half whose nodes pass goes on instead of this one".to_owned()
                 } else {

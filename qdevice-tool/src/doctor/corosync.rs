@@ -8,7 +8,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::process::Command;
 use tool_common::doctor::no_permission;
 
-/// What is known about a corosync that does not answer.
+/// State of the process of a corosync that does not answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Process {
     Stopped,

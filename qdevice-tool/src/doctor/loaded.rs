@@ -39,17 +39,18 @@ fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Findin
     let mut keys = excluding_keys(view);
     // A key that is still in the file has a finding of its own.
     keys.retain(|key| !conf.is_set(key));
-    (!keys.is_empty()).then(|| {
-        Finding::error(
-            Code::RestartCorosync,
-            format!(
-                "corosync still runs with {} and ignores the quorum device. If only some nodes restart, both halves of the \
+    if keys.is_empty() {
+        return None;
+    }
+    Some(Finding::error(
+        Code::RestartCorosync,
+        format!(
+            "corosync still runs with {} and ignores the quorum device. If only some nodes restart, both halves of the \
                  cluster can be quorate",
-                keys.join(" and ")
-            ),
-            restart(),
-        )
-    })
+            keys.join(" and ")
+        ),
+        restart(),
+    ))
 }
 
 fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
@@ -104,16 +105,17 @@ fn check_votes(
     if !(least..=most).contains(&running) && !conf.is_set("quorum.expected_votes_tracking") {
         differences.push(format!("{running} expected votes instead of {most}"));
     }
-    (!differences.is_empty()).then(|| {
-        Finding::error(
-            Code::ConfNotLoaded,
-            format!(
-                "corosync runs with other votes than corosync.conf gives: {}",
-                differences.join(", ")
-            ),
-            "give every node the same corosync.conf, then run corosync-cfgtool -R",
-        )
-    })
+    if differences.is_empty() {
+        return None;
+    }
+    Some(Finding::error(
+        Code::ConfNotLoaded,
+        format!(
+            "corosync runs with other votes than corosync.conf gives: {}",
+            differences.join(", ")
+        ),
+        "give every node the same corosync.conf, then run corosync-cfgtool -R",
+    ))
 }
 
 #[cfg(test)]

@@ -13,7 +13,10 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
         .into_iter()
         .map(|(number, reason)| format!("line {number}: {reason}"))
         .collect();
-    (!lines.is_empty()).then(|| {
+    if lines.is_empty() {
+        return None;
+    }
+    Some(
         Finding::warning(
             Code::ProxmoxSyntax,
             format!(
@@ -24,8 +27,7 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
             Edit::Proxmox.remedy(
                 "put each command with arguments into a script, and write these lines as \"KEY: WORD\" or \"NAME {\"",
             ),
-        )
-    })
+        ))
 }
 
 /// Finds hooks that `pvecm qdevice remove` would delete.
@@ -35,20 +37,21 @@ pub(super) fn check_hooks(directory: &Path) -> Option<Finding> {
     found.retain(|hook| hook.starts_with(directory));
     let word = |path: &Path| shell_word(&path.to_string_lossy());
     let found: Vec<String> = found.iter().map(|hook| word(hook)).collect();
-    (!found.is_empty()).then(|| {
-        let lasting = word(&lasting);
-        Finding::warning(
-            Code::ProxmoxHooks,
-            format!(
-                "pvecm qdevice remove would delete the hooks in {}",
-                directory.display()
-            ),
-            format!(
-                "run install -d -m 755 {lasting} && mv {} {lasting}",
-                found.join(" ")
-            ),
-        )
-    })
+    if found.is_empty() {
+        return None;
+    }
+    let lasting = word(&lasting);
+    Some(Finding::warning(
+        Code::ProxmoxHooks,
+        format!(
+            "pvecm qdevice remove would delete the hooks in {}",
+            directory.display()
+        ),
+        format!(
+            "run install -d -m 755 {lasting} && mv {} {lasting}",
+            found.join(" ")
+        ),
+    ))
 }
 
 #[cfg(test)]

@@ -59,16 +59,17 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
             )
         })
         .collect();
-    (!differing.is_empty()).then(|| {
-        Finding::error(
-            Code::RestartDaemon,
-            format!(
-                "corosync-qdevice still uses old settings: {}",
-                differing.join(", ")
-            ),
-            format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
-        )
-    })
+    if differing.is_empty() {
+        return None;
+    }
+    Some(Finding::error(
+        Code::RestartDaemon,
+        format!(
+            "corosync-qdevice still uses old settings: {}",
+            differing.join(", ")
+        ),
+        format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
+    ))
 }
 
 #[cfg(test)]

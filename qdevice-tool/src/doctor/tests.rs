@@ -288,8 +288,8 @@ fn json_matches_text_and_schema() {
     let passed = findings.last().unwrap();
     assert_eq!(passed["severity"], "ok");
     assert_eq!(passed["remedy"], serde_json::Value::Null);
-    let schema = include_str!("../../../docs/json-schema.json");
-    let schema: serde_json::Value = serde_json::from_str(schema).unwrap();
+    let schema: serde_json::Value =
+        serde_json::from_str(include_str!("../../../docs/json-schema.json")).unwrap();
     let known = &schema["$defs"]["qdevice-doctor"]["properties"];
     for name in report.as_object().unwrap().keys() {
         assert!(known.get(name).is_some(), "{name}");

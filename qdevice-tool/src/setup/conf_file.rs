@@ -61,8 +61,11 @@ impl ConfFile {
         let new = self.edited(&old, edit)?;
         if new != old {
             self.check_with_corosync(change, &old, &new)?;
-            let keys = old.changes_to(&new);
-            let keys: Vec<String> = keys.iter().map(|key| format!("\n         {key}")).collect();
+            let keys: Vec<String> = old
+                .changes_to(&new)
+                .iter()
+                .map(|key| format!("\n         {key}"))
+                .collect();
             let action = format!("Change {}:{}", self.path(), keys.concat());
             let kept = change.step(&action, || match &lock {
                 Some(lock) => replace_shared(lock, &new),

@@ -123,8 +123,12 @@ fn lets_minority_win(conf: &CorosyncConf) -> bool {
 
 /// Whether `two_node` is safe: it makes both nodes quorate after a split, and a watchdog resets only a node without quorum.
 fn may_use_two_node(node: &Node<'_>) -> bool {
-    let names = node.configured.iter().filter_map(|id| node.names.get(*id));
-    let names: Vec<&str> = names.map(NodeName::as_str).collect();
+    let names: Vec<&str> = node
+        .configured
+        .iter()
+        .filter_map(|id| node.names.get(*id))
+        .map(NodeName::as_str)
+        .collect();
     node.file == ConfFile::Own
         && node.configured.len() == 2
         && node.conf.votes().node_votes() == 2

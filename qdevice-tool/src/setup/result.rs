@@ -63,8 +63,8 @@ pub(super) fn finish(
         let action = "Count the new arbiters without the nodes that are down";
         state = change.step(action, || take_over(node))?.unwrap_or(state);
     }
-    let now = Node::look(node.daemon, node.votequorum)?;
-    let mut now = now.ok_or_else(|| anyhow!("Another program has replaced corosync.conf"))?;
+    let mut now = Node::look(node.daemon, node.votequorum)?
+        .ok_or_else(|| anyhow!("Another program has replaced corosync.conf"))?;
     if node.file == ConfFile::CopyOfShared {
         share_change(&now, change, edit)?;
         edit(&mut now.conf)?;
@@ -190,11 +190,10 @@ fn has_new_port(node: &Node<'_>, report: &DeviceReport) -> bool {
 }
 
 fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
-    let awaited = report
+    let awaited: Vec<NodeId> = report
         .agreement
         .iter()
-        .flat_map(|agreement| &agreement.awaited);
-    let awaited: Vec<NodeId> = awaited
+        .flat_map(|agreement| &agreement.awaited)
         .filter(|one| one.reason != AwaitedFor::Disk)
         .map(|one| one.node)
         .collect();

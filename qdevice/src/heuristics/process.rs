@@ -71,8 +71,7 @@ async fn start(command: &[u8], search: Search) -> Result<Process, String> {
     let text = |error: io::Error| error.to_string();
     // Install the handler before the start, so that no exit is missed.
     let child_exits = signal(SignalKind::child()).map_err(text)?;
-    let child = spawn_blocking(move || prepared.spawn());
-    let mut child = child
+    let mut child = spawn_blocking(move || prepared.spawn())
         .await
         .map_err(|error| error.to_string())?
         .map_err(text)?;

@@ -189,7 +189,11 @@ impl WorkerLoop {
         let end = clock::now().after(STOP_TIMEOUT);
         while !(self.groups.is_empty() && self.starting == 0) {
             tokio::select! {
-                event = self.events.recv() => event.into_iter().for_each(|event| self.on_event(event)),
+                event = self.events.recv() => {
+                    if let Some(event) = event {
+                        self.on_event(event);
+                    }
+                }
                 _ = self.child_exits.recv() => {}
                 _ = self.alarm.reached(Some(end)) => return,
             }

@@ -399,8 +399,9 @@ impl<C: Corosync> Hub<'_, C> {
         let config = ClusterConfig::from_cmap(snapshot, self.settings);
         let nodes = config
             .as_ref()
-            .map_or(&self.node.config().nodes, |config| &config.nodes);
-        let nodes = nodes.ids().collect();
+            .map_or(&self.node.config().nodes, |config| &config.nodes)
+            .ids()
+            .collect();
         let facts = self.vote_facts(nodes).await;
         self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
             .await

@@ -148,9 +148,9 @@ fn read_ends(text: &str) -> Ends {
         .split(" & ")
         .map(|line| line.split_once(": ").expect("a level and a text"))
         .collect();
-    let written =
+    let as_logged =
         |(level, text): &(&str, &str)| format!("{} {text}", level.trim_end_matches(" and starts"));
-    let written = lines.iter().map(written).collect();
+    let written = lines.iter().map(as_logged).collect();
     match lines[0].0 {
         "error" | "crit" => Ends::Fails(written),
         _ => Ends::Starts(written),

@@ -125,16 +125,17 @@ fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
 
 /// Finds a cluster that had another server before, and gets no vote while some nodes are missing.
 fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
-    cluster.awaits_nodes.then(|| {
-        Finding::error(
-            Code::EarlierServer,
-            format!(
-                "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
-                cluster.name.escape_debug()
-            ),
-            words::take_over(cluster),
-        )
-    })
+    if !cluster.awaits_nodes {
+        return None;
+    }
+    Some(Finding::error(
+        Code::EarlierServer,
+        format!(
+            "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
+            cluster.name.escape_debug()
+        ),
+        words::take_over(cluster),
+    ))
 }
 
 /// Finds a cluster whose nodes keep losing the connection.

@@ -32,13 +32,14 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
         ));
     }
     let is_open = |file: &Metadata| file.mode() & READ != 0;
-    (dir.mode() & ENTER != 0 && keys.iter().any(is_open)).then(|| {
-        Finding::warning(
-            Code::KeysExposed,
-            format!("Every user of this host can read the private keys in {shown}"),
-            format!("run chmod o-rwx {shown}"),
-        )
-    })
+    if dir.mode() & ENTER == 0 || !keys.iter().any(is_open) {
+        return None;
+    }
+    Some(Finding::warning(
+        Code::KeysExposed,
+        format!("Every user of this host can read the private keys in {shown}"),
+        format!("run chmod o-rwx {shown}"),
+    ))
 }
 
 /// Checks that the daemon can save the votes for its next start.

@@ -24,17 +24,18 @@ pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects 
         TieBreaker::Highest => "highest".to_owned(),
         TieBreaker::Node(node) => node.to_string(),
     };
-    let names = report.names();
-    let names = names.iter().map(|(id, name)| (id.0, name.to_string()));
-    let names: Vec<(u32, String)> = names.collect();
+    let names: Vec<(u32, String)> = report
+        .names()
+        .iter()
+        .map(|(id, name)| (id.0, name.to_string()))
+        .collect();
     // The nodes would not cast a vote of this server.
     let finding = if report.awaits_nodes {
         &Finding::Nobody
     } else {
         &report.finding
     };
-    let reason = finding.vote_reason();
-    let reason = reason.unwrap_or(VoteReason::Unsettled);
+    let reason = finding.vote_reason().unwrap_or(VoteReason::Unsettled);
     let interface = Interface {
         name: CLUSTER,
         constants: vec![

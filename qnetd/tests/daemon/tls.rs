@@ -27,8 +27,8 @@ impl TestEnv {
     }
 
     pub(crate) fn start_tls(&self, mode: &str) -> Daemon {
-        let options = self.with_tls(mode);
-        let options: Vec<&str> = options.iter().map(String::as_str).collect();
+        let owned = self.with_tls(mode);
+        let options: Vec<&str> = owned.iter().map(String::as_str).collect();
         self.start(&options)
     }
 
@@ -218,8 +218,9 @@ fn new_database_is_explained_to_old_nodes() {
     }
     let daemon = env.start_tls("req");
     let certificate = old.cluster("alpha");
-    let node = env.tls_client("alpha", Some(&certificate));
-    let node = node.admitted("alpha", 1, 10_000);
+    let node = env
+        .tls_client("alpha", Some(&certificate))
+        .admitted("alpha", 1, 10_000);
     fs::remove_dir_all(env.database()).unwrap();
     assert!(new.install(&env.database()));
     daemon.wait_for_log("Certificates reloaded");
@@ -233,8 +234,8 @@ fn new_database_is_explained_to_old_nodes() {
     assert!(refused.is_err());
     let reason = "TLS handshake failed: the client rejected this server's certificate";
     daemon.wait_for_log(reason);
-    let history = env.ask("json history cluster \"alpha\"\n");
-    let history: serde_json::Value = serde_json::from_str(&history).unwrap();
+    let reply = env.ask("json history cluster \"alpha\"\n");
+    let history: serde_json::Value = serde_json::from_str(&reply).unwrap();
     let failure = &history["failures"][0];
     assert!(
         failure["text"].as_str().unwrap().starts_with(reason),
@@ -400,8 +401,8 @@ fn unreadable_database_error_names_its_owner() {
     };
     let text = start();
     assert!(!text.contains("certutil"), "{text}");
-    let fix = text.split_once("Fix: run ").unwrap().1;
-    let fix = fix.split_once(", because").unwrap().0;
+    let (_, advice) = text.split_once("Fix: run ").unwrap();
+    let (fix, _) = advice.split_once(", because").unwrap();
     assert!(fix.starts_with("chown -R 65534 "), "{text}");
     let fixed = Command::new("sh").args(["-c", fix]).status().unwrap();
     assert!(fixed.success());

@@ -126,8 +126,8 @@ impl Table {
             self.join(number(id));
             self.play(&format!("config {id}"), "ask-later");
         }
-        let votes: Vec<String> = ids.iter().map(|id| format!("{id} ack")).collect();
-        let votes = format!("tell {}; no-change", votes.join(", "));
+        let acks: Vec<String> = ids.iter().map(|id| format!("{id} ack")).collect();
+        let votes = format!("tell {}; no-change", acks.join(", "));
         for (at, id) in ids.iter().enumerate() {
             let results = if at + 1 == ids.len() { &votes } else { "wait" };
             let all = ids.join(" ");

@@ -22,10 +22,10 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(matches) => matches,
         Err(error) => error.exit(),
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    let built = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let runtime = match runtime {
+    let runtime = match built {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("fake-node: {error}");

@@ -69,8 +69,8 @@ impl Tool {
 
     /// Types text into an interactive zsh. Returns the calls that the tool logged.
     fn typed_in_zsh(&self, typed: &str) -> Option<String> {
-        let functions = file("zsh/_corosync-qnetd-tool");
-        let functions = Path::new(&functions).parent().unwrap();
+        let completion = file("zsh/_corosync-qnetd-tool");
+        let functions = Path::new(&completion).parent().unwrap();
         let script = format!(
             "zmodload zsh/zpty; zpty shell zsh -f -i; zpty -w shell 'fpath=({} $fpath); autoload -Uz compinit; \
              compinit -u -D'; zpty -n -w shell $'{typed}\\nexit\\n'; \

@@ -47,10 +47,10 @@ fn journal_entries_have_structured_fields() {
             let like: Vec<&Entry> = entries.iter().filter(is_it).collect();
             panic!("no {text:?} with {fields:?} but {like:#?}\n{logs}");
         };
-        let priority = [
+        let levels = [
             "", "", "crit", "error", "warning", "notice", "info", "debug",
         ];
-        let priority = priority[found.field("PRIORITY").parse::<usize>().unwrap()];
+        let priority = levels[found.field("PRIORITY").parse::<usize>().unwrap()];
         let line = format!("{priority:<7} {}\n", found.field("MESSAGE"));
         assert!(logs.contains(&line), "{line} is not on stderr\n{logs}");
         assert!(found.is(("SYSLOG_FACILITY", "3")));
@@ -60,18 +60,18 @@ fn journal_entries_have_structured_fields() {
     let cluster = ("COROSYNC_CLUSTER", CLUSTER);
     let name = ("COROSYNC_NODE_NAME", "node2");
     let client = [cluster, ("COROSYNC_NODE_ID", "2"), name];
-    let admitted = [&client[..], &[("PRIORITY", "7")]].concat();
-    let admitted = finds("corosync-qnetd", "is admitted to its cluster", &admitted);
+    let fields = [&client[..], &[("PRIORITY", "7")]].concat();
+    let admitted = finds("corosync-qnetd", "is admitted to its cluster", &fields);
     let address = admitted.field("COROSYNC_PEER");
     assert!(admitted.field("MESSAGE").contains(address) && address.starts_with("127."));
     let client = [&client[..], &[("COROSYNC_PEER", address)]].concat();
-    let nack = [
+    let vote = [
         ("PRIORITY", "6"),
         ("COROSYNC_VOTE", "nack"),
         ("COROSYNC_RING_ID", "2.8"),
         ("COROSYNC_REASON", "score"),
     ];
-    let nack = [&client[..], &nack].concat();
+    let nack = [&client[..], &vote].concat();
     let lost = finds("corosync-qnetd", "does not have the vote", &nack);
     assert!(lost.field("MESSAGE").contains(address));
     let left = [&client[..], &[("PRIORITY", "7")]].concat();
@@ -172,8 +172,9 @@ fn refused(testbed: &Testbed) {
 /// Creates a testbed whose daemons write to this journal.
 fn testbed(journal: &Journal) -> Testbed {
     let inside = |words: &[&str]| {
-        let wrapped = ["unshare", "--mount", "sh", "-c", INSIDE];
-        let wrapped = wrapped.into_iter().map(PathBuf::from);
+        let wrapped = ["unshare", "--mount", "sh", "-c", INSIDE]
+            .into_iter()
+            .map(PathBuf::from);
         let words = words.iter().map(PathBuf::from);
         wrapped
             .chain([journal.dir.path().to_owned()])

@@ -136,8 +136,10 @@ fn with_authority() -> Testbed {
 /// Whether a node has stored an agreement on just this identity.
 fn counts_only(testbed: &Testbed, node: u32, identity: u64) -> bool {
     let file = testbed.node_socket(node).with_file_name("servers.json");
-    let stored = serde_json::from_slice(&fs::read(file).unwrap_or_default());
-    let stored: serde_json::Value = stored.unwrap_or_default();
+    let Ok(text) = fs::read(file) else {
+        return false;
+    };
+    let stored: serde_json::Value = serde_json::from_slice(&text).unwrap();
     let sets = stored["agreement"]["agreement"]["sets"].as_array();
     sets.is_some_and(|sets| sets.len() == 1 && sets[0][0]["id"] == identity)
 }

@@ -313,12 +313,12 @@ fn time_to_end_without(service: &str) -> u64 {
 #[test]
 fn frozen_corosync_does_not_block_shutdown() {
     // Three cases: no reply is outstanding, a reply is outstanding, and the device has repeated its vote.
-    let frozen = [
+    let cases = [
         (&["freeze"][..], 1),
         (&["freeze", "ring 1/8 sees 1"], 1),
         (&["freeze"], 2),
     ];
-    let frozen = frozen.map(|(events, expected)| {
+    let frozen = cases.map(|(events, expected)| {
         let mut testbed = testbed(Vec::new());
         let often = ["--set", "quorum.device.timeout=2000"];
         testbed.start_node(1, &[1, 2], &often).unwrap();

@@ -157,11 +157,11 @@ impl Session {
             self.feed(Event::TlsFailed { peer, reason });
             return Ok(());
         }
-        let identity = ClientCertificate {
+        let certificate = ClientCertificate {
             names: vec![cluster(input)?.as_bytes().to_vec()],
             certificate: Fingerprint([input.arbitrary::<u8>()? % 3; 32]),
         };
-        let identity = input.arbitrary::<bool>()?.then_some(identity);
+        let identity = input.arbitrary::<bool>()?.then_some(certificate);
         self.feed(Event::TlsUp { peer, identity });
         Ok(())
     }

@@ -324,8 +324,11 @@ fn measure_idle(words: &ArgMatches) -> Result<()> {
     ensure!(missing.is_empty(), "{}", missing.join("\n     "));
     interrupt::listen()?;
     let minutes: u32 = *words.get_one("minutes").context("has a default")?;
-    let settings = words.get_many::<String>("setting").unwrap_or_default();
-    let settings: Vec<_> = settings.cloned().collect();
+    let settings: Vec<_> = words
+        .get_many::<String>("setting")
+        .unwrap_or_default()
+        .cloned()
+        .collect();
     idle::measure(&programs, Duration::from_secs(60) * minutes, &settings)
 }
 
@@ -333,10 +336,10 @@ fn programs(words: &ArgMatches) -> Result<Programs> {
     let helper = std::env::current_exe().context("cannot find the path of this program")?;
     let beside = helper.parent().map(Path::to_path_buf);
     let given = words.get_one::<PathBuf>("programs").cloned();
-    let ours = given.or(beside).context("no directory with programs")?;
-    let ours = ours
+    let folder = given.or(beside).context("no directory with programs")?;
+    let ours = folder
         .canonicalize()
-        .with_context(|| ours.display().to_string())?;
+        .with_context(|| folder.display().to_string())?;
     Ok(Programs { helper, ours })
 }
 
@@ -379,9 +382,11 @@ mod tests {
 
     /// Returns the scenarios and pairings of `real-cluster run OPTIONS`.
     fn runs(options: &str) -> BTreeSet<(String, Pairing)> {
-        let words = ["real-cluster", "run"].into_iter();
-        let words = command().try_get_matches_from(words.chain(options.split(' ')));
-        let plan = plan(words.unwrap().subcommand_matches("run").unwrap()).unwrap();
+        let words = ["real-cluster", "run"]
+            .into_iter()
+            .chain(options.split(' '));
+        let matches = command().try_get_matches_from(words).unwrap();
+        let plan = plan(matches.subcommand_matches("run").unwrap()).unwrap();
         let runs = plan.runs().into_iter();
         runs.map(|(scenario, pairing)| (scenario.name.clone(), pairing))
             .collect()

@@ -151,8 +151,10 @@ impl Cluster {
 
     /// Starts a qnetd on the arbiter's host and waits until its tool can connect. `name` is that of its files.
     pub fn run_qnetd(&self, side: Side, name: &str, options: &[&str]) -> Result<Daemon> {
-        let path = self.programs.path(side, Program::Qnetd);
-        let path = path.map_err(|why| anyhow!(why))?;
+        let path = self
+            .programs
+            .path(side, Program::Qnetd)
+            .map_err(|why| anyhow!(why))?;
         let tls = match self.conf.device.tls {
             Tls::Off => "off",
             Tls::On | Tls::Required => "on",

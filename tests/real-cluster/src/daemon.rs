@@ -25,8 +25,10 @@ pub struct Daemon {
 impl Daemon {
     /// Starts a program in a host. Appends its output to the log of earlier starts.
     pub fn start(host: &Host, program: &Path, args: &[&str]) -> Result<Self> {
-        let file = program.file_name().unwrap_or(program.as_os_str());
-        let file = file.to_string_lossy();
+        let file = program
+            .file_name()
+            .unwrap_or(program.as_os_str())
+            .to_string_lossy();
         let name = format!("{file} on {}", host.name());
         let path = host.output_of(&file);
         let mut output = OpenOptions::new()

@@ -104,8 +104,9 @@ fn wait_for_winner(cluster: &Cluster, winner: u32, loser: u32) -> Result<Moment>
 
 /// Returns the arbiter's view of the memberships and the vote.
 fn arbiter_status(cluster: &Cluster) -> Result<String> {
-    let list = cluster.qnetd_tool(cluster.pairing().qnetd, &["-l"])?;
-    let list = list.success("corosync-qnetd-tool")?;
+    let list = cluster
+        .qnetd_tool(cluster.pairing().qnetd, &["-l"])?
+        .success("corosync-qnetd-tool")?;
     let prefixes = ["Cluster", "Tie-breaker", "Node ID", "Membership", "Vote"];
     let mut text = excerpt("arbiter# corosync-qnetd-tool -l", &list, &prefixes);
     let log = std::fs::read_to_string(cluster.qnetd()?.output())?;
@@ -130,8 +131,9 @@ fn last_choice(log: &str) -> Option<&str> {
 
 /// Returns the lines of a device's status that show its connection to the arbiter.
 fn device_status(cluster: &Cluster, node: u32) -> Result<String> {
-    let status = cluster.qdevice_tool(node, cluster.pairing().qdevice, &["-s"])?;
-    let status = status.success("corosync-qdevice-tool")?;
+    let status = cluster
+        .qdevice_tool(node, cluster.pairing().qdevice, &["-s"])?
+        .success("corosync-qdevice-tool")?;
     let command = format!("node{node}# corosync-qdevice-tool -s");
     Ok(excerpt(&command, &status, &["QNetd host", "State"]))
 }

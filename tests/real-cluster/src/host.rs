@@ -43,8 +43,11 @@ impl Host {
     ///
     /// `helper` is the path of the test program. Its command `hold` keeps the namespaces open.
     pub fn new(helper: &Path, folder: PathBuf) -> Result<Self> {
-        let name = folder.file_name().unwrap_or(OsStr::new("host"));
-        let name = name.to_string_lossy().into_owned();
+        let name = folder
+            .file_name()
+            .unwrap_or(OsStr::new("host"))
+            .to_string_lossy()
+            .into_owned();
         fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
         let mut command = Command::new("unshare");
         command.args(NAMESPACES).arg(helper);

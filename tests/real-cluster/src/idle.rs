@@ -20,12 +20,10 @@ use std::time::Duration;
 /// and corosync's default timeouts.
 pub fn measure(programs: &Programs, rest: Duration, settings: &[String]) -> Result<()> {
     let folder = RunFolder::new()?;
-    let contenders = [
-        Some((Side::C, &[][..])),
-        Some((Side::Ours, &[])),
-        (!settings.is_empty()).then_some((Side::Ours, settings)),
-    ];
-    let contenders: Vec<_> = contenders.into_iter().flatten().collect();
+    let mut contenders = vec![(Side::C, &[][..]), (Side::Ours, &[])];
+    if !settings.is_empty() {
+        contenders.push((Side::Ours, settings));
+    }
     let mut clusters = contenders
         .iter()
         .map(|(qdevice, settings)| start_cluster(&folder, programs, *qdevice, settings))
@@ -48,15 +46,19 @@ pub fn measure(programs: &Programs, rest: Duration, settings: &[String]) -> Resu
     for (at, (side, settings)) in contenders.into_iter().enumerate() {
         let (before, after) = (&before[at], &after[at]);
         let spent = figures(&sum(before), &sum(after), rest)?;
-        let name = once(format!("{side:?}")).chain(settings.iter().cloned());
-        let name = name.collect::<Vec<_>>().join(" ");
+        let name = once(format!("{side:?}"))
+            .chain(settings.iter().cloned())
+            .collect::<Vec<_>>()
+            .join(" ");
         println!(
             "{name:<NAMES$} {spent} | {:>17.2}",
             starts[at].as_secs_f64()
         );
-        let roles = once("  daemon").chain(repeat("  helper"));
-        for ((role, before), after) in roles.zip(before).zip(after).filter(|_| before.len() > 1) {
-            println!("{role:<NAMES$} {}", figures(before, after, rest)?);
+        if before.len() > 1 {
+            let roles = once("  daemon").chain(repeat("  helper"));
+            for ((role, before), after) in roles.zip(before).zip(after) {
+                println!("{role:<NAMES$} {}", figures(before, after, rest)?);
+            }
         }
     }
     Ok(())
@@ -221,13 +223,14 @@ const MINUTE: f64 = 60.0;
 mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
-    use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+    use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+    use test_support::process::Process;
 
     /// Shell whose resource usage a test measures.
     ///
     /// The test process itself is unsuitable, because its threads start and stop at any time.
     struct Shell {
-        child: Child,
+        child: Process,
         input: ChildStdin,
         output: BufReader<ChildStdout>,
     }
@@ -237,7 +240,7 @@ mod tests {
             let mut command = Command::new("sh");
             command.args(["-c", script]);
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
-            let mut child = command.spawn().unwrap();
+            let mut child = Process::start(&mut command).unwrap();
             Self {
                 input: child.stdin.take().unwrap(),
                 output: BufReader::new(child.stdout.take().unwrap()),
@@ -255,13 +258,6 @@ mod tests {
         fn echo(&mut self) {
             self.input.write_all(b"echo\n").unwrap();
             assert_eq!(self.line(), "echo");
-        }
-    }
-
-    impl Drop for Shell {
-        fn drop(&mut self) {
-            let _ = self.child.kill();
-            let _ = self.child.wait();
         }
     }
 

@@ -156,8 +156,7 @@ fn cluster(
     at: DateTime<Utc>,
 ) -> Result<Credential> {
     let key = generate_key(kind)?;
-    let name = CertifiedName::parse(name.as_bytes());
-    let name = name.map_err(|fault| CertError::Name {
+    let name = CertifiedName::parse(name.as_bytes()).map_err(|fault| CertError::Name {
         name: CLUSTER.to_owned(),
         fault,
     })?;

@@ -117,8 +117,9 @@ impl Node {
 
     /// Starts the qdevice. Corosync must be running.
     pub fn start_qdevice(&mut self, programs: &Programs, options: &[String]) -> Result<()> {
-        let path = programs.path(self.side, Program::Qdevice);
-        let path = path.map_err(|why| anyhow!(why))?;
+        let path = programs
+            .path(self.side, Program::Qdevice)
+            .map_err(|why| anyhow!(why))?;
         let options: Vec<_> = options.iter().map(String::as_str).collect();
         self.qdevice = Some(Daemon::start(&self.host, &path, &options)?);
         Ok(())

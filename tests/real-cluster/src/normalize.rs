@@ -8,8 +8,7 @@ pub fn normalized(text: &str) -> String {
 }
 
 fn normalized_line(line: &str) -> String {
-    let line = normalized_ring(without_folder(line));
-    let line = normalized_port(&line);
+    let line = normalized_port(&normalized_ring(without_folder(line)));
     // Without a server, each new attempt to connect changes the state for a moment.
     let line = line.replace("State:\t\t\tConnecting\n", "State:\t\t\tConnect failed\n");
     normalized_time(&line)

@@ -75,8 +75,11 @@ impl QuorumStatus {
 impl fmt::Display for QuorumStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();
-        let flags = FLAGS.iter().filter(|(flag, _)| self.has(*flag));
-        let flags: Vec<&str> = flags.map(|(_, name)| *name).collect();
+        let flags: Vec<&str> = FLAGS
+            .iter()
+            .filter(|(flag, _)| self.has(*flag))
+            .map(|(_, name)| *name)
+            .collect();
         write!(
             f,
             "ring={} members={} syncing={} notified={} expected={} total={} quorum={} flags={}",
@@ -104,8 +107,11 @@ impl FromStr for QuorumStatus {
             match key {
                 "ring" => value.clone_into(&mut quorum_status.ring),
                 "members" => {
-                    let ids = value.split(',').filter(|id| !id.is_empty());
-                    let ids: Result<_, _> = ids.map(|id| id.parse().map(NodeId)).collect();
+                    let ids: Result<_, _> = value
+                        .split(',')
+                        .filter(|id| !id.is_empty())
+                        .map(|id| id.parse().map(NodeId))
+                        .collect();
                     quorum_status.members = ids.map_err(|_| wrong())?;
                 }
                 "syncing" => quorum_status.syncing = value.parse().map_err(|_| wrong())?,

@@ -44,8 +44,12 @@ pub fn of_qnetd(cluster: &Cluster) -> Result<()> {
             for listed in list["clusters"].as_array().into_iter().flatten() {
                 let name = listed["name"].as_str().context("a cluster has a name")?;
                 tool.json(&format!("--history -c {name}"))?;
-                let nodes = listed["nodes"].as_array().into_iter().flatten();
-                let nodes: Vec<String> = nodes.map(|node| node["id"].to_string()).collect();
+                let nodes: Vec<String> = listed["nodes"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .map(|node| node["id"].to_string())
+                    .collect();
                 tool.json(&format!("--what-if {} -c {name}", nodes.join("/")))?;
             }
             tool.metrics("corosync_qnetd_up", 1)

@@ -179,8 +179,14 @@ impl ProcessorTime {
     /// Reads the first line of `/proc/stat`: `cpu`, then the time in each state. The fourth state is idle.
     fn read() -> Option<Self> {
         let text = std::fs::read_to_string("/proc/stat").ok()?;
-        let states = text.lines().next()?.split_whitespace().skip(1).take(8);
-        let states: Vec<u64> = states.filter_map(|ticks| ticks.parse().ok()).collect();
+        let states: Vec<u64> = text
+            .lines()
+            .next()?
+            .split_whitespace()
+            .skip(1)
+            .take(8)
+            .filter_map(|ticks| ticks.parse().ok())
+            .collect();
         Some(Self {
             idle: *states.get(3)?,
             total: states.iter().sum(),

@@ -161,8 +161,10 @@ impl Votes {
         let mut text = String::new();
         for entry in &self.lock().entries {
             let millis = entry.at.since(start).as_millis();
-            let said = entry.quorum_status.as_ref();
-            let said = said.map_or("no corosync".to_owned(), ToString::to_string);
+            let said = entry
+                .quorum_status
+                .as_ref()
+                .map_or("no corosync".to_owned(), ToString::to_string);
             writeln!(text, "{millis:>7} ms  node {}  {said}", entry.node)
                 .expect("a String takes everything");
         }

@@ -22,8 +22,10 @@ pub(crate) fn names() -> Names {
     }
     names.extend(files(&top("dist/contents")));
     for (_, text) in actions().unwrap_or_default() {
-        let ids = text.split("<action id=\"").skip(1);
-        let ids = ids.filter_map(|rest| rest.split('"').next());
+        let ids = text
+            .split("<action id=\"")
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next());
         names.extend(ids.map(|id| format!("polkit {id}")));
     }
     names
@@ -96,12 +98,16 @@ fn options() -> Names {
     for program in manuals::programs() {
         for option in program.get_arguments() {
             // Retired names are hidden aliases.
-            let short = option.get_short().into_iter();
-            let short = short.chain(option.get_all_short_aliases().unwrap_or_default());
-            let short = short.map(|letter| format!("-{letter}"));
-            let long = option.get_long().into_iter();
-            let long = long.chain(option.get_all_aliases().unwrap_or_default());
-            let long = long.map(|word| format!("--{word}"));
+            let short = option
+                .get_short()
+                .into_iter()
+                .chain(option.get_all_short_aliases().unwrap_or_default())
+                .map(|letter| format!("-{letter}"));
+            let long = option
+                .get_long()
+                .into_iter()
+                .chain(option.get_all_aliases().unwrap_or_default())
+                .map(|word| format!("--{word}"));
             let operand = option.is_positional().then(|| "OPERAND".to_owned());
             for form in short.chain(long).chain(operand) {
                 let name = format!("option {} {form}", program.get_name());
@@ -112,8 +118,10 @@ fn options() -> Names {
                     names.insert(name);
                     continue;
                 }
-                let value = option.get_value_names().and_then(|names| names.first());
-                let value = value.map(ToString::to_string);
+                let value = option
+                    .get_value_names()
+                    .and_then(|names| names.first())
+                    .map(ToString::to_string);
                 let words: Vec<&str> = match value.as_deref() {
                     Some("type") => KeyKind::NAMES.map(|(word, _)| word).to_vec(),
                     Some(words) if words.contains('|') => words.split('|').collect(),
@@ -161,8 +169,9 @@ fn settings<S: Settings + Default>(program: &str) -> Names {
             .chain(["yes", "no", "2147483647"]);
         let is_text = (spec.set)(&mut S::default(), "any text").is_some();
         let words = words.filter(|word| !is_text && !word.is_empty());
-        let values = words.filter(|word| (spec.set)(&mut S::default(), word).is_some());
-        let values = values.chain(is_text.then_some("any text"));
+        let values = words
+            .filter(|word| (spec.set)(&mut S::default(), word).is_some())
+            .chain(is_text.then_some("any text"));
         names.extend(values.map(|value| format!("setting {program} {}={value}", spec.name)));
     }
     names.extend(

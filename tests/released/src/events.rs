@@ -69,13 +69,13 @@ fn events(turn: usize) -> Vec<Event> {
         ..event
     };
     let winners = nodes();
-    let rejected = EventKind::ClientRejected {
+    let kind = EventKind::ClientRejected {
         address: text().into(),
     };
     let rejected = if turn % 2 == 0 {
-        of_cluster(rejected)
+        of_cluster(kind)
     } else {
-        rejected.into()
+        kind.into()
     };
     let directory = text;
     vec![

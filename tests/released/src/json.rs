@@ -114,9 +114,8 @@ impl Fields {
 
     /// Adds the fields of a program's output.
     fn add_output(&mut self, report: &str, output: &[u8]) -> Result<()> {
-        let value = serde_json::from_slice(output);
-        let mut value =
-            value.with_context(|| format!("{report}: {}", String::from_utf8_lossy(output)))?;
+        let mut value = serde_json::from_slice(output)
+            .with_context(|| format!("{report}: {}", String::from_utf8_lossy(output)))?;
         hide_texts(&mut value);
         self.add(report, &value);
         Ok(())
@@ -179,12 +178,18 @@ impl Fields {
 fn hide_texts(value: &mut Value) {
     match value {
         Value::String(text) => TEXT.clone_into(text),
-        Value::Array(items) => items.iter_mut().for_each(hide_texts),
+        Value::Array(items) => {
+            for item in items {
+                hide_texts(item);
+            }
+        }
         Value::Object(fields) => {
             let texts = fields
                 .iter_mut()
                 .filter(|(name, _)| !WORDS.contains(&name.as_str()));
-            texts.for_each(|(_, value)| hide_texts(value));
+            for (_, text) in texts {
+                hide_texts(text);
+            }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }

@@ -36,8 +36,10 @@ pub fn missing<'a>(released: &'a Names, today: &Names) -> Vec<&'a str> {
         let kind = kind(name);
         kinds.contains(kind) || !running::KINDS.contains(&kind)
     };
-    let missing = released.iter().filter(|name| !today.contains(*name));
-    let missing = missing.map(String::as_str);
+    let missing = released
+        .iter()
+        .filter(|name| !today.contains(*name))
+        .map(String::as_str);
     missing
         .filter(|name| is_compared(name) && !declared::is_accepted(name))
         .collect()
@@ -63,8 +65,7 @@ pub fn add(folder: &Path, version: &str, today: &Names) -> Result<()> {
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         return Ok(());
     }
-    let created = File::create_new(&file);
-    let mut created = created.with_context(|| {
+    let mut created = File::create_new(&file).with_context(|| {
         let file = file.display();
         format!("{file}: a list never changes; a release with other names needs another version")
     })?;

@@ -37,10 +37,10 @@ fn first(schema: &Schema, report: &str) -> Result<Value> {
 fn printed(program: &Path, tool: &str, reports: Vec<(&'static str, Value)>) -> Result<Names> {
     let dir = tempfile::tempdir()?;
     let socket = dir.path().join("socket");
-    let daemon = UnixListener::bind(&socket)?;
+    let listener = UnixListener::bind(&socket)?;
     let daemon = thread::spawn(move || {
         for _ in 0..reports.len() {
-            reply(daemon.accept()?.0, &reports)?;
+            reply(listener.accept()?.0, &reports)?;
         }
         anyhow::Ok(())
     });
@@ -80,17 +80,16 @@ fn metrics(line: &str) -> Vec<String> {
     }
     let labels = line
         .split_once('{')
-        .and_then(|(_, rest)| rest.split_once('}'));
-    let labels = labels
+        .and_then(|(_, rest)| rest.split_once('}'))
         .map_or("", |(labels, _)| labels)
         .split(',')
-        .filter(|label| !label.is_empty());
-    let labels = labels.map(|label| {
-        let (name, value) = label.split_once('=').unwrap_or((label, ""));
-        let is_free =
-            value.trim_matches('"').parse::<u64>().is_ok() || value == format!("\"{TEXT}\"");
-        format!("metric {sample}{{{}}}", if is_free { name } else { label })
-    });
+        .filter(|label| !label.is_empty())
+        .map(|label| {
+            let (name, value) = label.split_once('=').unwrap_or((label, ""));
+            let is_free =
+                value.trim_matches('"').parse::<u64>().is_ok() || value == format!("\"{TEXT}\"");
+            format!("metric {sample}{{{}}}", if is_free { name } else { label })
+        });
     [format!("metric {sample}")]
         .into_iter()
         .chain(labels)

@@ -53,8 +53,8 @@ pub fn print_names(program: &Path) -> Result<()> {
     empty(&["/run"]);
     succeed("ip", &["link", "set", "lo", "up"])?;
     fs::create_dir_all("/run/systemd/journal")?;
-    let journal = UnixDatagram::bind("/run/systemd/journal/socket")?;
-    let journal = thread::spawn(move || journal_fields(&journal));
+    let socket = UnixDatagram::bind("/run/systemd/journal/socket")?;
+    let journal = thread::spawn(move || journal_fields(&socket));
     let _bus = Bus::system()?;
     install_hook()?;
     let mut testbed = start(program)?;
@@ -142,10 +142,10 @@ fn members(xml: &str) -> Names {
     for line in xml.lines().map(str::trim) {
         let words: Vec<&str> = line.split('"').collect();
         let element = line.split([' ', '>']).next().unwrap_or_default();
-        let attributes = words
+        let attributes: BTreeMap<&str, &str> = words
             .chunks_exact(2)
-            .map(|pair| (pair[0].rsplit(' ').next().unwrap_or_default(), pair[1]));
-        let attributes: BTreeMap<&str, &str> = attributes.collect();
+            .map(|pair| (pair[0].rsplit(' ').next().unwrap_or_default(), pair[1]))
+            .collect();
         let attribute = |name| attributes.get(name).copied().unwrap_or_default();
         match element {
             "<interface" => attribute("name=").clone_into(&mut interface),
@@ -183,8 +183,10 @@ fn members(xml: &str) -> Names {
 }
 
 fn succeed(program: &str, words: &[&str]) -> Result<()> {
-    let status = Command::new(program).args(words).status();
-    let status = status.with_context(|| format!("cannot start {program}"))?;
+    let status = Command::new(program)
+        .args(words)
+        .status()
+        .with_context(|| format!("cannot start {program}"))?;
     ensure!(status.success(), "{program} {words:?}: {status}");
     Ok(())
 }
@@ -235,8 +237,8 @@ fn provoke_repeated_line(testbed: &Testbed) -> Result<()> {
     }
     let arbiter = testbed
         .arbiter_id()
-        .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-    let arbiter = arbiter.context("the arbiter does not run")?;
+        .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?))
+        .context("the arbiter does not run")?;
     kill_process(arbiter, Signal::TERM)?;
     waitid(
         WaitId::Pid(arbiter),

@@ -24,8 +24,9 @@ impl Schema {
 
     /// Returns reports that together have every alternative of each field. The first has every field.
     pub(crate) fn samples(&self, report: &str) -> Result<Vec<Value>> {
-        let rule = self.0["$defs"].get(report);
-        let rule = rule.with_context(|| format!("{report} is not in the schema"))?;
+        let rule = self.0["$defs"]
+            .get(report)
+            .with_context(|| format!("{report} is not in the schema"))?;
         Ok((0..self.count(rule))
             .map(|turn| self.sample(rule, turn))
             .collect())
@@ -44,10 +45,13 @@ impl Schema {
         if let Some(words) = rule["enum"].as_array() {
             return words.len();
         }
-        let fields = rule["properties"].as_object().into_iter().flatten();
-        let fields = fields
-            .map(|(name, field)| self.count(field) * if is_written(rule, name) { 1 } else { 2 });
-        let fields = fields.max().unwrap_or(1);
+        let fields = rule["properties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(name, field)| self.count(field) * if is_written(rule, name) { 1 } else { 2 })
+            .max()
+            .unwrap_or(1);
         let types = rule["type"].as_array().map_or(1, Vec::len);
         types * fields.max(most(&mut rule.get("items").into_iter()))
     }
@@ -65,8 +69,7 @@ impl Schema {
         if let Some(words) = rule["enum"].as_array() {
             return words[turn % words.len()].clone();
         }
-        let types = rule["type"].as_array();
-        let mut types: Vec<&str> = match types {
+        let mut types: Vec<&str> = match rule["type"].as_array() {
             Some(types) => types.iter().filter_map(Value::as_str).collect(),
             None => rule["type"].as_str().into_iter().collect(),
         };
@@ -116,8 +119,12 @@ impl Schema {
 
 /// Returns the alternatives of a rule, `null` last.
 fn choices(rule: &Value) -> Vec<&Value> {
-    let choices = rule["oneOf"].as_array().or(rule["anyOf"].as_array());
-    let mut choices: Vec<&Value> = choices.into_iter().flatten().collect();
+    let mut choices: Vec<&Value> = rule["oneOf"]
+        .as_array()
+        .or(rule["anyOf"].as_array())
+        .into_iter()
+        .flatten()
+        .collect();
     // Next to a list of words, any string stands for the words of later releases.
     if choices.iter().any(|choice| choice.get("enum").is_some()) {
         choices.retain(|choice| **choice != json!({"type": "string"}));

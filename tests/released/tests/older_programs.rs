@@ -123,8 +123,9 @@ fn serve(socket: &Path, replies: Replies) {
             let mut request = String::new();
             BufReader::new(&client).read_line(&mut request).unwrap();
             let unknown = || format!("Error\nNo reply is recorded for '{}'\n", request.trim());
-            let reply = replies.get(request.trim());
-            let reply = reply.map_or_else(unknown, |text| format!("OK\n{text}"));
+            let reply = replies
+                .get(request.trim())
+                .map_or_else(unknown, |text| format!("OK\n{text}"));
             client.write_all(reply.as_bytes()).unwrap();
         }
     });

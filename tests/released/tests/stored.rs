@@ -43,7 +43,7 @@ fn votes_of_single_node(server: &mut Server, now: Time) -> Vec<Vote> {
         Message::NodeList(config),
         Message::NodeList(NodeListReport::membership(4, ring, nodes(&[1]))),
     ];
-    let messages = messages.map(|message| Event::Received {
+    let events = messages.map(|message| Event::Received {
         peer,
         message: Ok(message),
     });
@@ -51,7 +51,7 @@ fn votes_of_single_node(server: &mut Server, now: Time) -> Vec<Vote> {
     let mut actions = Vec::new();
     for event in [Event::Accepted { peer, address }]
         .into_iter()
-        .chain(messages)
+        .chain(events)
     {
         server.handle(now, event, &mut actions);
     }
@@ -77,8 +77,9 @@ fn single_node_keeps_vote_when_server_is_updated() {
     for release in RELEASES {
         let text = read(release, "state.json");
         let saved_at = json(&text)["saved_at_ms"].as_u64().unwrap_or(1_000_000);
-        let memory = Memory::from_text(text.as_bytes()).unwrap();
-        let memory = memory.or_saved("boot", Time::from_millis(saved_at));
+        let memory = Memory::from_text(text.as_bytes())
+            .unwrap()
+            .or_saved("boot", Time::from_millis(saved_at));
         let now = Time::from_millis(saved_at + 1_000);
         for (memory, gets_vote) in [(Some(memory), true), (None, false)] {
             let mut server = Server::new(ServerConfig::default());
@@ -102,8 +103,8 @@ fn unchanged_content_is_written_as_before() {
         assert_eq!(String::from_utf8(memory.to_text()).unwrap(), text);
 
         let text = read(release, "servers.json");
-        let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
-        let servers = servers.unwrap();
+        let servers =
+            LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback")).unwrap();
         let id = json(&text)["ids"]["127.0.0.1"].as_u64().unwrap();
         assert_eq!(servers.id("127.0.0.1"), Some(id));
         assert_eq!(servers.to_text(), text);
@@ -149,8 +150,8 @@ fn agreement_belongs_to_stored_addresses() {
     for release in &RELEASES[3..] {
         let text = read(release, "agreement-with-addresses.json");
         for (address, is_clone) in [("192.0.2.1", false), ("192.0.2.2", true)] {
-            let servers = LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback"));
-            let mut servers = servers.unwrap();
+            let mut servers =
+                LastServers::from_text(text.as_bytes(), &ClusterName::from("loopback")).unwrap();
             let mut cmap = CmapSnapshot::default();
             let addresses = format!("r(0) ip({address}) ");
             cmap.set("runtime.members.1.ip", addresses.as_str().into());

@@ -154,12 +154,12 @@ impl Heard {
     #[must_use]
     pub fn line(&self, arguments: usize) -> String {
         let shown = self.arguments.iter().take(arguments);
-        let words = shown.map(|value| {
+        let values = shown.map(|value| {
             value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned)
         });
-        let words: Vec<String> = [self.member.clone()].into_iter().chain(words).collect();
+        let words: Vec<String> = [self.member.clone()].into_iter().chain(values).collect();
         words.join(" ")
     }
 

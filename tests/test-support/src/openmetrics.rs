@@ -18,8 +18,9 @@ pub fn read(text: &str) -> Result<Samples, String> {
     check(text)?;
     let mut samples = Samples::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
-        let sample = line.rsplit_once(' ');
-        let sample = sample.and_then(|(name, value)| Some((name, value.parse().ok()?)));
+        let sample = line
+            .rsplit_once(' ')
+            .and_then(|(name, value)| Some((name, value.parse().ok()?)));
         let (name, value) = sample.ok_or_else(|| format!("invalid sample: {line}"))?;
         // The parser ignores repeated samples.
         if samples.insert(name.to_owned(), value).is_some() {

@@ -63,13 +63,23 @@ fn tighten(rule: &mut Value) {
     }
     for (keyword, below) in rule.as_object_mut().into_iter().flatten() {
         match (keyword.as_str(), below) {
-            ("$defs" | "properties", Value::Object(rules)) => rules.values_mut().for_each(tighten),
+            ("$defs" | "properties", Value::Object(rules)) => {
+                for rule in rules.values_mut() {
+                    tighten(rule);
+                }
+            }
             ("items" | "additionalProperties", below) => tighten(below),
-            ("oneOf", Value::Array(rules)) => rules.iter_mut().for_each(tighten),
+            ("oneOf", Value::Array(rules)) => {
+                for rule in rules {
+                    tighten(rule);
+                }
+            }
             ("anyOf", Value::Array(rules)) => {
                 // Next to a list of words, any string stands for the words of later releases.
                 rules.retain(|rule| *rule != json!({"type": "string"}));
-                rules.iter_mut().for_each(tighten);
+                for rule in rules {
+                    tighten(rule);
+                }
             }
             _ => {}
         }

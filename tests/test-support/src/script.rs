@@ -32,12 +32,15 @@ pub fn install(path: &Path, mode: u32, text: &str) {
 /// # Panics
 /// If the remedy has no command, or the command fails.
 pub fn apply(remedy: Option<&str>) -> String {
-    let command = remedy.and_then(|remedy| remedy.strip_prefix("run "));
-    let command = command.expect("the remedy is a command");
+    let command = remedy
+        .and_then(|remedy| remedy.strip_prefix("run "))
+        .expect("the remedy is a command");
     let end = [",", " to find"].map(|end| command.find(end).unwrap_or(command.len()));
     let command = &command[..end[0].min(end[1])];
-    let output = Command::new("sh").args(["-c", command]).output();
-    let output = output.expect("sh runs");
+    let output = Command::new("sh")
+        .args(["-c", command])
+        .output()
+        .expect("sh runs");
     assert!(output.status.success(), "{command}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -35,8 +35,9 @@ impl CServer {
     #[must_use]
     pub fn find() -> Option<Self> {
         if let Some(path) = env::var_os("C_QNETD").map(PathBuf::from) {
-            let version = env::var("C_QNETD_VERSION").ok();
-            let version = version.unwrap_or_else(|| package_version(&path));
+            let version = env::var("C_QNETD_VERSION")
+                .ok()
+                .unwrap_or_else(|| package_version(&path));
             return Some(Self { path, version });
         }
         let places = [

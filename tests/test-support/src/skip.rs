@@ -26,8 +26,7 @@ thread_local! {
 
 /// Reports the current test as skipped.
 pub fn because(reason: impl Display) {
-    let reason = reason.to_string();
-    let reason = reason.trim().replace('\n', " ");
+    let reason = reason.to_string().trim().replace('\n', " ");
     let thread = thread::current();
     let line = format!("{MARK}{}: {reason}\n", thread.name().unwrap_or("a test"));
     if PRINTED.with_borrow_mut(|lines| lines.insert(line.clone())) {

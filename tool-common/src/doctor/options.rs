@@ -112,18 +112,19 @@ pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
     let shown = |option: &Given| format!("-{} {}", option.letter, option.value.to_string_lossy());
     let lost: Vec<String> = lost.iter().map(shown).collect();
     let etc = etc.display();
-    (!lost.is_empty()).then(|| {
-        Finding::warning(
-            Code::OptionsReplaced,
-            format!(
-                "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
-                lost.join(" ").trim_end().escape_debug()
-            ),
-            format!(
-                "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
-            ),
-        )
-    })
+    if lost.is_empty() {
+        return None;
+    }
+    Some(Finding::warning(
+        Code::OptionsReplaced,
+        format!(
+            "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
+            lost.join(" ").trim_end().escape_debug()
+        ),
+        format!(
+            "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
+        ),
+    ))
 }
 
 #[cfg(test)]

@@ -53,11 +53,11 @@ pub(super) fn event(text: &str) -> Option<String> {
         .filter_map(|key| event.remove_entry(*key))
         .collect();
     for (key, value) in first.into_iter().chain(event) {
-        let text = shown(&value);
+        let whole = shown(&value);
         let text = if key == "address" {
-            words::address(&text)
+            words::address(&whole)
         } else {
-            &text
+            &whole
         };
         if !value.is_null() {
             line.extend([" ", &key, "=", text]);

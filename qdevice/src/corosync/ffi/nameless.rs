@@ -25,8 +25,8 @@ impl NamelessDevice {
     pub fn send(self) -> Result<(), CsError> {
         let functions = Functions::load().map_err(|_missing| CsError::LIBRARY)?;
         // SAFETY: the name is a string that libqb copies.
-        let connection = unsafe { (functions.connect)(c"votequorum".as_ptr(), REQUEST_SIZE) };
-        let connection = NonNull::new(connection).ok_or(CsError::LIBRARY)?;
+        let pointer = unsafe { (functions.connect)(c"votequorum".as_ptr(), REQUEST_SIZE) };
+        let connection = NonNull::new(pointer).ok_or(CsError::LIBRARY)?;
         let request = Request {
             id: Aligned(self as i32),
             size: Aligned(REQUEST_LENGTH),

@@ -20,11 +20,12 @@ impl Connection for GroupClient {
     }
 
     fn dispatch(&mut self) {
-        let events = self.connection.as_mut().map(Cpg::dispatch);
-        let events = events.and_then(Result::ok).unwrap_or_else(|| {
+        let events = if let Some(Ok(events)) = self.connection.as_mut().map(Cpg::dispatch) {
+            events
+        } else {
             self.connection = None;
             vec![Event::Group(BTreeSet::new())]
-        });
+        };
         for event in events {
             // The receiver is dropped at shutdown.
             let _ = self.events.send(event);

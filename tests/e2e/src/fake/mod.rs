@@ -102,7 +102,9 @@ impl FakeCorosync {
 
     fn take(&mut self, outcome: Outcome) {
         self.events.extend(outcome.events);
-        outcome.reports.into_iter().for_each(report);
+        for line in outcome.reports {
+            report(line);
+        }
     }
 
     fn configuration(&self) -> CmapSnapshot {

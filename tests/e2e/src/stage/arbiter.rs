@@ -43,14 +43,14 @@ impl Testbed {
             .env("NOTIFY_SOCKET", &notify)
             .stdin(Stdio::null())
             .stdout(Stdio::null());
-        let process =
+        let started =
             LoggedProcess::start("arbiter", &mut command, &self.place.path("arbiter.log"))?;
-        let process = self.arbiter.insert(process);
+        let process = self.arbiter.insert(started);
         let mut word = [0; 512];
         loop {
-            let length = ready.recv(&mut word);
-            let length =
-                length.map_err(|_| anyhow!("no READY=1 from the arbiter\n{}", process.log()))?;
+            let length = ready
+                .recv(&mut word)
+                .map_err(|_| anyhow!("no READY=1 from the arbiter\n{}", process.log()))?;
             if word[..length].starts_with(b"READY=1") {
                 return Ok(());
             }

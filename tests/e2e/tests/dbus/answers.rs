@@ -134,7 +134,11 @@ fn answer(name: &str, path: &str, interface: &str, member: &str, arguments: &[&s
 /// Replaces values that differ in every run.
 fn hide_changing(value: &mut Value) {
     match value {
-        Value::Array(values) => values.iter_mut().for_each(hide_changing),
+        Value::Array(values) => {
+            for value in values {
+                hide_changing(value);
+            }
+        }
         Value::Object(members) => {
             for (name, value) in members {
                 let is_changing = [

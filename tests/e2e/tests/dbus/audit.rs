@@ -92,8 +92,9 @@ impl Described {
             format!("dist/dbus/{QDEVICE}.xml"),
             "libqdevice/src/notify/bus/standard.xml".to_owned(),
         ];
-        let xml = files.map(|file| fs::read_to_string(top(&file)).unwrap());
-        let xml = xml.concat();
+        let xml = files
+            .map(|file| fs::read_to_string(top(&file)).unwrap())
+            .concat();
         let mut described = Self::default();
         let mut interface = "";
         let mut tags = xml.split('<').peekable();

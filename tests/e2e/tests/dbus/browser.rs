@@ -37,8 +37,8 @@ impl Browser {
             faults: Vec::new(),
             _process: process,
         };
-        let target = browser.call("Target.createTarget", json!({"url": "about:blank"}));
-        let target = json!({"targetId": target["targetId"], "flatten": true});
+        let created = browser.call("Target.createTarget", json!({"url": "about:blank"}));
+        let target = json!({"targetId": created["targetId"], "flatten": true});
         browser.session = browser.call("Target.attachToTarget", target)["sessionId"].clone();
         browser.call("Runtime.enable", json!({}));
         browser.call("Log.enable", json!({}));

@@ -23,8 +23,8 @@ pub(crate) fn check_properties(name: &str, path: &str) {
     assert!(!interfaces.is_empty(), "{name} {path}");
     for (interface, described) in interfaces {
         let get_all = ["org.freedesktop.DBus.Properties", "GetAll", "s", &interface];
-        let answer = shown(&[&["--json=short", "call", name, path], &get_all[..]].concat());
-        let answer: Value = serde_json::from_str(&answer).unwrap();
+        let json = shown(&[&["--json=short", "call", name, path], &get_all[..]].concat());
+        let answer: Value = serde_json::from_str(&json).unwrap();
         let properties = answer["data"][0].as_object().unwrap().iter();
         let types = properties.map(|(name, value)| {
             let word = value["type"].as_str().unwrap();
@@ -46,7 +46,7 @@ pub(crate) fn check_children(name: &str, path: &str, child: &str) {
 
 fn introspect(name: &str, path: &str) -> String {
     let introspectable = "org.freedesktop.DBus.Introspectable";
-    let answer = shown(&[
+    let json = shown(&[
         "--json=short",
         "call",
         name,
@@ -54,6 +54,6 @@ fn introspect(name: &str, path: &str) -> String {
         introspectable,
         "Introspect",
     ]);
-    let answer: Value = serde_json::from_str(&answer).unwrap();
+    let answer: Value = serde_json::from_str(&json).unwrap();
     answer["data"][0].as_str().unwrap().to_owned()
 }

@@ -89,10 +89,10 @@ fn partition_signals_have_order_and_reason() {
     let split = chosen.into_iter().find(|line| line != before);
     let expected = "PartitionChosen loopback [1] tie-breaker";
     assert_eq!(split.as_deref(), Some(expected));
-    let sequences = seen
+    let sequences: Vec<u64> = seen
         .iter()
-        .filter_map(|signal| signal.arguments.iter().rev().nth(1)?.as_u64());
-    let sequences: Vec<u64> = sequences.collect();
+        .filter_map(|signal| signal.arguments.iter().rev().nth(1)?.as_u64())
+        .collect();
     assert!(sequences.is_sorted(), "{sequences:?}");
 
     // Both nodes use the same bus name, and either may own it.
@@ -206,8 +206,8 @@ fn answers_show_current_state() {
         testbed.send_event(1, &event).unwrap();
         testbed.send_event(2, &event).unwrap();
         let has_ring = || {
-            let list = testbed.ask_arbiter("json list").unwrap();
-            let list: Value = serde_json::from_str(&list).unwrap();
+            let reply = testbed.ask_arbiter("json list").unwrap();
+            let list: Value = serde_json::from_str(&reply).unwrap();
             list["clusters"][0]["nodes"][1]["ring"] == json!({"node": 1, "seq": seq})
         };
         assert!((0..100_000).any(|_| has_ring()));
@@ -254,13 +254,13 @@ fn connection_times_are_not_broadcast() {
         all.contains("Membership") && !all.contains("LastHeard"),
         "{all}"
     );
-    let all = [
+    let get_all = [
         "org.freedesktop.DBus.Properties",
         "GetAll",
         "s",
         "org.corosync.Qnetd1.Node",
     ];
-    let all = shown(&[&["call", QNETD, &path], &all[..]].concat());
+    let all = shown(&[&["call", QNETD, &path], &get_all[..]].concat());
     assert!(
         all.contains("ConnectedSince") && all.contains("LastHeard"),
         "{all}"

@@ -158,9 +158,11 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
         // The vote does not wait for the command again.
         let began = cluster.isolate(Place::Node(2))?;
         let is_alone = |status: &QuorumStatus| status.in_service() && status.members.len() == 1;
-        (cluster.votes()).settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
-            is_alone(&now.node(1))
-        })?;
+        cluster
+            .votes()
+            .settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
+                is_alone(&now.node(1))
+            })?;
         let back = cluster
             .votes()
             .since(1, is_alone)

@@ -375,11 +375,11 @@ pub(super) fn expect_partitions(
 
 /// Lets a node lose the others when its next command has changed the file, and is about to reload corosync.
 fn split_before_reload(cluster: &Cluster, id: u32, others: &[u32]) -> Result<()> {
-    let others: Vec<String> = others
+    let addresses: Vec<String> = others
         .iter()
         .map(|other| address_of(NodeId(*other)).to_string())
         .collect();
-    let others = others.join(",");
+    let others = addresses.join(",");
     let wrapper = format!(
         "#!/bin/sh\nrm /run/bin/corosync-cfgtool\niptables -w -A INPUT -s {others} -j DROP\niptables -w -A OUTPUT -d {others} -j DROP\n\
          sleep 4\nexec corosync-cfgtool \"$@\"\n"

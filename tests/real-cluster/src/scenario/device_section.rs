@@ -65,8 +65,10 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
         "ERROR    corosync has not loaded section quorum.device",
     )?;
     // Like `systemctl start`, this returns when the daemon is ready. That must not depend on the reload.
-    let path = cluster.programs().path(Side::Ours, Program::Qdevice);
-    let path = path.map_err(|why| anyhow!(why))?;
+    let path = cluster
+        .programs()
+        .path(Side::Ours, Program::Qdevice)
+        .map_err(|why| anyhow!(why))?;
     let started = cluster.node(1)?.host().run(&path, &[])?;
     ensure!(started.code == Some(0), "{started:?}");
     cluster.start_qdevice(2)?;

@@ -256,11 +256,15 @@ impl List {
         for id in cluster.ids() {
             let goal = format!("agreement of node {id} on {wanted:?}");
             interrupt::until(&goal, EVENT_TIMEOUT, || {
-                let report = cluster.qdevice_tool(id, Side::Ours, &["-s", "--json"])?;
-                let report: serde_json::Value = serde_json::from_str(&report.stdout)?;
-                let agreed = report["agreement"]["servers"].as_array();
-                let agreed = agreed.into_iter().flatten().filter_map(|one| one.as_str());
-                let agreed: BTreeSet<String> = agreed.map(str::to_owned).collect();
+                let output = cluster.qdevice_tool(id, Side::Ours, &["-s", "--json"])?;
+                let report: serde_json::Value = serde_json::from_str(&output.stdout)?;
+                let agreed: BTreeSet<String> = report["agreement"]["servers"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|one| one.as_str())
+                    .map(str::to_owned)
+                    .collect();
                 Ok((agreed == wanted).then_some(()))
             })?;
         }

@@ -146,8 +146,10 @@ fn beside_c_programs(stage: &Stage<'_>) -> Result<Outcome> {
         arbiters.kill(NEW)?;
         let address = addresses(2)[NEW].to_string();
         let _arbiter = cluster.run_qnetd(Side::C, "c-arbiter", &["-l", &address])?;
-        let program = cluster.programs().path(Side::C, Program::Qdevice);
-        let program = program.map_err(|why| anyhow!(why))?;
+        let program = cluster
+            .programs()
+            .path(Side::C, Program::Qdevice)
+            .map_err(|why| anyhow!(why))?;
         let c_node = Daemon::start(cluster.node(1)?.host(), &program, &["-f"])?;
         let started = Moment::now();
         cluster.start_qdevice(2)?;

@@ -140,12 +140,12 @@ fn check_guests(host: &Host) -> Result<()> {
     let is_active = || Ok::<_, anyhow::Error>(host.run(PREFER_ACTIVE, &[])?.code == Some(0));
     host.succeed("mkdir", &["/run/qemu-server"])?;
     ensure!(!is_active()?, "active without a guest");
-    let guest = [
+    let script = [
         r#"echo $$ >"$1"; kill -STOP $$"#,
         "-pidfile",
         "/var/run/qemu-server/100.pid",
     ];
-    let guest = Daemon::start(host, Path::new("sh"), &[&["-c"], &guest[..]].concat())?;
+    let guest = Daemon::start(host, Path::new("sh"), &[&["-c"], &script[..]].concat())?;
     interrupt::until("active with a guest", EVENT_TIMEOUT, || {
         Ok(is_active()?.then_some(()))
     })?;

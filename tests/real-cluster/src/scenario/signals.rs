@@ -87,8 +87,7 @@ fn check_server(cluster: &mut Cluster, bus: &BusWithPolkit, outcome: &mut Outcom
     let at = |goal: &str, is_so: &dyn Fn(&Heard) -> bool| {
         all.iter().position(is_so).with_context(|| goal.to_owned())
     };
-    let lost = at("node 2 loses the vote", &|one| is_vote(one, 2, "nack"))?;
-    let lost = &all[lost];
+    let lost = &all[at("node 2 loses the vote", &|one| is_vote(one, 2, "nack"))?];
     ensure!(lost.arguments[4][0] == json!(2), "{}", lost.line(6));
     ensure!(
         lost.arguments[5] == json!("tie-breaker"),
@@ -168,8 +167,11 @@ fn watch(cluster: &Cluster) -> Result<Follower<Value>> {
 ///
 /// Each event must match the JSON schema.
 fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> {
-    let last = all.iter().filter_map(Heard::sequence).max();
-    let last = last.context("no signal has an event number")?;
+    let last = all
+        .iter()
+        .filter_map(Heard::sequence)
+        .max()
+        .context("no signal has an event number")?;
     let came = lines.until(SHORT_TIMEOUT, |seen| {
         seen.iter()
             .any(|line| line["sequence"].as_u64() >= Some(last))
@@ -246,8 +248,8 @@ fn check_authorization(
     })?;
     let gone = seen
         .iter()
-        .find(|one| one.line(2) == "NodeDisconnected test 2");
-    let gone = gone.context("node 2 connected without disconnecting first")?;
+        .find(|one| one.line(2) == "NodeDisconnected test 2")
+        .context("node 2 connected without disconnecting first")?;
     ensure!(gone.arguments[3] == json!("asked"), "{}", gone.line(4));
     cluster.wait_for_all_votes()?;
     Ok(())
@@ -270,8 +272,10 @@ fn of_node(cluster: &Cluster) -> Result<()> {
         })
     })?;
     check_order(&all)?;
-    let lost = all.iter().find(|one| is_vote(one, 2, "nack"));
-    let lost = lost.context("node 2 does not report the loss of its vote")?;
+    let lost = all
+        .iter()
+        .find(|one| is_vote(one, 2, "nack"))
+        .context("node 2 does not report the loss of its vote")?;
     ensure!(lost.arguments[4][0] == json!(2), "{}", lost.line(6));
     Ok(())
 }
@@ -287,8 +291,7 @@ fn check_interface_at(host: &crate::host::Host, name: &str, paths: &[&str]) -> R
     for path in paths {
         shown.push_str(&busctl(host, &["introspect", name, path])?);
     }
-    let file = top("dist/dbus").join(format!("{name}.xml"));
-    let file = std::fs::read_to_string(file)?;
+    let file = std::fs::read_to_string(top("dist/dbus").join(format!("{name}.xml")))?;
     let mut count = 0;
     for line in file.lines().map(str::trim_start) {
         let is_member = ["<method ", "<signal ", "<property "]

@@ -377,7 +377,9 @@ fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
         interrupt::pause(Duration::from_secs(1))?;
         cluster.restart_qdevice(1, Duration::ZERO)?;
         let waits = |now: &Present| !now.node(1).in_service() && !now.node(1).syncing;
-        (cluster.votes()).settle("node 1 has no quorum", EVENT_TIMEOUT, waits)?;
+        cluster
+            .votes()
+            .settle("node 1 has no quorum", EVENT_TIMEOUT, waits)?;
 
         let asked = interrupt::until("the node to accept the take-over", RECOVERY, || {
             let (asked, options) = (Moment::now(), ["--take-over"]);

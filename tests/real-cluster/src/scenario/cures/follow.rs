@@ -13,7 +13,7 @@ pub(super) struct Reader<'a> {
     pub(super) machines: Machines<'a>,
     /// Machine whose doctor has given the fix.
     pub(super) here: &'a str,
-    /// What the words of the fix mean in this situation.
+    /// The meaning of the words of the fix in this situation.
     pub(super) lines: &'a [Line],
 }
 

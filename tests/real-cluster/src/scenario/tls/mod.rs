@@ -195,8 +195,8 @@ fn wait_for_verification(cluster: &Cluster) -> Result<()> {
 /// Waits for a text in a daemon's output since its last start.
 fn wait_for(log: &Path, words: &str) -> Result<()> {
     interrupt::until(words, EVENT_TIMEOUT, || {
-        let text = fs::read(log).with_context(|| log.display().to_string())?;
-        let text = String::from_utf8_lossy(&text);
+        let bytes = fs::read(log).with_context(|| log.display().to_string())?;
+        let text = String::from_utf8_lossy(&bytes);
         let since = text.rfind("--- started at ").unwrap_or(0);
         Ok(text[since..].contains(words).then_some(()))
     })
