@@ -33,7 +33,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: node1, state: vote-not-counted}
             exp_annotations:
-              summary: node1 is in state vote-not-counted; corosync-qdevice-tool --explain says why and what to do
+              summary: node1 is in state vote-not-counted; corosync-qdevice-tool explain says why and what to do
       - eval_time: 5m
         alertname: CorosyncQdeviceServerLost
         exp_alerts:
@@ -51,4 +51,4 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: qnetd, cluster: Anna's lab}
             exp_annotations:
-              summary: No node of cluster Anna's lab has the vote; corosync-qnetd-tool --explain -c 'Anna'\''s lab' says why
+              summary: No node of cluster Anna's lab has the vote; corosync-qnetd-tool explain 'Anna'\''s lab' says why
