@@ -149,7 +149,7 @@ first_steps() {
         # The folder is as the build writes it. The machines cannot reach Debian's mirror.
         on $name 'cp -r /root/give /srv/corosync-qdevice && cd /srv/corosync-qdevice && apt-ftparchive packages . >Packages
             : >/etc/apt/sources.list'
-        documented $name "echo 'deb [trusted=yes] file:/srv/corosync-qdevice ./' >/etc/apt/sources.list.d/corosync-qdevice.list"
+        documented $name "echo 'deb [trusted=yes lang=none] file:/srv/corosync-qdevice ./' >/etc/apt/sources.list.d/corosync-qdevice.list"
         documented $name 'apt update'
     done
     documented server 'apt install corosync-qnetd'
