@@ -109,5 +109,5 @@ for processor in arm arm64 amd64; do
     check "podman loads the one for $processor" sh_inside "podman rmi -a -f && podman load -i /root/give/*.docker-$processor.tar &&
         podman image inspect -f '{{.Architecture}}' localhost/corosync-qnetd | grep -x $processor"
 done
-check "and runs the last one" inside podman run --rm --pull never --network host --entrypoint corosync-qnetd corosync-qnetd -v
+check "and runs the last one" inside podman run --rm --pull never --network host --entrypoint corosync-qnetd corosync-qnetd --version
 summary
