@@ -160,7 +160,7 @@ impl World {
         let heard = self.heard_servers(node);
         if !self.is_c_node(index) && self.must_withhold(&[index]) {
             Some(Difference::AbsentQuorate)
-        } else if self.counts_other_servers() {
+        } else if self.counts_other_servers() || self.has_absent_node_at_new_server() {
             Some(Difference::NewServer)
         } else if self.have_read_different_lists() || self.has_unreported_list() {
             Some(Difference::OtherList)
@@ -203,6 +203,14 @@ impl World {
         } else {
             0
         }
+    }
+
+    /// Returns whether the nodes have a new server, and one of them has not connected to it.
+    fn has_absent_node_at_new_server(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let has_new_server = node.list.iter().any(|&name| name >= self.plan.servers);
+            has_new_server && self.heard_servers(node) == 0
+        })
     }
 
     /// Returns whether the nodes name different servers, or have not agreed on those that they name.
