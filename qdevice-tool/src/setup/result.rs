@@ -280,7 +280,8 @@ fn voting_text(node: &Node<'_>) -> String {
         return format!("The cluster is quorate, and every node has the vote of {arbiters}.");
     }
     format!(
-        "This partition is quorate and has the vote of {arbiters}. Run the same command on {} when {} back.",
+        "This partition is quorate and has the vote of {arbiters}. Run the same command on {} when {} back, but \
+         without --take-over.",
         node.phrase(&absent),
         verb(&absent, "it is", "they are")
     )

@@ -29,6 +29,36 @@ impl Case<'_> {
         Some((HealthState::Waiting, finding))
     }
 
+    /// Finds a node that has missed a change of the arbiters. It must not bring its old arbiter back.
+    pub(super) fn missed_change(&self) -> Problem {
+        let change = self.change?;
+        let do_others_differ = change
+            .awaited
+            .iter()
+            .any(|one| one.reason == AwaitedFor::Configuration);
+        let do_others_reach_agreed = self.report.reaching.iter().flatten().next().is_some();
+        if !do_others_differ
+            || !do_others_reach_agreed
+            || self.reaches_agreed()
+            || self.reaches_configured()
+        {
+            return None;
+        }
+        let (agreed, own) = (change.servers.join(", "), change.configured.join(", "));
+        let finding = Finding::error(
+            Code::ChangingArbiters,
+            format!(
+                "The other nodes use {agreed}, but corosync.conf of this node names {own}. This node is connected to neither"
+            ),
+            format!(
+                "if the arbiter was replaced while this node was down, leave {own} off. Run corosync-qnetd-tool token --add \
+                 CLUSTER on {agreed}, and the command that it prints on this node. If {own} is the new arbiter, start \
+                 corosync-qnetd there, or repair the network to it"
+            ),
+        );
+        Some((HealthState::NoArbiter, finding))
+    }
+
     /// Says why the arbiters in corosync.conf do not count yet.
     pub(super) fn unfinished(&self, code: Code, change: &AgreementReport) -> Finding {
         let (old, new) = (change.servers.join(", "), change.configured.join(", "));
@@ -73,7 +103,12 @@ impl Case<'_> {
         let (text, remedy) = if let Some(lost) = lost {
             (
                 format!("this node cannot connect to {}", self.hosts(is_lost)),
-                lost.remedy,
+                format!(
+                    "{}. If that arbiter was replaced while this node was down, leave it off, and run \
+                     corosync-qdevice-tool arbiters set {} on this node instead",
+                    lost.remedy,
+                    change.servers.join(" ")
+                ),
             )
         } else if !self.absent.is_empty() {
             (self.down(), self.start_absent())

@@ -36,6 +36,7 @@ pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Healt
         Case::unsafe_votes,
         Case::cannot_store,
         Case::vote_not_counted,
+        Case::missed_change,
         Case::no_arbiter,
         Case::slow_link,
         Case::earlier_server,

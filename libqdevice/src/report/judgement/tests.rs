@@ -113,6 +113,27 @@ fn only_two_configured_names_are_a_problem() {
 }
 
 #[test]
+fn returning_node_does_not_revive_old_arbiter() {
+    let mut changes = json!({"cast": cast("nack"), "agreement": change("new", "old", "configuration"), "reaching": [2],
+        "servers": [server("old", "connecting", "nack"), server("new", "connecting", "nack")]});
+    changes["servers"][0]["counts"] = json!(false);
+    expect(
+        &changes,
+        HealthState::NoArbiter,
+        "leave old off. Run corosync-qnetd-tool token --add CLUSTER on new",
+    );
+    changes["servers"][1] = server("new", "connected", "ack");
+    changes["cast"] = cast("ack");
+    changes["reaching"] = json!([1, 2]);
+    changes["agreement"]["awaited"] = json!([{"node": 1, "reason": "new-servers"}]);
+    expect(
+        &changes,
+        HealthState::ChangingArbiters,
+        "leave it off, and run corosync-qdevice-tool arbiters set new",
+    );
+}
+
+#[test]
 fn no_take_over_while_old_arbiter_answers() {
     let mut changes = json!({"cast": cast("nack"), "agreement": change("old", "new", "configuration"), "reaching": [2],
         "servers": [server("new", "connected", "ack"), server("old", "connecting", "nack")]});
