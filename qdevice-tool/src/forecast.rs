@@ -72,7 +72,7 @@ fn assumptions(forecast: &Forecast) -> String {
     if !forecast.quorate {
         return String::new();
     }
-    let mut text = "Assumes that the other nodes have the settings of this one, and that no arbiter runs in a guest of a node.\n".to_owned();
+    let mut text = "Assumes that the other nodes have the same settings and a fast link to the arbiter, and that no arbiter runs in a guest of a node.\n".to_owned();
     if !forecast.absent.is_empty() {
         text += "Assumes that the missing nodes are down.\n";
     }
@@ -273,7 +273,7 @@ mod tests {
             "If db1 fails             node 2 goes on after about 3 s\n\
              If the arbiter fails     both go on; the next failure stops the cluster\n\
              If the nodes lose sight  db1 goes on after about 2 s, node 2 stops\n\
-             Assumes that the other nodes have the settings of this one, and that no arbiter runs in a guest of a node.\n"
+             Assumes that the other nodes have the same settings and a fast link to the arbiter, and that no arbiter runs in a guest of a node.\n"
         );
     }
 

@@ -3,8 +3,9 @@
 //! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow from the timeouts of
 //! corosync and from [`vote_times`](crate::base::vote_times).
 //!
-//! A node knows only its own side. The forecast assumes that the other members have the same settings. It takes from
-//! votequorum whether they reach the servers. It does not assume that their heuristics have the same results or run times.
+//! A node knows only its own side. The forecast assumes that the other members have the same settings and a fast link to the
+//! servers. It takes from votequorum whether they reach the servers. It does not assume that their heuristics have the same results or
+//! run times.
 
 mod state;
 #[cfg(test)]
@@ -18,7 +19,7 @@ use crate::report::{
 };
 use state::{Cluster, State};
 use std::collections::{BTreeMap, BTreeSet};
-use times::Times;
+use times::{Span, Times};
 
 /// Facts about the machines that neither the daemon nor votequorum knows.
 #[derive(Debug, Clone, Default)]
@@ -127,55 +128,69 @@ fn only_others_have_vote(status: &DeviceReport, quorum: &QuorumView) -> bool {
 
 fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure) -> Prediction {
     let next = cluster.after(now, &failure);
-    let quorate = cluster.quorate(&next);
-    let stop: BTreeSet<NodeId> = next
-        .nodes()
-        .filter(|node| !quorate.contains(node))
-        .collect();
-    let has_arbiter = cluster.has_arbiter(now);
-    let reported = times.membership(has_arbiter);
-    let (resume, end) = match &failure {
-        // The others cannot tell that from an outage of the network, so they wait until their leases end.
-        SingleFailure::Node { .. } if has_arbiter && !cluster.has_arbiter(&next) => {
-            let end = times.lease.max(times.ring);
-            ([end; 3], end)
-        }
-        SingleFailure::Node { node } => {
-            let is_heard = has_arbiter && now.has_device(*node);
-            let silent = if is_heard {
-                times.silent(*node)
-            } else {
-                [0; 3]
-            };
-            // Several nodes do not report the new membership at the same moment.
-            let earliest = if next.nodes().count() < 2 {
-                0
-            } else {
-                reported
-            };
-            let resume = silent.map(|silent| times.decision(reported, silent.max(earliest)));
-            (resume, times.ring)
-        }
-        SingleFailure::Server { .. } => ([0; 3], times.lease),
-        SingleFailure::Split { .. } if has_arbiter => {
-            ([times.decision(reported, reported); 3], times.ring)
-        }
-        SingleFailure::Split { .. } => ([reported; 3], times.ring),
-    };
-    let [shortest, resume, mut longest] = resume;
-    let is_new_ring = !matches!(failure, SingleFailure::Server { .. });
-    if is_new_ring && cluster.has_arbiter(&next) {
-        longest = longest.max(times.slowest_report(next.nodes()));
-    }
-    let varies = shortest < longest && !quorate.is_empty();
+    let go_on = cluster.quorate(&next);
+    let stop: Vec<NodeId> = next.nodes().filter(|node| !go_on.contains(node)).collect();
+    let (resume, end) = durations(cluster, times, now, &next, &failure, &stop);
     Prediction {
         failure,
-        resume_ms: (!quorate.is_empty()).then_some(resume),
-        resume_range_ms: varies.then_some([shortest, longest]),
+        resume_ms: (!go_on.is_empty()).then_some(resume.expected),
+        resume_range_ms: if go_on.is_empty() {
+            None
+        } else {
+            resume.range()
+        },
         depends_on_heuristics: false,
         stop_ms: (!stop.is_empty()).then_some(end),
         next_stops_all: cluster.is_fragile(&next),
-        go_on: quorate.into_iter().collect(),
-        stop: stop.into_iter().collect(),
+        go_on: go_on.into_iter().collect(),
+        stop,
     }
+}
+
+/// Returns the time until the quorate nodes go on, and the time until the nodes in `stop` lose their quorum.
+fn durations(
+    cluster: &Cluster,
+    times: &Times,
+    now: &State,
+    next: &State,
+    failure: &SingleFailure,
+    stop: &[NodeId],
+) -> (Span, u64) {
+    // A node cannot tell a lost server from an outage of the network, so it waits until its lease ends.
+    let given_up = times.lease.max(times.ring);
+    let reported = times.reports(next.nodes());
+    // A node keeps its old quorum while it waits for a vote that would be enough. Any other loses it with the new ring.
+    let is_waiting = |node: &NodeId| now.has_device(*node) && cluster.could_use_vote(next, *node);
+    let end_of_quorum = |end_of_wait| {
+        if stop.iter().any(is_waiting) {
+            end_of_wait
+        } else {
+            times.ring
+        }
+    };
+    let decided = match failure {
+        SingleFailure::Server { .. } => return (Span::exact(0), times.lease),
+        // Without a server, heuristics cannot change the vote, so corosync does not wait for them.
+        _ if !cluster.has_arbiter(now) => Span::exact(times.ring),
+        _ if !cluster.has_arbiter(next) => Span::exact(given_up),
+        SingleFailure::Node { node } => {
+            let mut agreed = Span::exact(0);
+            if now.has_device(*node) {
+                agreed = times.silent(*node);
+            }
+            if next.nodes().count() > 1 {
+                // Several nodes do not report the new membership at the same moment.
+                agreed = agreed.later(reported);
+            }
+            times.decision(reported, agreed)
+        }
+        // To a server on a node, the nodes of the other part are silent.
+        SingleFailure::Split { .. } if cluster.needs_server_on_node(now) => {
+            let silent = stop.iter().map(|node| times.silent(*node));
+            let agreed = silent.fold(reported, Span::later);
+            return (times.decision(reported, agreed), end_of_quorum(given_up));
+        }
+        SingleFailure::Split { .. } => times.decision(reported, reported),
+    };
+    (decided, end_of_quorum(decided.expected))
 }

@@ -100,6 +100,10 @@ impl State {
         self.parts.iter().flatten().copied()
     }
 
+    pub(super) fn is_running(&self, node: NodeId) -> bool {
+        self.parts.iter().any(|part| part.contains(&node))
+    }
+
     /// Whether the device of a node is connected to the servers.
     pub(super) fn has_device(&self, node: NodeId) -> bool {
         self.devices.contains(&node)
@@ -153,7 +157,22 @@ impl Cluster {
 
     /// Whether the nodes reach enough servers for the vote.
     pub(super) const fn has_arbiter(&self, state: &State) -> bool {
-        state.servers * 2 > self.servers
+        self.is_majority(state.servers)
+    }
+
+    /// Whether the vote needs a server that runs on one of the nodes.
+    pub(super) fn needs_server_on_node(&self, state: &State) -> bool {
+        !self.is_majority(self.servers_without(state, |host| state.is_running(host)))
+    }
+
+    const fn is_majority(&self, servers: usize) -> bool {
+        servers * 2 > self.servers
+    }
+
+    /// Returns how many servers remain without those that run on the lost nodes.
+    fn servers_without(&self, state: &State, is_lost: impl Fn(NodeId) -> bool) -> usize {
+        let lost = self.hosting.iter().filter(|host| is_lost(**host)).count();
+        state.servers.saturating_sub(lost)
     }
 
     pub(super) fn after(&self, state: &State, failure: &SingleFailure) -> State {
@@ -165,8 +184,7 @@ impl Cluster {
                     part.remove(node);
                 }
                 parts.retain(|part| !part.is_empty());
-                let hosted = self.hosting.iter().filter(|host| *host == node).count();
-                next.servers = state.servers.saturating_sub(hosted);
+                next.servers = self.servers_without(state, |host| host == *node);
                 next.set_parts(parts);
             }
             SingleFailure::Server { .. } => {
@@ -176,6 +194,13 @@ impl Cluster {
                 }
             }
             SingleFailure::Split { parts } => {
+                for part in parts {
+                    // A server that runs on a node is cut off together with that node.
+                    let is_beyond = |host| state.is_running(host) && !part.contains(&host);
+                    if !self.is_majority(self.servers_without(state, is_beyond)) {
+                        next.devices.retain(|node| !part.contains(node));
+                    }
+                }
                 let parts = parts.iter().map(|part| part.iter().copied().collect());
                 next.set_parts(parts.collect());
             }
@@ -188,8 +213,7 @@ impl Cluster {
         backed.extend(backed_by(&state.elsewhere.1));
         let mut quorate = BTreeSet::new();
         for part in &state.parts {
-            let known = part.iter().map(|node| self.votes.get(node));
-            let votes: u32 = known.map(|votes| votes.copied().unwrap_or(1)).sum();
+            let votes = self.votes_of(part);
             let is_withheld = self.configured.as_ref().is_some_and(|configured| {
                 configured.are_absent_quorate(|node| part.contains(&node))
             });
@@ -200,6 +224,19 @@ impl Cluster {
             }));
         }
         quorate
+    }
+
+    /// Whether the partition of a node would be quorate with the vote of the device.
+    pub(super) fn could_use_vote(&self, state: &State, node: NodeId) -> bool {
+        state.parts.iter().any(|part| {
+            part.contains(&node) && self.votes_of(part) + self.device_votes >= self.quorum
+        })
+    }
+
+    fn votes_of(&self, part: &BTreeSet<NodeId>) -> u32 {
+        part.iter()
+            .map(|node| self.votes.get(node).copied().unwrap_or(1))
+            .sum()
     }
 
     /// Whether a single further failure can stop all nodes.

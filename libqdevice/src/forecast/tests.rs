@@ -230,7 +230,7 @@ fn c_server_judges_lms_at_intervals() {
     let mut sample = Sample::new(2, "lms", &["a"]);
     sample.status["link"]["has_lease"] = json!(false);
     assert_eq!(sample.lines()[0], "node 1: go on [2] 4200, stop [] - !");
-    assert!(sample.lines()[3].contains("go on [1] 4200"));
+    assert!(sample.lines()[3].contains("go on [1] 4200, stop [2] 4200"));
     sample.quorum["token_ms"] = json!(3000);
     assert_eq!(sample.lines()[0], "node 1: go on [2] 4200, stop [] - !");
     sample.quorum["consensus_ms"] = json!(3600);
@@ -274,6 +274,45 @@ fn arbiter_fails_with_its_node() {
     sample.site.servers_on_nodes.insert("a".into(), NodeId(1));
     assert_eq!(sample.lines()[0], "node 1: go on [] -, stop [2] 2250 !");
     assert_eq!(sample.lines()[1], "node 2: go on [1] 2500, stop [] - !");
+}
+
+#[test]
+fn part_that_runs_arbiter_wins_split() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    sample.site.servers_on_nodes.insert("a".into(), NodeId(2));
+    assert_eq!(
+        sample.lines()[3],
+        "[1] | [2]: go on [2] 2500, stop [1] 2250 !"
+    );
+
+    let mut three = Sample::new(2, "ffsplit", &["a", "b", "c"]);
+    three.site.servers_on_nodes.insert("a".into(), NodeId(2));
+    assert!(three.lines()[5].starts_with("[1] | [2]: go on [1] 2200, stop [2] 2200"));
+}
+
+#[test]
+fn node_that_no_vote_saves_stops_with_ring() {
+    let sample = Sample::new(4, "ffsplit", &["a"]).with_members(2);
+    assert_eq!(sample.lines()[1], "node 2: go on [] -, stop [1] 2200 !");
+}
+
+#[test]
+fn own_slow_link_may_be_the_only_one() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    sample.status["link"]["heartbeat_ms"] = json!(10_000);
+    sample.status["link"]["round_trip_ms"] = json!(1_400);
+    assert_eq!(sample.ranges(), [None, Some([11_500, 14_375])]);
+    assert!(sample.lines()[3].contains("go on [1] 3600"));
+}
+
+#[test]
+fn own_slow_heuristics_may_be_the_only_ones() {
+    let mut sample = Sample::new(2, "ffsplit", &["a"]);
+    sample.status["heuristics"]["mode"] = json!("sync");
+    sample.heuristics["commands"] = json!([{"name": "ping", "pass": true, "end": "exited", "status": 0,
+        "signal": null, "error": null, "took_ms": 8000, "stderr": []}]);
+    assert_eq!(sample.ranges(), [Some([2_500, 17_200]), None]);
+    assert!(sample.lines()[1].starts_with("node 2: go on [1] 10200"));
 }
 
 #[test]

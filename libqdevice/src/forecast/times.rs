@@ -2,6 +2,42 @@ use crate::base::{Algorithm, Millis, NodeId, vote_times};
 use crate::report::{CommandEnd, DeviceReport, HeuristicsMode, HeuristicsRun, QuorumView};
 use std::collections::BTreeSet;
 
+/// Time after a failure that is not known exactly, in milliseconds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Span {
+    shortest: u64,
+    pub(super) expected: u64,
+    longest: u64,
+}
+
+impl Span {
+    pub(super) const fn exact(time: u64) -> Self {
+        Self {
+            shortest: time,
+            expected: time,
+            longest: time,
+        }
+    }
+
+    /// Returns the time by which both have passed.
+    pub(super) fn later(self, other: Self) -> Self {
+        self.combine(other, u64::max)
+    }
+
+    /// Returns the shortest and the longest time. `None` if they differ by less than a second.
+    pub(super) fn range(self) -> Option<[u64; 2]> {
+        (self.shortest + 1_000 <= self.longest).then_some([self.shortest, self.longest])
+    }
+
+    fn combine(self, other: Self, rule: impl Fn(u64, u64) -> u64) -> Self {
+        Self {
+            shortest: rule(self.shortest, other.shortest),
+            expected: rule(self.expected, other.expected),
+            longest: rule(self.longest, other.longest),
+        }
+    }
+}
+
 /// Expected times after a failure, in milliseconds.
 #[derive(Debug)]
 pub(super) struct Times {
@@ -13,10 +49,14 @@ pub(super) struct Times {
     heuristics: u64,
     /// Time limit of the heuristics. 0 if they are off.
     heuristics_limit: u64,
-    /// This node, the only one whose heuristics are known.
+    /// Time that the server needs to reply to this node.
+    round_trip: u64,
+    /// This node, the only one whose heuristics and link are known.
     node: NodeId,
-    /// Until the servers give up a silent node that runs this program.
+    /// Until the servers give up this node, if it is silent.
     silent: u64,
+    /// The same for a node with a fast link. Less than `silent` if this node has the longer heartbeat of a slow link.
+    silent_fast: u64,
     /// Earliest and latest time at which they give up a silent node that runs the C program.
     silent_c: [u64; 2],
     /// Nodes that run the C program.
@@ -38,8 +78,10 @@ impl Times {
         let usual = millis(status.server.heartbeat_ms);
         let heartbeat = status.link.heartbeat_ms.map_or(usual, millis);
         // A node fails at any time between two messages.
-        let early = |length: Millis, interval: Millis| u64::from(length.0 - interval.0 / 2);
-        let echo = vote_times::echo(heartbeat);
+        let early = |limit: fn(Millis) -> Millis, heartbeat| {
+            u64::from(limit(heartbeat).0 - vote_times::echo(heartbeat).0 / 2)
+        };
+        let round_trip = status.link.round_trip_ms.unwrap_or(0);
         let token = quorum.token_ms.unwrap_or(DEFAULT_TOKEN);
         let is_c_server = status.link.has_lease == Some(false);
         // The C server does not wait until the vote of a C node has expired.
@@ -54,7 +96,8 @@ impl Times {
             .filter(|node| **node != status.node);
         Self {
             ring: token + quorum.consensus_ms.unwrap_or(token * 6 / 5),
-            lease: early(vote_times::lease(heartbeat), echo),
+            // The lease counts from the last answered request, and the next request waits for that answer.
+            lease: early(vote_times::lease, heartbeat).saturating_sub(round_trip * 3 / 2),
             heuristics: match status.heuristics.mode {
                 HeuristicsMode::Off => 0,
                 HeuristicsMode::Sync | HeuristicsMode::On => run_time(status, heuristics),
@@ -63,8 +106,10 @@ impl Times {
                 HeuristicsMode::Off => 0,
                 HeuristicsMode::Sync | HeuristicsMode::On => status.heuristics.sync_timeout_ms,
             },
+            round_trip,
             node: status.node,
-            silent: early(vote_times::silent(heartbeat), echo),
+            silent: early(vote_times::silent, heartbeat),
+            silent_fast: early(vote_times::silent, heartbeat.min(usual)),
             silent_c: [silent_c.0.saturating_sub(usual.0), silent_c.0].map(u64::from),
             unknown_programs: if is_c_server {
                 others.copied().collect()
@@ -79,41 +124,57 @@ impl Times {
         }
     }
 
-    /// Returns the time until a new membership has its votes.
-    pub(super) const fn membership(&self, has_arbiter: bool) -> u64 {
-        // Without a server, heuristics cannot change the vote, so corosync does not wait for them.
-        self.ring + if has_arbiter { self.heuristics } else { 0 }
-    }
-
-    /// Returns the longest time until these nodes have reported a new membership. The heuristics of another node may be slow.
-    pub(super) fn slowest_report(&self, mut nodes: impl Iterator<Item = NodeId>) -> u64 {
-        if nodes.any(|node| node != self.node) {
-            self.ring + self.heuristics_limit
-        } else {
-            0
-        }
+    /// Returns the time until all these nodes have reported a new membership, and could have a reply.
+    ///
+    /// The heuristics of another node are expected to take as long as those of this node, but only their limit is known.
+    pub(super) fn reports(&self, nodes: impl Iterator<Item = NodeId>) -> Span {
+        let expected = self.ring + self.heuristics + self.round_trip;
+        let of_node = |node| {
+            if node == self.node {
+                return Span::exact(expected);
+            }
+            Span {
+                shortest: self.ring,
+                expected,
+                longest: expected.max(self.ring + self.heuristics_limit),
+            }
+        };
+        nodes.map(of_node).fold(Span::exact(0), Span::later)
     }
 
     /// Returns the time until a partition gets the vote that has reported its membership at `reported`. The nodes disagree on
     /// the membership until `agreed`.
-    pub(super) fn decision(&self, reported: u64, agreed: u64) -> u64 {
-        if self.retry == 0 || agreed < reported {
-            return reported.max(agreed);
-        }
-        reported + (agreed - reported).div_ceil(self.retry).max(1) * self.retry
+    pub(super) fn decision(&self, reported: Span, agreed: Span) -> Span {
+        reported.combine(agreed, |reported, agreed| {
+            if self.retry == 0 || agreed < reported {
+                return reported.max(agreed);
+            }
+            reported + (agreed - reported).div_ceil(self.retry).max(1) * self.retry
+        })
     }
 
-    /// Returns the shortest, the expected and the longest time until the servers give up a silent node.
-    ///
-    /// A C node sends only one message per heartbeat, so the time depends on when it fails.
-    pub(super) fn silent(&self, node: NodeId) -> [u64; 3] {
+    /// Returns the time until the servers give up a silent node.
+    pub(super) fn silent(&self, node: NodeId) -> Span {
+        // A C node sends only one message per heartbeat, so the time depends on when it fails.
         let [first, last] = self.silent_c;
-        if self.other_programs.contains(&node) {
-            [first, first.midpoint(last), last]
+        let (shortest, expected, longest) = if node == self.node {
+            (self.silent, self.silent, self.silent)
+        } else if self.other_programs.contains(&node) {
+            (first, first.midpoint(last), last)
         } else if self.unknown_programs.contains(&node) {
-            [first.min(self.silent), self.silent, last.max(self.silent)]
+            (
+                first.min(self.silent_fast),
+                self.silent,
+                last.max(self.silent),
+            )
         } else {
-            [self.silent; 3]
+            // If the link of this node is slow, that of the other node may be slow too.
+            (self.silent_fast, self.silent, self.silent)
+        };
+        Span {
+            shortest,
+            expected,
+            longest,
         }
     }
 }

@@ -40,7 +40,7 @@ pub struct Prediction {
     pub go_on: Vec<NodeId>,
     /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them, `null` if there are none.
     pub resume_ms: Option<u64>,
-    /// Shortest and longest value of `resume_ms`, if a C program or the heuristics of another node can make it vary by seconds.
+    /// Shortest and longest value of `resume_ms`, if the program, heuristics or link of another node can make it vary by seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume_range_ms: Option<[u64; 2]>,
     /// Whether the heuristics decide which nodes go on. `go_on` and `stop` then assume equal results on all nodes.
@@ -48,7 +48,7 @@ pub struct Prediction {
     pub depends_on_heuristics: bool,
     /// Other nodes that still run. They lose their quorum.
     pub stop: Vec<NodeId>,
-    /// Expected time until the nodes in `stop` lose their quorum. `null` if there are none.
+    /// Expected time until the nodes in `stop` lose their quorum. It varies with `resume_ms`. `null` if there are none.
     pub stop_ms: Option<u64>,
     /// Whether another single failure could then stop all nodes.
     pub next_stops_all: bool,
@@ -65,6 +65,6 @@ pub enum Failure {
         /// Host name or address.
         host: String,
     },
-    /// The nodes cannot see each other, but still reach the servers.
+    /// The nodes cannot see each other, but still reach the servers that do not run on a node.
     Split { parts: Vec<Vec<NodeId>> },
 }

@@ -68,6 +68,7 @@ pub mod reports;
 pub mod run_folder;
 pub mod runner;
 pub mod scenario;
+mod slow_link;
 pub mod suite;
 pub mod table;
 pub mod votes;

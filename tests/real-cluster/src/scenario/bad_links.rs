@@ -8,13 +8,12 @@ use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
 use crate::daemon::Daemon;
-use crate::fake_server::{DELAY_FILE, FakeServer};
-use crate::host::{Host, OLD_KERNEL};
+use crate::host::OLD_KERNEL;
 use crate::interrupt;
 use crate::program::{Program, Side};
+use crate::slow_link::SlowLink;
 use anyhow::{Result, anyhow, ensure};
 use std::fs;
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -84,39 +83,16 @@ fn default_timeout(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Host between the nodes and their arbiter.
-struct SlowLink {
-    _relay: Daemon,
-    host: Host,
-}
-
-impl SlowLink {
-    fn set_round_trip(&self, millis: u32) -> Result<()> {
-        // The relay must never read an empty file.
-        let new = format!("{DELAY_FILE}.new");
-        self.host.write(&new, &millis.to_string())?;
-        fs::rename(self.host.outside(&new)?, self.host.outside(DELAY_FILE)?)?;
-        Ok(())
-    }
-}
-
 /// Runs `act` when node 2 has stopped, and node 1 has the vote over a link that can be slowed down.
 fn with_slow_link(
     stage: &Stage<'_>,
     device: Device,
     act: impl FnOnce(&mut Cluster, &SlowLink, &mut Outcome) -> Result<()>,
 ) -> Result<Outcome> {
-    let address = Ipv4Addr::new(10, 77, 0, 99);
-    let host = address.to_string();
+    let host = SlowLink::ADDRESS.to_string();
     let conf = Conf::of_nodes(2, Device { host, ..device });
     stage.with_cluster(conf, |cluster, outcome| {
-        let host = cluster.add_host("relay", address)?;
-        let args = ["fake-server", &FakeServer::Slow.to_string()];
-        let link = SlowLink {
-            _relay: Daemon::start(&host, &cluster.programs().helper, &args)?,
-            host,
-        };
-        link.set_round_trip(0)?;
+        let link = SlowLink::start(cluster)?;
         cluster.boot()?;
         cluster.stop_node(2)?;
         wait_until_quorate_alone(cluster)?;
