@@ -35,6 +35,8 @@ struct Observed {
     go_on: BTreeMap<NodeId, Duration>,
     /// Nodes without quorum, and the time after which they lost it.
     stop: BTreeMap<NodeId, Duration>,
+    /// Time by which the failure may have begun earlier, because the packet filters are set one by one.
+    lead: Duration,
 }
 
 impl Trial {
@@ -68,10 +70,14 @@ impl Trial {
             let is_last = predictions.iter().all(|(_, one)| one.failure == failure);
             predictions.retain(|(_, one)| one.failure == failure);
 
+            let first_step = Moment::now();
             let began = self.cause(cluster, &failure)?;
             let ends = predictions.iter().map(|(_, one)| last_change(one));
             interrupt::pause((began + ends.max().context("a prediction")? + TOLERANCE).left())?;
-            let observed = self.observe(cluster, &failure, began);
+            let observed = Observed {
+                lead: began.since(first_step),
+                ..self.observe(cluster, &failure, began)
+            };
             for (node, prediction) in &predictions {
                 if !self.is_true(prediction, &observed) {
                     mistakes.push(format!("node {node} said {prediction:?}, but {observed:?}"));
@@ -123,7 +129,7 @@ impl Trial {
         Ok(predictions)
     }
 
-    /// Returns the time at which the failure began.
+    /// Returns the time at which the failure was complete.
     fn cause(&self, cluster: &Cluster, failure: &SingleFailure) -> Result<Moment> {
         match failure {
             SingleFailure::Node { node } => cluster.isolate(Place::Node(node.0)),
@@ -168,7 +174,8 @@ impl Trial {
                 None => false,
                 Some([_, Duration::ZERO]) => measured.is_zero(),
                 Some([first, last]) => {
-                    (first.saturating_sub(TOLERANCE)..=last + TOLERANCE).contains(measured)
+                    let earliest = first.saturating_sub(TOLERANCE + observed.lead);
+                    (earliest..=last + TOLERANCE).contains(measured)
                 }
             }
         };
