@@ -195,8 +195,8 @@ fn arbiter_on_last_node(stage: &Stage<'_>, nodes: u32) -> Result<Outcome> {
             .programs()
             .path(Side::Ours, Program::Qnetd)
             .map_err(|why| anyhow!(why))?;
-        let state = "state_file=/var/lib/corosync/qnetd.json";
-        let args = ["-f", "-d", "-s", "off", "-S", state];
+        let setting = "state_file=/var/lib/corosync/qnetd.json";
+        let args = ["-f", "-d", "-s", "off", "-S", setting];
         let _arbiter = Daemon::start(cluster.node(nodes)?.host(), &program, &args)?;
         cluster.start_cluster()?;
         Trial::on(cluster.ids()).run(cluster, outcome)

@@ -1,4 +1,4 @@
-//! Reads the forecasts of a cluster, causes each failure in them, and compares who goes on and when.
+//! Reads the forecasts of a cluster, causes each failure in them, and compares which nodes serve afterwards, and when.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
