@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, Place};
 use crate::network::Link;
 use crate::quorum_status::{Flag, QuorumStatus};
 use anyhow::Result;
+use rustix::process::{getpriority_process, setpriority_process};
 use std::time::Duration;
 
 /// Part of the cluster that fails for some time.
@@ -144,26 +145,32 @@ impl Outage<'_> {
             Fault::Arbiter => vec![Place::Qnetd],
             Fault::Death => return service.switch_off(self.active).map(|()| Duration::ZERO),
         };
-        let start = Moment::now();
-        service.cluster().set_links(&places, Link::Down)?;
-        let (late, end) = (Moment::now().since(start), start + self.length);
+        let (start, late) = urgently(|| {
+            let start = Moment::now();
+            service.cluster().set_links(&places, Link::Down)?;
+            Ok((start, Moment::now().since(start)))
+        })?;
+        let end = start + self.length;
         if self.fault == Fault::Arbiter {
             service.cluster().take_qnetd()?.kill()?;
             service.cluster().qnetd_host().forget_connections()?;
         } else if self.fault == Fault::Reboot {
             service.crash(self.active)?;
         }
-        service.pause_until(end)?;
+        urgently(|| service.pause_until(end))?;
         if self.fault == Fault::Arbiter {
             service.cluster().start_qnetd(self.qnetd_options)?;
         }
         let running = service.running();
         places.retain(|place| !matches!(place, Place::Node(id) if !running.contains(id)));
-        service.cluster().set_links(&places, Link::Up)?;
+        let ended = urgently(|| {
+            service.cluster().set_links(&places, Link::Up)?;
+            Ok(Moment::now())
+        })?;
         // A fenced node ends the outage, and the start of a server takes time.
         let is_exact = service.fenced().is_empty() && self.fault != Fault::Arbiter;
         let error = if is_exact {
-            late.max(Moment::now().since(end))
+            late.max(ended.since(end))
         } else {
             late
         };
@@ -172,6 +179,18 @@ impl Outage<'_> {
         }
         Ok(error)
     }
+}
+
+/// Runs `work` with the highest priority, so that the start of other clusters does not change the length of an outage.
+///
+/// The priority is that of this thread. Programs that it starts inherit it, so `work` must not start a daemon.
+fn urgently<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let usual = getpriority_process(None)?;
+    // A container may forbid it. More runs are then repeated.
+    let _ = setpriority_process(None, -20);
+    let result = work();
+    setpriority_process(None, usual)?;
+    result
 }
 
 /// Returns for how long a node has run without quorum after `began`.
