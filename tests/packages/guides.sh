@@ -177,6 +177,8 @@ three_arbiters_crmsh() {
     step node1 'crm cluster init -n trial -u -i lan -y'
     step node2 'crm cluster join -c node1 -i lan -y'
     leads_to_vote $tools crmsh
+    # With "tls: on", crmsh looks for the CA in a folder with the name that the arbiter had at the set-up.
+    for name in node1 node2; do step $name "sed -i 's/tls: on/tls: required/' $conf"; done
     two_more_arbiters
     step node3 'apt-get install -y -q corosync-qdevice && systemctl stop corosync'
     step server 'corosync-qnetd-tool token --add trial'
