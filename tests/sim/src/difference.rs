@@ -1,5 +1,6 @@
 //! Rows of `tests/differences.md` by which only the C programs may serve in a settled cluster.
 
+use crate::invariants::ClientWatch;
 use crate::link::{Address, Link};
 use crate::node::Node;
 use crate::plan::Fault;
@@ -8,6 +9,10 @@ use libqdevice::base::Algorithm;
 
 /// Time by which new nodes have their first vote, in milliseconds.
 const FIRST_VOTE: u64 = 6_000;
+/// Time for which a restarted server may wait for unknown votes, in milliseconds.
+const RECOVERY: u64 = 30_000;
+/// Time between two searches for the cause of a lack of quorum, in milliseconds.
+const SEARCH_INTERVAL: u64 = 1_000;
 
 /// A listed difference that can cost the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,11 +41,15 @@ pub enum Difference {
     Newcomer,
     /// The round trip is longer than 0.4 times `quorum.device.timeout`.
     SlowLink,
+    /// A server that has just started waits for votes that it may have given before.
+    RestartedServer,
+    /// A C server with `lms` or `2nodelms` has refused a node that reconnected early, and never decides again.
+    EarlyAtCServer,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -53,6 +62,8 @@ impl Difference {
         Self::CNodeWaitsForAll,
         Self::Newcomer,
         Self::SlowLink,
+        Self::RestartedServer,
+        Self::EarlyAtCServer,
     ];
 
     /// Returns the number of the row.
@@ -71,13 +82,45 @@ impl Difference {
             Self::CNodeWaitsForAll => "V9",
             Self::Newcomer => "Q28",
             Self::SlowLink => "N93",
+            Self::RestartedServer => "H4",
+            Self::EarlyAtCServer => "V10",
         }
     }
 }
 
+/// What is known about the time since a partition last served.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Outage {
+    first_cause: Option<Difference>,
+    next_search_at: u64,
+}
+
 impl World {
     /// Returns the difference that explains why no partition serves.
+    ///
+    /// With `wait_for_all`, a lack of quorum outlasts its cause.
     pub(crate) fn difference(&self) -> Option<Difference> {
+        self.present_difference().or(self.outage.first_cause)
+    }
+
+    /// Remembers the first difference that keeps a cluster with `wait_for_all` from serving, until it serves again.
+    pub(crate) fn note_outage(&mut self) {
+        // Before the first vote, many differences apply to every cluster.
+        if self.serves() || self.now < FIRST_VOTE {
+            self.outage = Outage::default();
+            return;
+        }
+        let is_waiting = |node: &Node| node.runs() && node.votequorum.waits_for_all();
+        if self.outage.first_cause.is_none()
+            && self.now >= self.outage.next_search_at
+            && self.nodes.iter().any(is_waiting)
+        {
+            self.outage.first_cause = self.present_difference();
+            self.outage.next_search_at = self.now + SEARCH_INTERVAL;
+        }
+    }
+
+    fn present_difference(&self) -> Option<Difference> {
         if self
             .nodes
             .iter()
@@ -97,6 +140,9 @@ impl World {
             && self.partitions.iter().any(holds_useless_vote)
         {
             return Some(Difference::Newcomer);
+        }
+        if self.has_c_server_refused_all() {
+            return Some(Difference::EarlyAtCServer);
         }
         // The first fault has come before the new nodes had agreed on their servers.
         let is_early = |fault: &Fault| (1..FIRST_VOTE).contains(&fault.at);
@@ -136,8 +182,6 @@ impl World {
 
     /// Returns whether a node has several servers, and half of them or more are unsure: each is out of reach, has just returned, or is the C program.
     fn lacks_server(&self, node: usize) -> bool {
-        /// Time for which a restarted server may wait for unknown votes, in milliseconds.
-        const RECOVERY: u64 = 30_000;
         let is_impaired = |&name: &usize| {
             let server = self.nodes[node].arbiter(name);
             let started_at = self.arbiters[server].started_at;
@@ -170,6 +214,8 @@ impl World {
             Some(Difference::SlowLink)
         } else if self.lacks_server(index) {
             Some(Difference::Majority)
+        } else if self.waits_for_restarted_server(index) {
+            Some(Difference::RestartedServer)
         } else if heard * 2 > node.list.len() {
             None
         } else if algorithm == Algorithm::TwoNodeLms {
@@ -184,11 +230,39 @@ impl World {
     }
 
     /// Returns whether the node list has changed, and a node cannot tell that to its servers.
-    fn has_unreported_list(&self) -> bool {
-        let first = self.plan.file().nodes;
-        let has_changed = |node: &Node| !node.votequorum.conf().nodes.keys().eq(first.keys());
+    pub(crate) fn has_unreported_list(&self) -> bool {
         let is_unheard = |node: &Node| self.heard_servers(node) * 2 <= node.list.len();
-        self.nodes.iter().any(has_changed) && self.nodes.iter().any(is_unheard)
+        self.has_list_changed && self.nodes.iter().any(is_unheard)
+    }
+
+    /// Returns whether one of our servers has just started, and this node is connected but another one is not.
+    fn waits_for_restarted_server(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        let is_recovering = |&name: &usize| {
+            let server = node.arbiter(name);
+            !self.plan.c_servers.contains(&server)
+                && self.now < self.arbiters[server].started_at + RECOVERY
+        };
+        let is_absent = |other: &Node| other.is_installed && self.heard_servers(other) == 0;
+        !node.casts()
+            && self.heard_servers(node) > 0
+            && node.list.iter().any(is_recovering)
+            && self.nodes.iter().any(is_absent)
+    }
+
+    /// Returns whether a C server with `lms` or `2nodelms` has refused one of our nodes, although no node has the vote.
+    fn has_c_server_refused_all(&self) -> bool {
+        let is_refused = |node: &Node| {
+            let has_nack = |(server, watch): (&usize, &ClientWatch)| {
+                self.plan.c_servers.contains(server) && watch.has_nack(node.votequorum.ring())
+            };
+            node.device.ours().is_some()
+                && self.heard_servers(node) > 0
+                && node.device.watches.iter().any(has_nack)
+        };
+        self.plan.algorithm != Algorithm::FfSplit
+            && !self.nodes.iter().any(|node| node.runs() && node.casts())
+            && self.nodes.iter().any(is_refused)
     }
 
     /// Returns the number of servers that have admitted a node and answer it.

@@ -132,11 +132,16 @@ impl World {
     /// Returns the limit that covers the claim of a forming node beside one that serves.
     fn limit_of_claim(&self, index: usize, other: usize) -> Limit {
         let node = &self.nodes[index];
+        // The C program does not notice a suspend, and goes on with its old connection.
+        let has_missed_suspend =
+            self.is_c_node(index) && node.suspended_at > node.device.admitted_at;
+        // The C program does not repeat a poll that a busy corosync has refused, and waits for its next one.
+        let has_missed_poll = self.is_c_node(index) && node.device.cast_for.is_none();
         if node.stale_vote_ring.is_some() && self.keeps_votes(index) {
             Limit::KeptVote
-        } else if node.has_longer_vote || node.stale_vote_ring.is_some() {
+        } else if node.has_longer_vote || node.stale_vote_ring.is_some() || has_missed_suspend {
             Limit::Suspend
-        } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast {
+        } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast || has_missed_poll {
             Limit::DeadDaemon
         } else if !node.votequorum.awaits_poll() {
             Limit::LateNotification

@@ -10,7 +10,7 @@ use crate::link::Link;
 use crate::node::Node;
 use crate::plan::FaultKind;
 use crate::world::World;
-use libqdevice::base::RingId;
+use libqdevice::base::{Algorithm, RingId};
 use votequorum::{Conf, Votequorum, ring};
 
 /// Time within which a partition that has got the vote serves, in milliseconds. Longer than a lease.
@@ -20,6 +20,24 @@ impl World {
     /// Returns whether a node can provide service.
     pub(crate) fn serves(&self) -> bool {
         self.nodes.iter().any(Node::is_quorate)
+    }
+
+    /// Returns whether the nodes that served last have all stopped, and no other partition could serve even with the vote.
+    ///
+    /// Another program can then only have had the luck to choose another partition before.
+    pub(crate) fn has_lost_winners(&self) -> bool {
+        let last_served_at = self.nodes.iter().filter_map(|node| node.served_until).max();
+        let is_last_winner = |node: &&Node| node.served_until == last_served_at;
+        last_served_at.is_some()
+            && self
+                .nodes
+                .iter()
+                .filter(is_last_winner)
+                .all(|node| !node.runs())
+            && !self
+                .partitions
+                .iter()
+                .any(|members| self.could_serve(members))
     }
 
     /// Notes that a server has taken the vote from a node, if no node outside its ring can become quorate.
@@ -49,7 +67,7 @@ impl World {
         }
         let is_unreported =
             |other: &&Node| refused_at < other.lost_quorum_at + self.longest_round_trip();
-        let limit = if self.have_read_different_votes() {
+        let limit = if self.have_read_different_votes() || self.has_unreported_list() {
             Some(Limit::DifferentVotes)
         } else if others.iter().any(is_unreported) {
             Some(Limit::LateReport)
@@ -103,6 +121,8 @@ impl World {
                 .iter()
                 .filter(|&&name| self.arbiters[node.arbiter(name)].runs());
             node.votequorum.conf().device.is_some()
+                // The C program may keep a connection that is dead, or on which TCP retransmits only after minutes.
+                && !self.has_stalled_c_link(node)
                 && !node.has_old_quorum()
                 && node.list == self.nodes[0].list
                 && running.count() * 2 > node.list.len()
@@ -110,8 +130,12 @@ impl World {
         // The check of overlaps has judged a split brain already.
         let is_off = |node: &Node| node.is_installed && !node.runs();
         let may_lack_consent = self.plan.spare_servers > 0 && self.nodes.iter().any(is_off);
+        // A server cannot know that such a node is off, and that it has given up the vote.
+        let may_be_kept_by_c = self.plan.algorithm == Algorithm::TwoNodeLms
+            && self.nodes[..self.plan.c_nodes].iter().any(is_off);
         if has_split_brain
             || may_lack_consent
+            || may_be_kept_by_c
             || self.plan.has_lasting_fault()
             || !self.plan.c_servers.is_empty()
             || !self
@@ -130,6 +154,21 @@ impl World {
             }
             _ => checked,
         }
+    }
+
+    fn has_stalled_c_link(&self, node: &Node) -> bool {
+        let is_stalled = |link: &Link| {
+            let mut waiting = link.up.queue.iter().chain(&link.down.queue);
+            link.is_silent()
+                || waiting.any(|(arrival, _)| *arrival > self.now + self.longest_round_trip())
+        };
+        let mut connections = node.device.connections.iter();
+        node.device.ours().is_none()
+            && connections.any(|one| {
+                one.link
+                    .and_then(|number| self.links.get(&number))
+                    .is_some_and(is_stalled)
+            })
     }
 
     /// Returns the limit that can keep the vote from the partition that deserves it.

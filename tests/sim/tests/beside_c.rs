@@ -77,3 +77,25 @@ fn rebooted_c_node_takes_vote_that_it_cannot_use() {
         "{differences:?}"
     );
 }
+
+/// Node 1 resumes just before the C server gives up node 2, which has the vote.
+#[test]
+fn c_server_refuses_early_node_for_good() {
+    let mut plan = Plan::quiet(0, Lms, 2);
+    (plan.c_servers, plan.faults_end) = (vec![0], 70_000);
+    let (node, up, down) = (1, true, true);
+    plan.faults = [
+        (20_000, 49_000, FaultKind::StopDevice(0)),
+        (30_000, u64::MAX, FaultKind::Partition(vec![0, 1])),
+        (59_000, u64::MAX, FaultKind::Cut { node, up, down }),
+    ]
+    .map(|(at, duration, kind)| Fault { at, duration, kind })
+    .into();
+    let differences: Vec<Difference> = (0..20)
+        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
+        .collect();
+    assert!(
+        differences.contains(&Difference::EarlyAtCServer),
+        "{differences:?}"
+    );
+}
