@@ -154,7 +154,10 @@ impl Grant {
     pub(super) fn backing(&self, session: Option<Lease>, local: &Local) -> Backing {
         match self.progress {
             Progress::Revoked => return Backing::Against,
-            Progress::Unreported => return Backing::Awaited { has_grant: false },
+            Progress::Unreported => {
+                let has_grant = self.has_grant();
+                return Backing::Awaited { has_grant };
+            }
             Progress::Undecided | Progress::Decided => {}
         }
         match self.state {

@@ -1,4 +1,4 @@
-use crate::base::{Heuristics, Millis, Quorate, TlsSupport, Vote};
+use crate::base::{Heuristics, Millis, Quorate, RingId, TlsSupport, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, config_with_heuristics, init_reply,
     init_reply_without, preinit_reply, vote_info,
@@ -329,4 +329,17 @@ fn undefined_result_keeps_regular_runs() {
         bench.handle(Event::Heuristics { run, result });
         bench.wait(30_000);
     }
+}
+
+/// The other node joins and leaves before the heuristics have let this one report the merge.
+#[test]
+fn short_merge_during_heuristics_costs_no_quorum() {
+    let mut bench = running(HeuristicsMode::Sync);
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    bench.membership(OTHER_RING, &[1, 2]);
+    bench.wait(1_000);
+    bench.quorum(Quorate::Yes);
+    bench.actions();
+    bench.membership(RingId::new(1, 12), &[1]);
+    assert_eq!(bench.cast(), []);
 }
