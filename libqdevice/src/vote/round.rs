@@ -401,7 +401,7 @@ impl Round {
     /// Returns the NACKs that are due, ordered by node id.
     ///
     /// While the winners wait for a disconnected node, the losers that have the vote keep it. So do reconnected losers that may
-    /// still report a vote.
+    /// still report a vote, also if there are no winners.
     fn send_nacks<'v>(
         &mut self,
         now: Time,
@@ -418,7 +418,12 @@ impl Round {
             };
             let may_report_vote =
                 member.membership.is_empty() && self.outstanding_grants.contains_key(&id);
-            if do_winners_wait && (node.has_vote_in(member.ring) || may_report_vote) {
+            let keeps_vote = if self.pending_winner.is_some() {
+                do_winners_wait && (node.has_vote_in(member.ring) || may_report_vote)
+            } else {
+                may_report_vote
+            };
+            if keeps_vote {
                 continue;
             }
             nacks.push(node.send(id, Outcome::Loses, member.ring));
@@ -892,6 +897,13 @@ mod tests {
         assert!(round.reclaim(NOW, NodeId(1), &returning));
         members.insert(NodeId(1), returning);
         assert_eq!(round.expire_grants(at(10), &members), []);
+    }
+
+    #[test]
+    fn round_without_winner_lets_returning_node_report() {
+        let (mut round, _) = apart();
+        let members: Members = [(NodeId(1), Box::default())].into();
+        assert_eq!(round.start(NOW, all(&members), None), []);
     }
 
     #[test]
