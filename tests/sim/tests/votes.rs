@@ -362,18 +362,23 @@ fn forced_vote_waits_for_lease_and_ends_with_ring() {
 ///
 /// Only node 3 has stored the old agreement.
 fn set_up_without_third_node(seed: u64, later: &[Timed]) -> Plan {
+    set_up_without_node_3_of(3, seed, later)
+}
+
+fn set_up_without_node_3_of(nodes: usize, seed: u64, later: &[Timed]) -> Plan {
     let lose_old = FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer));
     let mut faults = vec![
-        (0, 50, FaultKind::FullDisk(0)),
-        (0, 50, FaultKind::FullDisk(1)),
         (20, 120, FaultKind::Crash(2)),
         (40, LONG, lose_old),
         (41, 1, FaultKind::SetUpAgain(vec![1])),
     ];
+    for node in (0..nodes).filter(|&node| node != 2) {
+        faults.push((0, 50, FaultKind::FullDisk(node)));
+    }
     faults.extend_from_slice(later);
     Plan {
         spare_servers: 1,
-        ..plan_with(seed, Lms, 3, &faults)
+        ..plan_with(seed, Lms, nodes, &faults)
     }
 }
 
@@ -409,6 +414,22 @@ fn returning_node_does_not_stop_last_node() {
             assert!(lasting_voters(&log).contains(&1), "{plan}");
             assert!(voters_at(&log, 190_000).contains(&3), "{plan}");
         }
+    }
+}
+
+/// Three nodes of four are quorate without the vote when node 3 returns. They need it later.
+#[test]
+fn returning_node_does_not_replace_arbiter_of_majority() {
+    let later = [
+        (90, 1, FaultKind::Uninstall(3)),
+        (170, 1, FaultKind::Uninstall(2)),
+    ];
+    for seed in 0..5 {
+        let plan = Plan {
+            algorithm: FfSplit,
+            ..set_up_without_node_3_of(4, seed, &later)
+        };
+        assert!(lasting_voters(&run(&plan)).contains(&1), "{plan}");
     }
 }
 

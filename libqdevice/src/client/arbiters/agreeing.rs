@@ -141,7 +141,7 @@ impl Agreeing {
         local.membership.nodes.ids().filter(is_unheard).collect()
     }
 
-    /// Whether the node is quorate only with the vote of the arbiters that it has counted so far.
+    /// Whether the node is quorate, and has the vote of the arbiters that it has counted so far.
     fn is_serving(&self, servers: &Servers, local: &Local) -> bool {
         let sets = &self.consensus.own().agreement.sets;
         let quorum = if sets.is_empty() {
@@ -150,7 +150,6 @@ impl Agreeing {
             servers.quorum(sets.iter().map(Some))
         };
         local.membership.quorate == Quorate::Yes
-            && local.needs_device()
             && quorum.suffice(|server| servers[server].has_grant())
     }
 

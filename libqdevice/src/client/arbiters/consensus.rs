@@ -33,7 +33,7 @@ pub(in crate::client) struct Consensus {
     /// Members of the process group. Their announcements are current.
     together: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
-    /// Whether this node is quorate only with the vote of the arbiters that it counts.
+    /// Whether this node is quorate, and has the vote of the arbiters that it counts.
     is_serving: bool,
 }
 
