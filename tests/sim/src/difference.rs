@@ -39,17 +39,19 @@ pub enum Difference {
     CNodeWaitsForAll,
     /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it has no use for it.
     Newcomer,
-    /// The round trip is longer than 0.4 times `quorum.device.timeout`.
+    /// The round trip is longer than 0.4 times `quorum.device.timeout`, or has jumped to nearly that.
     SlowLink,
     /// A server that has just started waits for votes that it may have given before.
     RestartedServer,
     /// A C server with `lms` or `2nodelms` has refused a node that reconnected early, and never decides again.
     EarlyAtCServer,
+    /// votequorum stops waiting for the vote before the server has given up a dead node.
+    ShortSyncTimeout,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -64,6 +66,7 @@ impl Difference {
         Self::SlowLink,
         Self::RestartedServer,
         Self::EarlyAtCServer,
+        Self::ShortSyncTimeout,
     ];
 
     /// Returns the number of the row.
@@ -84,6 +87,7 @@ impl Difference {
             Self::SlowLink => "N93",
             Self::RestartedServer => "H4",
             Self::EarlyAtCServer => "V10",
+            Self::ShortSyncTimeout => "V11",
         }
     }
 }
@@ -141,6 +145,9 @@ impl World {
         {
             return Some(Difference::Newcomer);
         }
+        if self.has_withheld_vote() {
+            return Some(Difference::AbsentQuorate);
+        }
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
         }
@@ -159,7 +166,7 @@ impl World {
             let earlier_cause = members
                 .iter()
                 .map(|&node| &self.nodes[node])
-                .filter(|node| node.votequorum.waits_for_all())
+                .filter(|node| node.has_wait_for_all())
                 .find_map(|node| node.lost_quorum_by);
             present_cause.or(earlier_cause)
         };
@@ -210,17 +217,19 @@ impl World {
             Some(Difference::OtherList)
         } else if algorithm == Algorithm::TwoNodeLms && has_c_rival {
             Some(Difference::CNodeKeepsVote)
-        } else if 2 * (node.congestion + self.plan.latency.1) * 10 > self.timeout_of(index) * 4 {
+        } else if self.is_link_too_slow(index) {
             Some(Difference::SlowLink)
         } else if self.lacks_server(index) {
             Some(Difference::Majority)
         } else if self.waits_for_restarted_server(index) {
             Some(Difference::RestartedServer)
+        } else if heard * 2 > node.list.len() && self.has_outwaited_votequorum(index) {
+            Some(Difference::ShortSyncTimeout)
         } else if heard * 2 > node.list.len() {
             None
         } else if algorithm == Algorithm::TwoNodeLms {
             Some(Difference::TwoNodesWithoutServer)
-        } else if node.votequorum.waits_for_all() && node.lost_quorum_at == self.now {
+        } else if node.has_wait_for_all() && node.lost_quorum_at == self.now {
             Some(Difference::LeaseEnded)
         } else if self.keeps_like_c(index) {
             Some(Difference::NoProof)
@@ -233,6 +242,37 @@ impl World {
     pub(crate) fn has_unreported_list(&self) -> bool {
         let is_unheard = |node: &Node| self.heard_servers(node) * 2 <= node.list.len();
         self.has_list_changed && self.nodes.iter().any(is_unheard)
+    }
+
+    /// Returns whether the round trip is above the limit, or has risen faster than the heartbeat could follow.
+    fn is_link_too_slow(&self, index: usize) -> bool {
+        let (node, timeout) = (&self.nodes[index], self.timeout_of(index));
+        let steady = 2 * (node.congestion + self.plan.latency.1);
+        let longest = steady + 2 * node.slow;
+        steady * 10 > timeout * 4 || longest * 5 > timeout && self.has_just_timed_out(node)
+    }
+
+    /// Returns whether votequorum has just given up a device that runs, and that has cost the quorum.
+    fn has_just_timed_out(&self, node: &Node) -> bool {
+        node.lost_quorum_at == self.now && node.device_runs() && !node.votequorum.flags().alive
+    }
+
+    /// Returns whether that has happened with a `sync_timeout` below the wait for a dead node.
+    fn has_outwaited_votequorum(&self, index: usize) -> bool {
+        self.has_just_timed_out(&self.nodes[index])
+            && self.plan.sync_timeout < self.timeout_of(index) * 3 / 2
+    }
+
+    /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that to its server.
+    fn has_withheld_vote(&self) -> bool {
+        let withholds = |index: usize| {
+            let node = &self.nodes[index];
+            let mut watches = node.device.watches.values();
+            node.device_runs()
+                && watches.any(|watch| watch.has_ack(node.votequorum.ring()))
+                && self.must_withhold(&[index])
+        };
+        !self.reports_useless_votes() && (self.plan.c_nodes..self.nodes.len()).any(withholds)
     }
 
     /// Returns whether one of our servers has just started, and this node is connected but another one is not.

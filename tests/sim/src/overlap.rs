@@ -1,13 +1,11 @@
 //! Finds nodes that claim quorum beside another partition, and the limits that allow it.
 
-use crate::driver::running_votes;
 use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
 use crate::limit::Limit;
 use crate::node::{Claim, Node};
 use crate::stored::SETTLING_TIME;
 use crate::world::World;
 use libqdevice::base::Algorithm;
-use libqdevice::vote::WaitForAll;
 
 /// Time that a notification of a new ring and the following poll may take, in milliseconds.
 const NOTIFICATION_TIME: u64 = 100;
@@ -132,14 +130,14 @@ impl World {
     /// Returns the limit that covers the claim of a forming node beside one that serves.
     fn limit_of_claim(&self, index: usize, other: usize) -> Limit {
         let node = &self.nodes[index];
-        // The C program does not notice a suspend, and goes on with its old connection.
-        let has_missed_suspend =
-            self.is_c_node(index) && node.suspended_at > node.device.admitted_at;
         // The C program does not repeat a poll that a busy corosync has refused, and waits for its next one.
         let has_missed_poll = self.is_c_node(index) && node.device.cast_for.is_none();
         if node.stale_vote_ring.is_some() && self.keeps_votes(index) {
             Limit::KeptVote
-        } else if node.has_longer_vote || node.stale_vote_ring.is_some() || has_missed_suspend {
+        } else if node.has_longer_vote
+            || node.stale_vote_ring.is_some()
+            || self.has_missed_suspend(index)
+        {
             Limit::Suspend
         } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast || has_missed_poll {
             Limit::DeadDaemon
@@ -247,7 +245,7 @@ impl World {
             && (node.has_unprotected_vote() || outlasts_wait || self.has_missed_restart(index))
         {
             Some(Limit::KeptVote)
-        } else if node.has_unprotected_vote() {
+        } else if node.has_unprotected_vote() || node.casts() && self.has_missed_suspend(index) {
             Some(Limit::Suspend)
         } else if node.is_withdrawing() && !node.votequorum.is_syncing() {
             Some(Limit::LateNotification)
@@ -262,13 +260,16 @@ impl World {
         }
     }
 
+    /// Returns whether a C node has been suspended since it connected. It does not notice that.
+    fn has_missed_suspend(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        self.is_c_node(index) && node.suspended_at > node.device.admitted_at
+    }
+
     /// Returns whether another node has started without `wait_for_all`, and has been apart from this one since.
     fn has_missed_restart(&self, index: usize) -> bool {
         let mut others = self.nodes.iter().zip(&self.nodes[index].met_at);
-        others.any(|(other, &met_at)| {
-            other.started_at > met_at
-                && running_votes(&other.votequorum).wait_for_all == WaitForAll::No
-        })
+        others.any(|(other, &met_at)| other.started_at > met_at && !other.has_wait_for_all())
     }
 
     fn limit_of_c_node(&self, index: usize) -> Option<Limit> {

@@ -112,7 +112,7 @@ impl World {
         let has_split_brain = self.has_split_brain();
         self.is_unserved |= !self.serves();
         self.is_split |= has_split_brain;
-        if !self.serves() && self.limit_of_service() == Some(Limit::NoDeadPeerDetection) {
+        if !self.serves() && self.has_undetected_peer() {
             self.limits.insert(Limit::NoDeadPeerDetection);
         }
         let can_get_vote = |node: &Node| {
@@ -156,6 +156,12 @@ impl World {
         }
     }
 
+    /// Returns whether a server without dead peer detection still has a connection that has ended or is silent.
+    fn has_undetected_peer(&self) -> bool {
+        let is_dead = |link: &Link| link.server_open && (link.is_silent() || !link.client_open);
+        !server_settings(&self.plan).dpd_enabled && self.links.values().any(is_dead)
+    }
+
     fn has_stalled_c_link(&self, node: &Node) -> bool {
         let is_stalled = |link: &Link| {
             let mut waiting = link.up.queue.iter().chain(&link.down.queue);
@@ -178,7 +184,6 @@ impl World {
         let uses_several = arbiters
             .next()
             .is_some_and(|first| arbiters.any(|other| other != first));
-        let is_dead = |link: &Link| link.server_open && (link.is_silent() || !link.client_open);
         if self.have_read_different_lists() || self.have_read_different_votes() {
             // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
             Some(Limit::DifferentVotes)
@@ -191,7 +196,7 @@ impl World {
                 .any(|members| self.must_withhold(members))
         {
             Some(Limit::CNodeIgnoresVotes)
-        } else if !server_settings(&self.plan).dpd_enabled && self.links.values().any(is_dead) {
+        } else if self.has_undetected_peer() || self.limits.contains(&Limit::NoDeadPeerDetection) {
             Some(Limit::NoDeadPeerDetection)
         } else {
             None

@@ -99,3 +99,16 @@ fn c_server_refuses_early_node_for_good() {
         "{differences:?}"
     );
 }
+
+/// Node 4 is down, so the others use the long heartbeat when node 3 dies.
+#[test]
+fn short_sync_timeout_ends_before_wait_for_dead_node() {
+    let mut plan = Plan::quiet(0, Lms, 4);
+    (plan.timeout, plan.wait_for_all, plan.faults_end) = (30_000, true, 65_000);
+    let duration = u64::MAX;
+    plan.faults = [(15_000, FaultKind::Crash(3)), (64_000, FaultKind::Crash(2))]
+        .map(|(at, kind)| Fault { at, duration, kind })
+        .into();
+    let outcome = judge(&plan, Flaw::None);
+    assert_eq!(outcome.end.difference, Some(Difference::ShortSyncTimeout));
+}
