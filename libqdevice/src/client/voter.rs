@@ -96,7 +96,7 @@ enum Choice {
     Wait,
 }
 
-/// What a poll tells votequorum.
+/// Vote that a poll gives to votequorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Ballot {
     Against,

@@ -92,7 +92,7 @@ impl Difference {
     }
 }
 
-/// What is known about the time since a partition last served.
+/// Facts about the time since a partition last served.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Outage {
     first_cause: Option<Difference>,

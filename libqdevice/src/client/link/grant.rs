@@ -47,6 +47,16 @@ impl Backing {
     }
 }
 
+/// Vote of a server that the previous daemon on this node has left behind.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::client) enum OldVote {
+    None,
+    /// It has stopped, and passed this lease on.
+    Left(Lease),
+    /// It was killed, and votequorum still counts its vote.
+    OfKilledDaemon,
+}
+
 /// The vote of one server. It outlives the connection.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Grant {

@@ -10,7 +10,7 @@ mod log;
 mod pace;
 mod session;
 
-pub(super) use grant::Backing;
+pub(super) use grant::{Backing, OldVote};
 pub(super) use lease::Lease;
 pub(super) use session::{News, Session};
 
@@ -37,16 +37,6 @@ pub(super) struct ServerLink {
     /// When to treat the server with this id as the last one, because an administrator has asked for a take-over.
     take_over: Option<(Time, u64)>,
     log: Diagnostic<LinkLog>,
-}
-
-/// Vote of a server that the previous daemon on this node has left behind.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum OldVote {
-    None,
-    /// It has stopped, and passed this lease on.
-    Left(Lease),
-    /// It was killed, and votequorum still counts its vote.
-    OfKilledDaemon,
 }
 
 /// The configured nodes after a reload of corosync.conf, compared with those before it.
