@@ -121,8 +121,8 @@ mod tests {
         let name = program.file_name().unwrap().to_str().unwrap().get(..15);
         let output = apply(finding.remedy.as_deref());
         assert!(output.contains(name.unwrap()), "{output}");
-        drop(listener);
-        let remedy = check_daemon(&down, port).remedy;
+        // Port 0 is always free. The listener's port is not, because a child of another test may have inherited it.
+        let remedy = check_daemon(&down, 0).remedy;
         assert_eq!(
             remedy.as_deref(),
             Some("run systemctl start corosync-qnetd")
