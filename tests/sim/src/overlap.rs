@@ -167,9 +167,11 @@ impl World {
         };
         let longest = match limit {
             Limit::LateNotification if !self.nodes[node].votequorum.awaits_poll() => of_votequorum,
+            // The C program confirms a NACK for a ring that it has left, and keeps its vote until the next decision.
+            Limit::LateNotification if self.is_c_node(node) => of_votequorum,
             Limit::LateNotification if self.nodes[node].casts() => 0,
             // The node has withdrawn its vote without the token, and now waits for the decision on its new ring.
-            Limit::LateNotification if !self.is_c_node(node) => of_lease,
+            Limit::LateNotification => of_lease,
             Limit::EndedConnection | Limit::MajorityWithoutArbiter if !self.is_c_node(node) => {
                 of_lease
             }

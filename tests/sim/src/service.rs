@@ -55,8 +55,13 @@ impl World {
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
         let members: Vec<usize> = self.nodes[node].members().collect();
-        let is_usable =
-            own.is_quorate() && !self.must_withhold(&members) && self.could_serve(&members);
+        // With `master_wins` a minority could use the vote, but ffsplit gives it to none.
+        let may_win = self.plan.algorithm != Algorithm::FfSplit
+            || members.len() * 2 >= own.conf().nodes.len();
+        let is_usable = may_win
+            && own.is_quorate()
+            && !self.must_withhold(&members)
+            && self.could_serve(&members);
         let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
         if !self.reports_useless_votes()
             || !serves
