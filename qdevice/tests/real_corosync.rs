@@ -55,12 +55,12 @@ async fn follows_wait_for_all() {
     assert_eq!(library.next_event().await, Event::WaitsForAll(true));
     library.register("Qdevice").await.unwrap();
     loop {
-        match library.next_event().await {
-            Event::Membership { ring, .. } => {
-                library.cast(Poll { ring, vote: true }).await.unwrap();
-            }
-            Event::WaitsForAll(false) => break,
-            event => assert!(!matches!(event, Event::Config(_)), "{event:?}"),
+        let event = library.next_event().await;
+        assert!(!matches!(event, Event::Config(_)), "{event:?}");
+        if let Event::Membership { ring, .. } = event {
+            library.cast(Poll { ring, vote: true }).await.unwrap();
+        } else if event == Event::WaitsForAll(false) {
+            break;
         }
     }
     corosync.kill().unwrap();
