@@ -251,7 +251,7 @@ impl World {
             Some(Limit::Suspend)
         } else if node.is_withdrawing() && !node.votequorum.is_syncing() {
             Some(Limit::LateNotification)
-        } else if self.depends_on_restored_vote(node) {
+        } else if self.depends_on_restored_vote(node) || self.has_lost_proof(index) {
             Some(Limit::RestoredVote)
         } else if conf.expected_votes.is_some_and(|it| it < conf.node_votes()) {
             Some(Limit::FewExpectedVotes)
@@ -260,6 +260,16 @@ impl World {
         } else {
             None
         }
+    }
+
+    /// Returns whether a node may keep its vote, although an old message may have ended the wait for all in another ring.
+    fn has_lost_proof(&self, index: usize) -> bool {
+        let own = self.nodes[index].votequorum.ring();
+        self.keeps_votes(index)
+            && self.nodes.iter().any(|other| {
+                let ring = other.votequorum.ring();
+                ring != own && other.restored_in == Some(ring)
+            })
     }
 
     /// Returns whether a C node has been suspended since it connected. It does not notice that.
