@@ -69,9 +69,10 @@ server_options() {
     sh_inside 'groupadd watchers; install -d -o coroqnetd /srv/qnetd
         cp -a /etc/corosync/qnetd/nssdb /srv/qnetd/; cp -a /etc/corosync/qnetd/nssdb /home/'
     check "a group without the server's user is refused" fails restarts_with -S local_socket_gid=watchers
+    # journald cannot find the unit of a process that has ended before its line is read, so -u may miss the line.
     check "the journal has the fix" sh_inside \
-        'journalctl --sync
-        fix=$(journalctl -u corosync-qnetd -o cat | sed -n "s/.*Fix: \(usermod.*\)/\1/p" | tail -n 1)
+        'journalctl --sync; journalctl -n 15
+        fix=$(journalctl -t corosync-qnetd -o cat | sed -n "s/.*Fix: \(usermod.*\)/\1/p" | tail -n 1)
         test -n "$fix" && sh -exc "$fix"'
     check "the local socket can have another group" restarts_with -S local_socket_gid=watchers
     check "which owns it" sh_inside 'test "$(stat -c %G /run/corosync-qnetd/corosync-qnetd.sock)" = watchers'

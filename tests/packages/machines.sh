@@ -46,7 +46,7 @@ UNIT
     soon "it answers" inside ip netns exec two corosync-cmapctl -g totem.config_version
     inside systemctl start corosync-qdevice 2>/dev/null
     soon "a start of the device starts corosync, which exits" \
-        sh_inside 'journalctl -u corosync | grep "Received config version (2) is different"'
+        sh_inside 'journalctl -t corosync | grep "Received config version (2) is different"'
     sleep 8
     echo "        corosync has been started $(corosync_starts) times"
     [ $maker = theirs ] || check "nothing starts that corosync again" test "$(corosync_starts)" = 1

@@ -49,7 +49,13 @@ pub(super) fn without_answer(process: Process, why: &str) -> Finding {
 /// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.
 pub(super) fn log(file: Option<&str>) -> String {
     let mut text = file.and_then(|file| end_of(file).ok()).unwrap_or_default();
-    let options = ["--unit=corosync", "--lines=300", "--output=cat", "--quiet"];
+    // journald does not find the unit of a process that has already ended.
+    let options = [
+        "--identifier=corosync",
+        "--lines=300",
+        "--output=cat",
+        "--quiet",
+    ];
     if let Ok(journal) = Command::new("journalctl").args(options).output() {
         text.extend(journal.stdout);
     }
