@@ -143,14 +143,14 @@ impl Table {
             ["reconfig", id, ref ids @ ..] => {
                 return self.list(id, NodeListKind::ChangedConfig, None, numbers(ids), &[]);
             }
-            ["quorum", id, ref ids @ ..] => {
-                return self.list(id, NodeListKind::Quorum, None, numbers(ids), &[]);
+            ["quorum", id, ref rest @ ..] => {
+                let (ids, words) = split_after_numbers(rest);
+                return self.list(id, NodeListKind::Quorum, None, ids, words);
             }
             ["report", id, "ring", ring, "sees", ref rest @ ..] => {
-                let split = rest.iter().position(|word| number_of(word).is_none());
-                let (ids, heuristics) = rest.split_at(split.unwrap_or(rest.len()));
+                let (ids, words) = split_after_numbers(rest);
                 let kind = NodeListKind::Membership;
-                return self.list(id, kind, Some(ring_of(ring)), numbers(ids), heuristics);
+                return self.list(id, kind, Some(ring_of(ring)), ids, words);
             }
             ["heuristics", id, result] => {
                 let heuristics = heuristics_of(&[result]);
@@ -461,6 +461,13 @@ fn number_of(word: &str) -> Option<u32> {
 
 fn number(word: &str) -> u32 {
     number_of(word).unwrap_or_else(|| panic!("no number: {word}"))
+}
+
+/// Returns the numbers at the start of a step's arguments, and the words after them.
+fn split_after_numbers<'a>(words: &'a [&'a str]) -> (Vec<u32>, &'a [&'a str]) {
+    let first_word = words.iter().position(|word| number_of(word).is_none());
+    let (ids, rest) = words.split_at(first_word.unwrap_or(words.len()));
+    (numbers(ids), rest)
 }
 
 fn numbers(words: &[&str]) -> Vec<u32> {

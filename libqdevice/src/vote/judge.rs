@@ -54,16 +54,34 @@ impl Judge {
         trigger: Trigger,
         view: View<'_>,
     ) -> Result<Verdict, ReportFault> {
+        // A partition can lose or gain its use for the vote without a new ring. No algorithm needs more of a quorum report.
+        let mut verdict = if trigger == Trigger::Quorum && view.changes_use_of_vote() {
+            Verdict {
+                reply: Vote::NoChange,
+                ..self.decide(now, view)
+            }
+        } else {
+            self.apply_rules(now, trigger, view)?
+        };
+        if self.votes.round.has_kept_vote(view) {
+            verdict.reply = Vote::Ack;
+        }
+        Ok(verdict)
+    }
+
+    fn apply_rules(
+        &mut self,
+        now: Time,
+        trigger: Trigger,
+        view: View<'_>,
+    ) -> Result<Verdict, ReportFault> {
         let votes = &mut self.votes;
-        let mut verdict = match &mut self.rules {
+        let verdict = match &mut self.rules {
             Rules::FfSplit => votes.judge_ffsplit(now, trigger, view),
             Rules::LastMan(last_man) => last_man.judge(votes, now, trigger, view),
             Rules::Test => Ok(test_algorithm::judge(trigger)),
         }?;
         votes.winner_lists.update(&verdict.finding, view);
-        if votes.round.has_kept_vote(view) {
-            verdict.reply = Vote::Ack;
-        }
         Ok(verdict)
     }
 

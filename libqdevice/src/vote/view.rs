@@ -120,6 +120,14 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Whether the subject's partition has gained or lost its use for the vote since the last report.
+    pub(super) fn changes_use_of_vote(self) -> bool {
+        match (self.stored.get(&self.subject), self.reported) {
+            (Some(old), Some(new)) => old.cannot_use_vote != new.cannot_use_vote,
+            _ => false,
+        }
+    }
+
     /// Whether a node is connected and has reported its membership.
     pub(super) fn has_membership(self, id: NodeId) -> bool {
         self.member(id)

@@ -379,7 +379,8 @@ impl Session {
         let nodes = membership.nodes.ids().collect();
         turn.send(Message::NodeList(NodeListReport {
             heuristics,
-            lease: lease.or(self.use_of_vote(turn.local)),
+            // The report has room for one statement. A vote that the partition cannot use is not worth keeping.
+            lease: self.use_of_vote(turn.local).or(lease),
             ..NodeListReport::membership(self.seq.next(), self.reported, nodes)
         }));
     }

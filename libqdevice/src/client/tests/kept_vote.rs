@@ -194,6 +194,19 @@ fn reconnected_node_reports_kept_vote() {
 }
 
 #[test]
+fn waiting_node_does_not_reclaim_its_vote() {
+    let mut bench = Bench::init_sent(config());
+    accept(&mut bench, 2);
+    bench.start_with(WaitForAll::Yes);
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
+    bench.quorum(Quorate::No);
+    bench.link(Link::Down(LinkFault::Closed));
+    assert_eq!(reconnect(&mut bench), Some(LeaseUpdate::CannotUse));
+    assert_eq!(bench.server().vote(), Vote::Ack);
+}
+
+#[test]
 fn server_can_withdraw_kept_vote() {
     let mut bench = lost();
     reconnect(&mut bench);
