@@ -201,8 +201,6 @@ impl World {
             let delay = self.rng.between(100, 10_000);
             self.schedule_in(delay, Event::StartDevice(node));
         }
-        let listed = self.nodes[node].votequorum.conf().nodes.keys();
-        self.has_list_changed |= !listed.eq(file.nodes.keys());
         self.nodes[node].votequorum.reload(&file);
         self.request_token(node);
         let config = ClusterConfig::from_cmap(&self.cmap(node), &settings(&self.plan));

@@ -1,5 +1,6 @@
 //! Rows of `tests/differences.md` by which only the C programs may serve in a settled cluster.
 
+use crate::arbiter::Arbiter;
 use crate::invariants::ClientWatch;
 use crate::link::{Address, Link};
 use crate::node::Node;
@@ -93,6 +94,9 @@ impl Difference {
 }
 
 /// Facts about the time since a partition last served.
+///
+/// Its cause may concern a node that has never been quorate. [`Node::lost_quorum_by`] instead is the cause of one node's loss,
+/// which may have happened while another partition served.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Outage {
     first_cause: Option<Difference>,
@@ -238,10 +242,9 @@ impl World {
         }
     }
 
-    /// Returns whether the node list has changed, and a node cannot tell that to its servers.
+    /// Returns whether a node has not yet told a server of a changed node list.
     pub(crate) fn has_unreported_list(&self) -> bool {
-        let is_unheard = |node: &Node| self.heard_servers(node) * 2 <= node.list.len();
-        self.has_list_changed && self.nodes.iter().any(is_unheard)
+        self.arbiters.iter().any(Arbiter::has_heard_different_lists)
     }
 
     /// Returns whether the round trip is above the limit, or has risen faster than the heartbeat could follow.
@@ -319,11 +322,13 @@ impl World {
         }
     }
 
-    /// Returns whether the nodes have a new server, and one of them has not connected to it.
+    /// Returns whether a node is not connected, and has a new server that has never given it the vote.
     fn has_absent_node_at_new_server(&self) -> bool {
-        self.nodes.iter().any(|node| {
-            let has_new_server = node.list.iter().any(|&name| name >= self.plan.servers);
-            has_new_server && self.heard_servers(node) == 0
+        self.nodes.iter().enumerate().any(|(index, node)| {
+            let is_new = |&name: &usize| {
+                name >= self.plan.servers && !self.arbiters[node.arbiter(name)].has_backed(index)
+            };
+            node.list.iter().any(is_new) && self.heard_servers(node) == 0
         })
     }
 

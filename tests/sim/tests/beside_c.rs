@@ -4,14 +4,34 @@ use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use sim::invariants::Rule;
 use sim::{Difference, Fault, FaultKind, Flaw, Plan, judge};
 
+const FOR_EVER: u64 = u64::MAX;
+
+/// Returns a world with these faults: their time, duration and kind.
+fn world(algorithm: Algorithm, nodes: usize, faults: &[(u64, u64, FaultKind)]) -> Plan {
+    let mut plan = Plan::quiet(0, algorithm, nodes);
+    for (at, duration, kind) in faults.iter().cloned() {
+        let end = at.checked_add(duration).unwrap_or(at);
+        plan.faults_end = plan.faults_end.max(end + 1);
+        plan.faults.push(Fault { at, duration, kind });
+    }
+    plan
+}
+
 /// Returns a world of two nodes in which node 2 dies, and another fault follows. Neither ends.
 fn last_node(algorithm: Algorithm, then: FaultKind) -> Plan {
-    let mut plan = Plan::quiet(0, algorithm, 2);
-    let duration = u64::MAX;
-    let faults = [(10_000, FaultKind::Crash(1)), (40_000, then)];
-    plan.faults = faults.map(|(at, kind)| Fault { at, duration, kind }).into();
-    plan.faults_end = 40_001;
-    plan
+    let faults = [
+        (10_000, FOR_EVER, FaultKind::Crash(1)),
+        (40_000, FOR_EVER, then),
+    ];
+    world(algorithm, 2, &faults)
+}
+
+/// Checks that a difference explains the end of a world, with some of its random delays.
+fn assert_shows(plan: &Plan, difference: Difference) {
+    let differences: Vec<Difference> = (0..20)
+        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
+        .collect();
+    assert!(differences.contains(&difference), "{differences:?}");
 }
 
 #[test]
@@ -56,59 +76,38 @@ fn detects_lost_vote_that_c_has() {
 
 #[test]
 fn rebooted_c_node_takes_vote_that_it_cannot_use() {
-    let mut plan = Plan::quiet(0, Lms, 2);
-    (plan.c_nodes, plan.wait_for_all, plan.faults_end) = (1, true, 14_000);
     let faults = [
-        (5_000, FaultKind::Crash(0)),
-        (u64::MAX, FaultKind::Partition(vec![0, 1])),
+        (8_500, 5_000, FaultKind::Crash(0)),
+        (8_500, FOR_EVER, FaultKind::Partition(vec![0, 1])),
     ];
-    plan.faults = faults
-        .map(|(duration, kind)| Fault {
-            at: 8_500,
-            duration,
-            kind,
-        })
-        .into();
-    let differences: Vec<Difference> = (0..20)
-        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
-        .collect();
-    assert!(
-        differences.contains(&Difference::CNodeWaitsForAll),
-        "{differences:?}"
-    );
+    let mut plan = world(Lms, 2, &faults);
+    (plan.c_nodes, plan.wait_for_all) = (1, true);
+    assert_shows(&plan, Difference::CNodeWaitsForAll);
 }
 
 /// Node 1 resumes just before the C server gives up node 2, which has the vote.
 #[test]
 fn c_server_refuses_early_node_for_good() {
-    let mut plan = Plan::quiet(0, Lms, 2);
-    (plan.c_servers, plan.faults_end) = (vec![0], 70_000);
     let (node, up, down) = (1, true, true);
-    plan.faults = [
+    let faults = [
         (20_000, 49_000, FaultKind::StopDevice(0)),
-        (30_000, u64::MAX, FaultKind::Partition(vec![0, 1])),
-        (59_000, u64::MAX, FaultKind::Cut { node, up, down }),
-    ]
-    .map(|(at, duration, kind)| Fault { at, duration, kind })
-    .into();
-    let differences: Vec<Difference> = (0..20)
-        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
-        .collect();
-    assert!(
-        differences.contains(&Difference::EarlyAtCServer),
-        "{differences:?}"
-    );
+        (30_000, FOR_EVER, FaultKind::Partition(vec![0, 1])),
+        (59_000, FOR_EVER, FaultKind::Cut { node, up, down }),
+    ];
+    let mut plan = world(Lms, 2, &faults);
+    plan.c_servers = vec![0];
+    assert_shows(&plan, Difference::EarlyAtCServer);
 }
 
 /// Node 4 is down, so the others use the long heartbeat when node 3 dies.
 #[test]
-fn short_sync_timeout_ends_before_wait_for_dead_node() {
-    let mut plan = Plan::quiet(0, Lms, 4);
-    (plan.timeout, plan.wait_for_all, plan.faults_end) = (30_000, true, 65_000);
-    let duration = u64::MAX;
-    plan.faults = [(15_000, FaultKind::Crash(3)), (64_000, FaultKind::Crash(2))]
-        .map(|(at, kind)| Fault { at, duration, kind })
-        .into();
+fn short_sync_timeout_ends_too_early() {
+    let faults = [
+        (15_000, FOR_EVER, FaultKind::Crash(3)),
+        (64_000, FOR_EVER, FaultKind::Crash(2)),
+    ];
+    let mut plan = world(Lms, 4, &faults);
+    (plan.timeout, plan.wait_for_all) = (30_000, true);
     let outcome = judge(&plan, Flaw::None);
     assert_eq!(outcome.end.difference, Some(Difference::ShortSyncTimeout));
 }

@@ -326,7 +326,7 @@ fn whole_cluster_has_votes_soon_after_boot() {
 
 /// Nodes 1 and 2 lose the arbiter and their quorum. Unlike node 3, they do not wait for all nodes afterwards.
 #[test]
-fn vote_returns_to_partition_that_does_not_wait_for_all() {
+fn vote_returns_to_partition_that_can_use_it() {
     let mut plan = Plan::quiet(20_915, Algorithm::Lms, 3);
     plan.wait_for_all = true;
     plan.votes = Some(Votes {

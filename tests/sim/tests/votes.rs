@@ -419,7 +419,7 @@ fn returning_node_does_not_stop_last_node() {
 
 /// Three nodes of four are quorate without the vote when node 3 returns. They need it later.
 #[test]
-fn returning_node_does_not_replace_arbiter_of_majority() {
+fn returning_node_keeps_arbiter_of_majority() {
     let later = [
         (90, 1, FaultKind::Uninstall(3)),
         (170, 1, FaultKind::Uninstall(2)),
