@@ -267,7 +267,7 @@ impl World {
     }
 
     /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that to its server.
-    fn has_withheld_vote(&self) -> bool {
+    pub(crate) fn has_withheld_vote(&self) -> bool {
         let withholds = |index: usize| {
             let node = &self.nodes[index];
             let mut watches = node.device.watches.values();

@@ -7,8 +7,9 @@ use crate::stored::SETTLING_TIME;
 use crate::world::World;
 use libqdevice::base::Algorithm;
 
-/// Time that a notification of a new ring and the following poll may take, in milliseconds.
-const NOTIFICATION_TIME: u64 = 100;
+/// Time that a notification of a new ring and the following poll may take, in milliseconds. A node repeats a poll after
+/// 100 ms if corosync was busy.
+const NOTIFICATION_TIME: u64 = 150;
 /// Time within which a message of a server arrives on a slow connection, in milliseconds.
 const LONGEST_DELAY: u64 = 5_000;
 /// Highest `quorum.device.timeout` that the longest heartbeat covers, in milliseconds.

@@ -55,10 +55,20 @@ impl World {
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
         let members: Vec<usize> = self.nodes[node].members().collect();
-        // With `master_wins` a minority could use the vote, but ffsplit gives it to none.
+        // With `master_wins`, a partition can be quorate with too few votes. Its nodes say that they have no use for the vote.
+        let has_enough_votes = own.info(own.id()).is_some_and(|info| {
+            let of_members: u32 = own
+                .members()
+                .iter()
+                .filter_map(|id| own.conf().nodes.get(id))
+                .sum();
+            of_members + info.device_votes >= info.quorum
+        });
+        // ffsplit gives the vote to no minority, even if that expects too few votes.
         let may_win = self.plan.algorithm != Algorithm::FfSplit
             || members.len() * 2 >= own.conf().nodes.len();
         let is_usable = may_win
+            && has_enough_votes
             && own.is_quorate()
             && !self.must_withhold(&members)
             && self.could_serve(&members);
@@ -70,8 +80,10 @@ impl World {
         {
             return;
         }
-        let is_unreported =
-            |other: &&Node| refused_at < other.lost_quorum_at + self.longest_round_trip();
+        let is_unreported = |other: &&Node| {
+            refused_at < other.lost_quorum_at + self.longest_round_trip()
+                || self.has_dead_link(other)
+        };
         let limit = if self.have_read_different_votes() || self.has_unreported_list() {
             Some(Limit::DifferentVotes)
         } else if others.iter().any(is_unreported) {
@@ -163,8 +175,15 @@ impl World {
 
     /// Returns whether a server without dead peer detection still has a connection that has ended or is silent.
     fn has_undetected_peer(&self) -> bool {
+        self.nodes.iter().any(|node| self.has_dead_link(node))
+            && !server_settings(&self.plan).dpd_enabled
+    }
+
+    /// Returns whether a server still has a connection of this node that has ended or is silent.
+    fn has_dead_link(&self, node: &Node) -> bool {
         let is_dead = |link: &Link| link.server_open && (link.is_silent() || !link.client_open);
-        !server_settings(&self.plan).dpd_enabled && self.links.values().any(is_dead)
+        let mut links = self.links.values();
+        links.any(|link| self.nodes[link.node].id == node.id && is_dead(link))
     }
 
     fn has_stalled_c_link(&self, node: &Node) -> bool {
@@ -245,16 +264,20 @@ impl World {
         let is_useless = |members| withholds(members) || !self.could_serve(members);
         if parts.iter().all(|part| part.casting == 0)
             && self.partitions.iter().any(withholds)
-            && (self.serves() || self.partitions.iter().all(is_useless))
+            && (self.serves() || self.partitions.iter().all(is_useless) || self.has_withheld_vote())
         {
-            // The server has chosen a partition that must not cast the vote, and that costs no service.
+            // The server has chosen a partition that must not cast the vote. That costs no service, or the server cannot know it.
             return Ok(());
         }
-        // A half that waits for all cannot use the vote, so it does not win a tie.
+        // A half that waits for all, or expects too many votes, cannot use the vote. So it does not win a tie.
         let mut running = self.nodes.iter().filter(|node| node.runs());
         let has_lost_quorum = |node: &Node| self.plan.wait_for_all && !node.votequorum.is_quorate();
         let has_other_rule = self.plan.keep_active_partition
             || self.plan.heuristics
+            || !self
+                .partitions
+                .iter()
+                .all(|members| self.could_serve(members))
             || running.any(|node| node.votequorum.waits_for_all() || has_lost_quorum(node));
         let tie_breaker = (!has_other_rule).then_some(self.plan.tie_breaker);
         vote_is_settled(self.plan.algorithm, conf.nodes.len(), tie_breaker, &parts)
