@@ -229,7 +229,7 @@ impl World {
             Some(Difference::RestartedServer)
         } else if heard * 2 > node.list.len() && self.has_outwaited_votequorum(index) {
             Some(Difference::ShortSyncTimeout)
-        } else if heard * 2 > node.list.len() {
+        } else if heard * 2 > node.list.len() && !self.has_just_heard_of_lost_proof(index) {
             None
         } else if algorithm == Algorithm::TwoNodeLms {
             Some(Difference::TwoNodesWithoutServer)
@@ -240,6 +240,14 @@ impl World {
         } else {
             None
         }
+    }
+
+    /// Returns whether a node has just reconnected, so that it hears of a node that does not wait for all before its vote is renewed.
+    fn has_just_heard_of_lost_proof(&self, index: usize) -> bool {
+        self.now <= self.nodes[index].device.admitted_at + self.longest_round_trip()
+            && self.plan.algorithm == Algorithm::Lms
+            && self.keeps_like_c(index)
+            && !self.nodes.iter().all(Node::waits_for_every_node)
     }
 
     /// Returns whether a node has not yet told a server of a changed node list.
