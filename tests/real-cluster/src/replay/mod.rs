@@ -20,6 +20,9 @@ use std::time::Duration;
 const SHORTEST_TOKEN: u64 = 2_200;
 /// Number of simulations with other random delays, one of which real corosync must match.
 const VARIANTS: u64 = 50;
+/// Time by which a process may wake up too late in every second simulation, in milliseconds. It then skips the last poll
+/// that its lease allows. With `wait_for_all`, that can decide which nodes wait afterwards.
+const LAG: u64 = 20;
 
 /// What has happened in a world.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,9 +103,11 @@ fn is_playable(kind: &FaultKind) -> bool {
 /// Returns the verdicts that the simulator finds for a plan. They depend on the moments of heartbeats and polls.
 pub fn simulated(plan: &Plan) -> impl Iterator<Item = Verdict> {
     let verdict = move |variant: u64| {
-        let outcome = World::new(&plan.variant(variant), Flaw::None)
-            .measuring()
-            .run();
+        let plan = Plan {
+            lag: variant % 2 * LAG,
+            ..plan.variant(variant)
+        };
+        let outcome = World::new(&plan, Flaw::None).measuring().run();
         Verdict {
             has_split_brain: outcome.times.two_serve >= millis(TOLERANCE),
             quorate: outcome.end.quorate,
