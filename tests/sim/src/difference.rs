@@ -270,8 +270,9 @@ impl World {
 
     /// Returns whether that has happened with a `sync_timeout` below the wait for a dead node.
     fn has_outwaited_votequorum(&self, index: usize) -> bool {
-        self.has_just_timed_out(&self.nodes[index])
-            && self.plan.sync_timeout < self.timeout_of(index) * 3 / 2
+        let timeout = self.timeout_of(index);
+        let wait = (timeout * 3 / 2).max(self.plan.time_to_detect_dead_node(timeout));
+        self.has_just_timed_out(&self.nodes[index]) && self.plan.sync_timeout < wait
     }
 
     /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that to its server.

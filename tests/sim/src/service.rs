@@ -208,7 +208,10 @@ impl World {
         let uses_several = arbiters
             .next()
             .is_some_and(|first| arbiters.any(|other| other != first));
-        if self.have_read_different_lists() || self.have_read_different_votes() {
+        if self.have_read_different_lists()
+            || self.have_read_different_votes()
+            || self.has_unreported_list()
+        {
             // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
             Some(Limit::DifferentVotes)
         } else if self.plan.c_nodes > 0 && uses_several {
