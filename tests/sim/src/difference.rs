@@ -331,14 +331,15 @@ impl World {
         }
     }
 
-    /// Returns whether a node is not connected, and has a new server that has never given it the vote.
+    /// Returns whether a node has a new server that has never given it the vote, and some node is not connected.
     fn has_absent_node_at_new_server(&self) -> bool {
-        self.nodes.iter().enumerate().any(|(index, node)| {
-            let is_new = |&name: &usize| {
+        let has_new_server = |(index, node): (usize, &Node)| {
+            node.list.iter().any(|&name| {
                 name >= self.plan.servers && !self.arbiters[node.arbiter(name)].has_backed(index)
-            };
-            node.list.iter().any(is_new) && self.heard_servers(node) == 0
-        })
+            })
+        };
+        let is_absent = |node: &Node| node.is_installed && self.heard_servers(node) == 0;
+        self.nodes.iter().enumerate().any(has_new_server) && self.nodes.iter().any(is_absent)
     }
 
     /// Returns whether the nodes name different servers, or have not agreed on those that they name.
