@@ -346,6 +346,14 @@ impl Grant {
         }
     }
 
+    /// Ends the vote of an earlier connection, because another server answers now. That one holds no vote back for this node,
+    /// so a vote that needs no lease ends too.
+    pub(super) fn on_other_server(&mut self, turn: &mut Turn<'_>) {
+        if matches!(self.kept, Some(Kept::Leased(_) | Kept::Unleased)) {
+            self.revoke_without_server(turn);
+        }
+    }
+
     /// Ends a vote that no lease covers, unless it needs none.
     pub(super) fn end_lease(&mut self, turn: &mut Turn<'_>) {
         if self.has_grant() && self.progress == Progress::Decided && turn.local.keeps_vote() {

@@ -236,12 +236,9 @@ impl ServerLink {
                 self.log.on_connect_failed(fault.clone(), turn);
                 self.connection.retry(self.urgency(), turn);
             }
+            News::Accepted if self.replaces_server(turn.local) => self.on_other_server(turn),
             // This server may give the vote to others without waiting for the end of the lease.
-            News::Accepted
-                if !self.session()?.server().lease || self.replaces_server(turn.local) =>
-            {
-                self.grant.end_kept_lease(turn);
-            }
+            News::Accepted if !self.session()?.server().lease => self.grant.end_kept_lease(turn),
             &News::Vote { vote, id, .. } => {
                 self.remember_server(vote, id, turn);
                 self.grant.on_vote(vote, turn);
@@ -286,7 +283,7 @@ impl ServerLink {
 
     /// Ends a vote from an earlier connection, because another server answers now.
     pub(super) fn on_other_server(&mut self, turn: &mut Turn<'_>) {
-        self.grant.end_kept_lease(turn);
+        self.grant.on_other_server(turn);
     }
 
     /// Sends an echo request if the lease is too old for a poll. The reply renews it, unless it is from an earlier connection.

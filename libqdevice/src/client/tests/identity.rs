@@ -1,11 +1,12 @@
 //! Tests of a name that leads to another server than before.
 
-use crate::base::{NodeId, TlsSupport, Verbosity, Vote};
+use crate::base::{Algorithm, NodeId, Quorate, TlsSupport, Verbosity, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
-use crate::client::tests::harness::config_with_servers;
+use crate::client::tests::harness::{config_with_servers, quorum_nodes, running_votes};
 use crate::client::{
     ClientConfig, Corosync, Event, Link, LinkFault, StoredAgreement, servers_text,
 };
+use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{Announcement, Arbiter};
 
 fn with_tls() -> Node {
@@ -14,6 +15,40 @@ fn with_tls() -> Node {
         ..config_with_servers(&["a"])
     };
     Node::with(config, agreed_on(&[&[("a", 5)]]))
+}
+
+/// Returns a quorate node with `lms`. Both nodes have shown that they wait for all.
+fn last_man_with_proof() -> Node {
+    let config = ClientConfig {
+        strategy: Strategy::of(Algorithm::Lms),
+        wait_for_all: WaitForAll::Yes,
+        expected_votes: Some(3),
+        ..config_with_servers(&["a"])
+    };
+    let mut node = Node::with(config, agreed_on(&[&[("a", 5)]]));
+    let announcement = Announcement {
+        number: 1,
+        nodes: [NodeId(1), NodeId(2)].into(),
+        wanted: set(&[("a", 5)]),
+        agreement: node.stored.agreement.clone(),
+        waits_for_all: true,
+        ..Announcement::default()
+    };
+    for event in [
+        Corosync::Votequorum(running_votes(WaitForAll::Yes)),
+        Corosync::Quorum {
+            quorate: Quorate::Yes,
+            nodes: quorum_nodes(),
+        },
+        Corosync::Group([NodeId(1), NodeId(2)].into()),
+        Corosync::Announced {
+            node: NodeId(2),
+            text: announcement.to_text(),
+        },
+    ] {
+        node.handle(Event::Corosync(event));
+    }
+    node
 }
 
 fn casts(node: &Node) -> bool {
@@ -84,6 +119,21 @@ fn kept_vote_of_other_server_never_counts() {
     node.link(0, Link::Down(LinkFault::Closed));
     node.connect(0, 5);
     assert!(!node.votes.contains(&true));
+}
+
+/// With `lms` and `wait_for_all`, the vote needs no lease. It is kept both before and after its lease has ended.
+#[test]
+fn unleased_vote_of_other_server_never_counts() {
+    for pause in [0, 20_000] {
+        let mut node = last_man_with_proof();
+        node.connect(0, 6);
+        node.vote(0, Vote::Ack);
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.wait(pause);
+        assert_eq!(node.servers.view().servers[0].vote(), Vote::Ack);
+        node.connect(0, 5);
+        assert!(!node.votes.contains(&true), "after {pause} ms");
+    }
 }
 
 #[test]
