@@ -1,4 +1,4 @@
-use super::handover::{BlockingGrant, Departure, Grant};
+use super::handover::{BlockingGrant, Departure, Grant, PendingWinner};
 use super::lms::{LastMan, Scope};
 use super::merge::ExpectedMerge;
 use super::verdict::{ReportFault, Verdict, VoteState};
@@ -54,8 +54,7 @@ impl Judge {
         trigger: Trigger,
         view: View<'_>,
     ) -> Result<Verdict, ReportFault> {
-        // A partition can lose or gain its use for the vote without a new ring. No algorithm needs more of a quorum report.
-        let mut verdict = if trigger == Trigger::Quorum && view.changes_use_of_vote() {
+        let mut verdict = if trigger == Trigger::Quorum && self.may_find_better_use(view) {
             Verdict {
                 reply: Vote::NoChange,
                 ..self.decide(now, view)
@@ -67,6 +66,18 @@ impl Judge {
             verdict.reply = Vote::Ack;
         }
         Ok(verdict)
+    }
+
+    /// Whether a partition has lost or gained its use for the vote in the same ring, and the winner has none.
+    ///
+    /// A winner that can use the vote keeps it, because a node may report such a gain only for a moment.
+    fn may_find_better_use(&self, view: View<'_>) -> bool {
+        let can_use_vote = |node: &NodeId| {
+            view.member(*node)
+                .is_some_and(|member| !member.cannot_use_vote)
+        };
+        let is_useful = |winner: &PendingWinner| winner.nodes.iter().any(can_use_vote);
+        view.changes_use_of_vote() && !self.votes.round.pending_winner().is_some_and(is_useful)
     }
 
     fn apply_rules(
