@@ -146,6 +146,13 @@ impl Voter {
         }
     }
 
+    /// Whether the vote was cast within the last quarter of votequorum's timeout.
+    pub(super) fn has_cast_recently(&self, turn: &Turn<'_>) -> bool {
+        let quarter = Millis(turn.local.config.timeout.0 / 4);
+        self.cast_at()
+            .is_some_and(|at| turn.now < at.after(quarter))
+    }
+
     /// Whether corosync waits for a poll with the current ring.
     pub(super) fn is_due(&self) -> bool {
         self.result == PollResult::Outdated
@@ -291,12 +298,10 @@ impl Voter {
     /// The reply of that server may only be late. Until it arrives, the last poll is better: it still counts if another
     /// server withdraws its vote, or if the nodes begin to count this one.
     fn is_last_poll_better(&self, backers: &Backers<'_>, turn: &Turn<'_>) -> bool {
-        let quarter = Millis(turn.local.config.timeout.0 / 4);
-        let is_recent = self
-            .cast_at()
-            .is_some_and(|at| turn.now < at.after(quarter));
         let is_late = |server: &usize| !backers.servers[*server].allows_poll(turn.now);
-        is_recent && self.result != PollResult::Failed && self.cover.iter().any(is_late)
+        self.has_cast_recently(turn)
+            && self.result != PollResult::Failed
+            && self.cover.iter().any(is_late)
     }
 
     /// Whether a majority of the grants covers the last poll.

@@ -64,6 +64,10 @@ impl Plan {
         if rng.chance(30) {
             plan.let_faults_last(&mut rng);
         }
+        if plan.servers > 1 && rng.chance(30) {
+            // A whole handshake must fit into the connect timeout.
+            plan.distance = rng.below(plan.timeout.min(5_000) / 16);
+        }
         plan.faults.sort_by_key(|fault| fault.at);
         plan
     }

@@ -258,7 +258,7 @@ impl World {
     /// Returns whether the round trip is above the limit, or has risen faster than the heartbeat could follow.
     fn is_link_too_slow(&self, index: usize) -> bool {
         let (node, timeout) = (&self.nodes[index], self.timeout_of(index));
-        let steady = 2 * (node.congestion + self.plan.latency.1);
+        let steady = 2 * (node.congestion + self.plan.latency.1 + self.plan.distance);
         let longest = steady + 2 * node.slow;
         steady * 10 > timeout * 4 || longest * 5 > timeout && self.has_just_timed_out(node)
     }

@@ -103,7 +103,7 @@ impl World {
     pub(crate) fn longest_round_trip(&self) -> u64 {
         const RETRANSMISSION: u64 = 200;
         let delays = self.nodes.iter().map(|node| node.slow + node.congestion);
-        2 * (self.plan.latency.1 + RETRANSMISSION + delays.fold(0, u64::max))
+        2 * (self.plan.latency.1 + self.plan.distance + RETRANSMISSION + delays.fold(0, u64::max))
     }
 
     /// Checks [`Rule::UselessHandover`]. A server may give the vote back before it costs the quorum.

@@ -58,9 +58,10 @@ fn shrink(plan: &Plan, holds: impl Fn(&Plan) -> bool) -> Plan {
 }
 
 /// Changes that give a plan one setting of the plan with default settings.
-const SIMPLIFICATIONS: [fn(&mut Plan, &Plan); 21] = [
+const SIMPLIFICATIONS: [fn(&mut Plan, &Plan); 22] = [
     |plan, _| plan.rates.fill(10_000),
     |plan, quiet| plan.latency = quiet.latency,
+    |plan, quiet| plan.distance = quiet.distance,
     |plan, quiet| plan.lag = quiet.lag,
     |plan, quiet| plan.token = quiet.token,
     |plan, quiet| plan.backoff = quiet.backoff,

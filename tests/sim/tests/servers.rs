@@ -38,6 +38,21 @@ fn node_keeps_quorum_while_one_server_is_lost() {
     }
 }
 
+/// With this timeout, a near server allows a poll for 150 ms after each echo request. The far one replies only after 200 ms.
+#[test]
+fn near_and_far_server_keep_the_vote() {
+    let mut plan = Plan::with_quiet_servers(1, Algorithm::FfSplit, 2, 3);
+    (plan.timeout, plan.distance, plan.faults_end) = (2_000, 100, 30_001);
+    (plan.latency, plan.longest_outage) = ((0, 0), 4_000);
+    let near_server = FaultKind::Only(vec![0], Box::new(FaultKind::LoseServer));
+    plan.faults = vec![
+        permanent(10_000, FaultKind::Crash(1)),
+        permanent(30_000, near_server),
+    ];
+    let outcome = World::new(&plan, Flaw::None).run();
+    assert_eq!((outcome.violation, outcome.end.quorate), (None, vec![1]));
+}
+
 /// Every permanent pattern of connections between two separated nodes and three servers, whose order does not matter.
 /// Exactly one node must get the vote if a node reaches two servers.
 #[test]

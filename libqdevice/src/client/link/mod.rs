@@ -246,8 +246,7 @@ impl ServerLink {
                     self.renew_if_late(turn);
                 }
             }
-            News::Echo => self.renew_if_late(turn),
-            News::Accepted | News::Refused { .. } | News::Relay(_) => {}
+            News::Accepted | News::Echo | News::Refused { .. } | News::Relay(_) => {}
         }
         Some(news)
     }
@@ -286,10 +285,16 @@ impl ServerLink {
         self.grant.on_other_server(turn);
     }
 
-    /// Sends an echo request if the lease is too old for a poll. The reply renews it, unless it is from an earlier connection.
-    fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
+    /// Whether the lease is too old for a poll, and a new echo request can renew it. None renews that of an earlier connection.
+    pub(super) fn needs_echo(&self, turn: &Turn<'_>) -> bool {
         let limit = self.backing(turn.local).limit();
-        if limit.is_some_and(|limit| limit < turn.now) && !self.has_kept_lease() {
+        limit.is_some_and(|limit| limit < turn.now)
+            && !self.has_kept_lease()
+            && self.next_echo().is_some()
+    }
+
+    fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
+        if self.needs_echo(turn) {
             self.send_echo(turn);
         }
     }

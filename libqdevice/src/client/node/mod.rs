@@ -388,7 +388,15 @@ impl Node {
                     agreeing.on_relay(server, &relay, &mut self.servers, turn);
                 }
             }
-            News::Vote { .. } | News::ConnectFailed(_) | News::Echo => {}
+            News::Echo => {
+                // While this reply was under way, the leases of nearer servers may have become too old for a poll.
+                let has_missed_poll = !self.voter.has_cast_recently(turn)
+                    && self.servers.iter().any(|link| link.needs_echo(turn));
+                if has_missed_poll || self.servers[server].needs_echo(turn) {
+                    self.servers.each(turn, ServerLink::send_echo);
+                }
+            }
+            News::Vote { .. } | News::ConnectFailed(_) => {}
         }
     }
 }

@@ -40,6 +40,7 @@ pub fn playable(plan: &Plan) -> Result<Plan> {
     let quiet = Plan::quiet(plan.seed, plan.algorithm, plan.nodes);
     let mut real = Plan {
         latency: quiet.latency,
+        distance: quiet.distance,
         lag: quiet.lag,
         token: plan.token.max(SHORTEST_TOKEN),
         ragged: false,
