@@ -98,7 +98,7 @@ pub enum Reason {
     ForeignServer(String),
     #[error(
         "Another server replies at the other address, or it is less protected. Disconnecting from server. \
-         Fix: let all addresses of the name lead to one server"
+         Fix: unless the server has just restarted, let all addresses of the name lead to one server"
     )]
     OtherServerAtAddress,
     #[error(

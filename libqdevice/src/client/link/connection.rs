@@ -1,8 +1,9 @@
 //! Phases of the connection to one server, and the attempts to connect.
 
+use super::address_change::AddressChange;
 use super::handshake::Handshake;
 use super::lease::Lease;
-use super::session::{Features, LastSeq, News, Session};
+use super::session::{LastSeq, News, Session};
 use crate::base::{Millis, Protection, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
 use crate::client::notice::Notice;
@@ -17,8 +18,8 @@ pub(in crate::client) struct Connection {
     phase: Phase,
     /// Sequence number at the end of the last connection.
     seq: LastSeq,
-    /// Server that the node has left for another address of its name, and the end of that session's lease.
-    moved_from: Option<(Features, Time)>,
+    /// `Some` from a change of address until a server has accepted the node.
+    address_change: Option<AddressChange>,
     rng: SplitMix64,
 }
 
@@ -60,7 +61,7 @@ impl Connection {
             host: host.to_owned(),
             phase: Phase::Starting,
             seq: LastSeq(1),
-            moved_from: None,
+            address_change: None,
             rng: SplitMix64::new(seed),
         }
     }
@@ -166,7 +167,7 @@ impl Connection {
             (Phase::Handshake(handshake, until), Link::Received(Ok(message))) => {
                 *until = handshake.deadline_after_reply(turn).max(*until);
                 if let Some(session) = handshake.on_message(&message, &self.host, turn)? {
-                    self.check_move(&session, turn.now)?;
+                    self.end_address_change(&session, turn.now)?;
                     self.phase = Phase::Accepted(session);
                     return Ok(Some(News::Accepted));
                 }
@@ -181,7 +182,8 @@ impl Connection {
             }
             // Without a lease, the vote would end with the connection, although the reply may still come.
             (Phase::Accepted(session), Link::OtherAddress(address)) if session.server().lease => {
-                self.moved_from = Some((session.server(), session.lease().end()));
+                self.address_change =
+                    Some(AddressChange::new(session.server(), session.lease().end()));
                 return Err(Reason::OtherAddress(address));
             }
             // Only a server with the relay lets the new connection replace the old one.
@@ -200,23 +202,24 @@ impl Connection {
         Ok(None)
     }
 
-    /// Checks that a change of address has led to the same server process, and is protected at least as well.
-    ///
-    /// Another server may be the right one only after the old lease, like after any other loss of the connection.
-    fn check_move(&mut self, session: &Session, now: Time) -> Result<(), Reason> {
-        match self.moved_from {
-            Some((left, until)) if now < until && !session.server().continues(&left) => {
-                Err(Reason::OtherServerAtAddress)
-            }
-            Some(_) | None => {
-                self.moved_from = None;
-                Ok(())
-            }
+    /// Fails if a change of address has led to a server that the node must not use.
+    fn end_address_change(&mut self, session: &Session, now: Time) -> Result<(), Reason> {
+        if self
+            .address_change
+            .is_some_and(|change| !change.allows(&session.server(), now))
+        {
+            return Err(Reason::OtherServerAtAddress);
         }
+        self.address_change = None;
+        Ok(())
     }
 
     pub(super) fn connect(&mut self, turn: &mut Turn<'_>) {
-        let (port, timeout) = (turn.local.config.port, turn.local.config.connect_timeout);
+        let (port, usual_timeout) = (turn.local.config.port, turn.local.config.connect_timeout);
+        let timeout = match &mut self.address_change {
+            Some(change) => change.begin_attempt(usual_timeout),
+            None => usual_timeout,
+        };
         let (host, until, has_failed) = (self.host.clone(), turn.now.after(timeout), false);
         self.phase = Phase::Connecting { until, has_failed };
         turn.tell(Notice::Connecting {

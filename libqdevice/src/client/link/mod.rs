@@ -2,6 +2,7 @@
 //!
 //! It is the only reader of messages. Its result is a [`Backing`]. [C: qdevice-model-net.c]
 
+mod address_change;
 mod connection;
 mod grant;
 mod handshake;

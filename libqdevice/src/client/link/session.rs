@@ -58,13 +58,6 @@ pub(in crate::client) struct Features {
     pub(in crate::client) certified_id: Option<u64>,
 }
 
-impl Features {
-    /// Whether these are of the same server process as `earlier`, on a connection that is protected at least as well.
-    pub(super) fn continues(&self, earlier: &Self) -> bool {
-        self.run == earlier.run && self.id == earlier.id && self.protection >= earlier.protection
-    }
-}
-
 /// Event of a connection that matters beyond it.
 pub(in crate::client) enum News {
     /// All addresses of the server have failed.

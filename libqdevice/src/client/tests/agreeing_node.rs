@@ -22,6 +22,8 @@ pub(super) struct Node {
     pub(super) is_disk_full: bool,
     /// Number of the server process that accepts the next connection.
     pub(super) server_run: u64,
+    /// Id in the reply to INIT.
+    pub(super) server_id: Option<u64>,
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
@@ -48,6 +50,7 @@ impl Node {
             number: 1_000,
             is_disk_full: false,
             server_run: 9,
+            server_id: None,
             texts: Vec::new(),
             votes: Vec::new(),
             has_reported_vote: false,
@@ -142,6 +145,11 @@ impl Node {
         let messages = accepted.supported_messages.as_mut().unwrap();
         messages.push(MsgType::Relay.number());
         (accepted.error, accepted.run) = (Some(error), Some(self.server_run));
+        if self.server_id.is_some() {
+            accepted.server_id = self.server_id;
+            let options = accepted.supported_options.as_mut().unwrap();
+            options.push(OptType::ServerId.number());
+        }
         self.receive(server, Message::InitReply(accepted));
     }
 

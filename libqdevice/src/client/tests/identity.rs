@@ -136,20 +136,57 @@ fn unleased_vote_of_other_server_never_counts() {
     }
 }
 
-#[test]
-fn other_address_must_lead_to_same_process() {
+/// Returns a node with the vote that has just left its connection for another address.
+fn moving_node() -> Node {
     let unnamed = [("a", Arbiter::NO_IDENTITY)];
     let mut node = Node::new(&["a"], agreed_on(&[&unnamed]));
-    let is_connected = |node: &Node| node.servers.view().reaches_majority();
     node.connect(0, Arbiter::NO_IDENTITY);
     node.vote(0, Vote::Ack);
     node.link(0, Link::OtherAddress("192.0.2.2".into()));
-    for (run, is_accepted) in [(10, false), (10, false), (9, true)] {
+    node
+}
+
+fn is_connected(node: &Node) -> bool {
+    node.servers.view().reaches_majority()
+}
+
+#[test]
+fn other_address_must_lead_to_same_process() {
+    for (run, is_accepted) in [(10, false), (9, true)] {
+        let mut node = moving_node();
         node.server_run = run;
         node.start_handshake(0, 0);
         assert_eq!(is_connected(&node), is_accepted);
         assert!(casts(&node), "the lease of the first server runs");
     }
+}
+
+#[test]
+fn next_attempt_accepts_restarted_server() {
+    let mut node = moving_node();
+    node.server_run = 10;
+    node.start_handshake(0, 0);
+    node.start_handshake(0, 0);
+    assert!(is_connected(&node) && node.has_reported_vote);
+}
+
+#[test]
+fn no_attempt_accepts_server_with_other_id() {
+    let mut node = moving_node();
+    (node.server_run, node.server_id) = (10, Some(7));
+    for _ in 0..3 {
+        node.start_handshake(0, 0);
+        assert!(!is_connected(&node));
+    }
+}
+
+#[test]
+fn hung_handshake_at_other_address_ends_in_time() {
+    let mut node = moving_node();
+    node.link(0, Link::Up);
+    node.wait(4_000);
+    node.connect(0, Arbiter::NO_IDENTITY);
+    assert!(is_connected(&node) && node.has_reported_vote);
 }
 
 /// The machine of the server may have rebooted, so the process need not be the same.
