@@ -35,6 +35,11 @@ pub(super) struct Agreed {
 }
 
 impl Local {
+    /// Whether only the servers of an agreement count. Otherwise every server under a configured name does.
+    pub(super) fn has_agreed_servers(&self) -> bool {
+        self.agreed.is_some_and(|agreed| agreed.on_servers)
+    }
+
     /// Whether this node keeps its vote without a lease. No other rule allows that.
     ///
     /// With `lms`, the proof is that no other partition can become quorate:

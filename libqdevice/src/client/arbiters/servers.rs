@@ -159,6 +159,18 @@ impl Servers {
         }
     }
 
+    /// Whether the id in the reply to INIT shows that another server has sent the last vote of a link.
+    ///
+    /// The id of a server follows its identity, which may have changed during the last connection.
+    pub(in crate::client) fn has_other_id(&self, server: usize) -> bool {
+        let link = &self[server];
+        let Some(id) = link.session().and_then(|session| session.server().id) else {
+            return false;
+        };
+        link.last_server_id().is_some_and(|last| last != id)
+            && self.identities.get(&server) != Some(&id)
+    }
+
     /// Handles the reply to INIT. A server process that already knows this node may be connected under another name.
     pub(in crate::client) fn on_init_reply(
         &mut self,

@@ -346,10 +346,12 @@ impl Grant {
         }
     }
 
-    /// Ends the vote of an earlier connection, because another server answers now. That one holds no vote back for this node,
-    /// so a vote that needs no lease ends too.
+    /// Ends the vote of an earlier connection, because another server answers now.
+    ///
+    /// A vote that needs no lease stays only if every server counts. Otherwise it may be that of a server that does not.
     pub(super) fn on_other_server(&mut self, turn: &mut Turn<'_>) {
-        if matches!(self.kept, Some(Kept::Leased(_) | Kept::Unleased)) {
+        self.end_kept_lease(turn);
+        if self.kept == Some(Kept::Unleased) && turn.local.has_agreed_servers() {
             self.revoke_without_server(turn);
         }
     }

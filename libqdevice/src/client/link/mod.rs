@@ -6,6 +6,7 @@ mod address_change;
 mod connection;
 mod grant;
 mod handshake;
+mod last_server;
 mod lease;
 mod log;
 mod pace;
@@ -15,7 +16,7 @@ pub(super) use grant::{Backing, OldVote};
 pub(super) use lease::Lease;
 pub(super) use session::{News, Session};
 
-use super::event::{Action, Link};
+use super::event::Link;
 use super::heuristics::Outcome;
 use super::reason::{Next, Reason};
 use super::turn::{Local, Turn};
@@ -25,6 +26,7 @@ use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
 use connection::{Connection, SOON, Urgency};
 use grant::Grant;
+use last_server::LastServer;
 use log::LinkLog;
 use std::ops::{Deref, DerefMut};
 
@@ -33,10 +35,7 @@ use std::ops::{Deref, DerefMut};
 pub(super) struct ServerLink {
     connection: Connection,
     grant: Grant,
-    /// Id of the server that last arbitrated the cluster. See [`StartFacts::last_server`](super::StartFacts::last_server).
-    last_server: Option<u64>,
-    /// When to treat the server with this id as the last one, because an administrator has asked for a take-over.
-    take_over: Option<(Time, u64)>,
+    last_server: LastServer,
     log: Diagnostic<LinkLog>,
 }
 
@@ -67,8 +66,7 @@ impl ServerLink {
         Self {
             connection: Connection::new(host, seed),
             grant: Grant::new(),
-            last_server,
-            take_over: None,
+            last_server: LastServer::new(last_server),
             log: Diagnostic::default(),
         }
     }
@@ -134,12 +132,11 @@ impl ServerLink {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        let take_over = self.take_over.map(|(at, _)| at);
         let deadlines = [
             self.deadline(),
             self.next_echo(),
             self.grant.deadline(),
-            take_over,
+            self.last_server.take_over_at(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -178,8 +175,8 @@ impl ServerLink {
         if !self.is_open() && self.deadline().is_some_and(|at| at <= turn.now) {
             self.connect(turn);
         }
-        if let Some((_, id)) = self.take_over.take_if(|(at, _)| *at <= turn.now) {
-            self.finish_take_over(id, turn);
+        if self.last_server.finish_take_over(turn) {
+            self.report_take_over(turn);
         }
     }
 
@@ -193,14 +190,12 @@ impl ServerLink {
         let Some(id) = self.session().and_then(|session| session.server().id) else {
             return;
         };
-        if self.replaces_server(turn.local) && self.take_over.is_none() {
-            self.take_over = Some((turn.now.after(turn.local.longest_vote()), id));
+        if self.replaces_server(turn.local) {
+            self.last_server.start_take_over(id, turn);
         }
     }
 
-    fn finish_take_over(&mut self, id: u64, turn: &mut Turn<'_>) {
-        self.last_server = Some(id);
-        turn.act(Action::RememberServer(id));
+    fn report_take_over(&mut self, turn: &mut Turn<'_>) {
         let last_server = self.last_server(turn.local);
         if let (true, Some(session)) = (self.is_running(), self.connection.session_mut()) {
             session.report_config(NodeListKind::ChangedConfig, last_server, turn);
@@ -237,11 +232,15 @@ impl ServerLink {
                 self.log.on_connect_failed(fault.clone(), turn);
                 self.connection.retry(self.urgency(), turn);
             }
-            News::Accepted if self.replaces_server(turn.local) => self.on_other_server(turn),
             // This server may give the vote to others without waiting for the end of the lease.
-            News::Accepted if !self.session()?.server().lease => self.grant.end_kept_lease(turn),
+            News::Accepted
+                if !self.session()?.server().lease || self.replaces_server(turn.local) =>
+            {
+                self.grant.end_kept_lease(turn);
+            }
             &News::Vote { vote, id, .. } => {
-                self.remember_server(vote, id, turn);
+                self.last_server
+                    .on_vote(vote, id, self.connection.session()?, turn);
                 self.grant.on_vote(vote, turn);
                 if vote == Vote::Ack {
                     self.renew_if_late(turn);
@@ -252,33 +251,14 @@ impl ServerLink {
         Some(news)
     }
 
-    /// Returns whether this node got its last vote from the connected server. `None` if that is unknown or does not matter,
-    /// because the nodes have agreed on their servers.
+    /// Returns what the connected server hears about the last one.
     fn last_server(&self, local: &Local) -> Option<LeaseUpdate> {
-        let is_agreed = local.agreed.is_some_and(|agreed| agreed.on_servers);
-        let last = self
-            .last_server
-            .filter(|id| *id != SERVER_WITHOUT_ID && !is_agreed)?;
-        let is_same = last == self.session()?.server().id?;
-        Some(if is_same {
-            LeaseUpdate::SameServer
-        } else {
-            LeaseUpdate::OtherServer
-        })
+        self.last_server.compare(self.session()?, local)
     }
 
-    fn remember_server(&mut self, vote: Vote, id: Option<u64>, turn: &mut Turn<'_>) {
-        let has_id = self.session().is_some_and(|one| one.server().id.is_some());
-        let is_unnamed = !has_id && vote == Vote::Ack && turn.local.agreed.is_some();
-        let id = match id {
-            Some(id) => id,
-            None if is_unnamed => SERVER_WITHOUT_ID,
-            None => return,
-        };
-        if self.last_server != Some(id) {
-            self.last_server = Some(id);
-            turn.act(Action::RememberServer(id));
-        }
+    /// Returns the id of the server that has sent the last vote, if it has one.
+    pub(super) fn last_server_id(&self) -> Option<u64> {
+        self.last_server.id()
     }
 
     /// Ends a vote from an earlier connection, because another server answers now.
@@ -493,6 +473,3 @@ impl ServerLink {
         self.grant.revoke(reason, turn);
     }
 }
-
-/// Stands for a server without an id, such as a C server.
-const SERVER_WITHOUT_ID: u64 = u64::MAX;

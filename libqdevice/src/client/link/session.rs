@@ -51,7 +51,7 @@ pub(in crate::client) struct Features {
     /// Whether node and server support [`Relay`].
     pub(in crate::client) relay: bool,
     /// Id of the server, if it has one.
-    pub(super) id: Option<u64>,
+    pub(in crate::client) id: Option<u64>,
     /// Random number of the server process, if it has one.
     pub(in crate::client) run: Option<u64>,
     /// Identity that the certificate of the server shows. A C server does not send it.

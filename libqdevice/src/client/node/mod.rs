@@ -347,7 +347,7 @@ impl Node {
         let turn = &mut Turn::new(now, &self.local, actions);
         match news {
             News::Accepted => {
-                if was_foreign {
+                if was_foreign || self.servers.has_other_id(server) {
                     // An agreed server that has just restarted would accept the report of that vote as one of its own.
                     self.servers[server].on_other_server(&mut turn.of(server));
                 }

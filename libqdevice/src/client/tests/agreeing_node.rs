@@ -22,7 +22,7 @@ pub(super) struct Node {
     pub(super) is_disk_full: bool,
     /// Number of the server process that accepts the next connection.
     pub(super) server_run: u64,
-    /// Id in the reply to INIT.
+    /// Id that the server sends with its reply to INIT, and with its votes.
     pub(super) server_id: Option<u64>,
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
@@ -185,7 +185,11 @@ impl Node {
     }
 
     pub(super) fn vote(&mut self, server: usize, vote: Vote) {
-        self.receive(server, vote_info(1, vote, RING));
+        let mut message = vote_info(1, vote, RING);
+        if let Message::VoteInfo(info) = &mut message {
+            info.server_id = self.server_id;
+        }
+        self.receive(server, message);
     }
 
     /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this node.

@@ -18,14 +18,14 @@ fn with_tls() -> Node {
 }
 
 /// Returns a quorate node with `lms`. Both nodes have shown that they wait for all.
-fn last_man_with_proof() -> Node {
+fn last_man_with_proof(stored: StoredAgreement) -> Node {
     let config = ClientConfig {
         strategy: Strategy::of(Algorithm::Lms),
         wait_for_all: WaitForAll::Yes,
         expected_votes: Some(3),
         ..config_with_servers(&["a"])
     };
-    let mut node = Node::with(config, agreed_on(&[&[("a", 5)]]));
+    let mut node = Node::with(config, stored);
     let announcement = Announcement {
         number: 1,
         nodes: [NodeId(1), NodeId(2)].into(),
@@ -125,7 +125,7 @@ fn kept_vote_of_other_server_never_counts() {
 #[test]
 fn unleased_vote_of_other_server_never_counts() {
     for pause in [0, 20_000] {
-        let mut node = last_man_with_proof();
+        let mut node = last_man_with_proof(agreed_on(&[&[("a", 5)]]));
         node.connect(0, 6);
         node.vote(0, Vote::Ack);
         node.link(0, Link::Down(LinkFault::Closed));
@@ -133,6 +133,33 @@ fn unleased_vote_of_other_server_never_counts() {
         assert_eq!(node.servers.view().servers[0].vote(), Vote::Ack);
         node.connect(0, 5);
         assert!(!node.votes.contains(&true), "after {pause} ms");
+    }
+}
+
+#[test]
+fn unleased_vote_outlasts_upgrade_of_c_server() {
+    let mut node = last_man_with_proof(StoredAgreement::default());
+    node.handle(Event::Corosync(Corosync::Group([NodeId(1)].into())));
+    node.connect_to_c(0, None);
+    node.vote(0, Vote::Ack);
+    node.link(0, Link::Down(LinkFault::Closed));
+    node.votes.clear();
+    node.connect(0, 5);
+    assert!(casts(&node) && !node.votes.contains(&false));
+}
+
+/// The nodes have not agreed on the new name yet, so no server behind it is foreign.
+#[test]
+fn server_hears_only_of_its_own_vote() {
+    for (first_server, is_reported) in [(5, true), (6, false)] {
+        let mut node = Node::new(&["new"], agreed_on(&[&[("a", 5)]]));
+        node.server_id = Some(first_server);
+        node.connect(0, first_server);
+        node.vote(0, Vote::Ack);
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.server_id = Some(5);
+        node.connect(0, 5);
+        assert_eq!(node.has_reported_vote, is_reported, "{first_server}");
     }
 }
 
