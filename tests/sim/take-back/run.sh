@@ -1,0 +1,61 @@
+#!/bin/bash
+# run.sh [NAME...]: puts each of these faults back into a copy of the library, and fails unless the checks find it.
+#
+# Random worlds must find a fault within ten minutes, in a world that is correct without it. A failed assertion does
+# not count, because it may have come with the fix. The check of all small corosync.conf files
+# must find a fault whose name begins with "advice".
+set -eu
+here=$(cd "$(dirname "$0")" && pwd)
+root=$(cd "$here/../../.." && pwd)
+work=${CARGO_TARGET_DIR:-$root/target}/take-back
+export CARGO_TARGET_DIR=$work/target CARGO_PROFILE_CAMPAIGN_INCREMENTAL=true
+time_limit=600 step=250
+
+build_sim() { cargo build --quiet --profile campaign -p sim 2>"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }; }
+
+search_worlds() {
+    local first=0 start line seed
+    build_sim
+    start=$SECONDS
+    while [ $((SECONDS - start)) -lt $time_limit ]; do
+        while read -r line; do
+            read -r _ seed _ <<<"$line"
+            if "$work/correct-sim" --from "$seed" --worlds 1 >/dev/null; then
+                echo "after $((SECONDS - start)) s, $line"
+                return
+            fi
+        done < <("$CARGO_TARGET_DIR/campaign/sim" --from $first --worlds $step | grep '^seed' | grep -v NoPanic)
+        first=$((first + step))
+    done
+    return 1
+}
+
+search_files() {
+    cargo test -p libqdevice --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
+}
+
+rm -rf "$work/tree"
+mkdir -p "$work/tree"
+# Files get the present time, because cargo would otherwise keep what it has built from a patched one.
+git -C "$root" ls-files -z | tar -c -C "$root" --null -T - | tar -x -m -C "$work/tree"
+cd "$work/tree"
+build_sim
+cp "$CARGO_TARGET_DIR/campaign/sim" "$work/correct-sim"
+
+[ $# -gt 0 ] || set -- $(basename -s .patch "$here"/*.patch)
+missed=0
+for name; do
+    patch --quiet -p1 <"$here/$name.patch"
+    case $name in
+    advice*) search=search_files ;;
+    *) search=search_worlds ;;
+    esac
+    if finding=$($search); then
+        echo "found   $name: $finding"
+    else
+        echo "MISSED  $name: $(head -n 1 "$here/$name.patch")"
+        missed=1
+    fi
+    patch --quiet -p1 --reverse <"$here/$name.patch"
+done
+exit $missed
