@@ -1,10 +1,12 @@
 //! Rows of `tests/differences.md` by which only the C programs may serve in a settled cluster.
 
 use crate::arbiter::Arbiter;
+use crate::file::Key;
 use crate::invariants::ClientWatch;
 use crate::link::{Address, Link};
 use crate::node::Node;
-use crate::plan::Fault;
+use crate::plan::{Fault, FaultKind};
+use crate::service::are_quorate_at_start;
 use crate::world::World;
 use libqdevice::base::Algorithm;
 
@@ -48,11 +50,13 @@ pub enum Difference {
     EarlyAtCServer,
     /// votequorum stops waiting for the vote before the server has given up a dead node.
     ShortSyncTimeout,
+    /// A node was added, and corosync expects the vote of the device sooner than with the C programs.
+    EarlierReload,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -68,6 +72,7 @@ impl Difference {
         Self::RestartedServer,
         Self::EarlyAtCServer,
         Self::ShortSyncTimeout,
+        Self::EarlierReload,
     ];
 
     /// Returns the number of the row.
@@ -89,6 +94,7 @@ impl Difference {
             Self::RestartedServer => "H4",
             Self::EarlyAtCServer => "V10",
             Self::ShortSyncTimeout => "V11",
+            Self::EarlierReload => "V12",
         }
     }
 }
@@ -154,6 +160,9 @@ impl World {
         }
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
+        }
+        if self.lacks_newly_expected_vote() {
+            return Some(Difference::EarlierReload);
         }
         // The first fault has come before the new nodes had agreed on their servers.
         let is_early = |fault: &Fault| (1..FIRST_VOTE).contains(&fault.at);
@@ -240,6 +249,19 @@ impl World {
         } else {
             None
         }
+    }
+
+    /// Returns whether a node was added, and a partition without a server has the votes that its corosync expected after the reload.
+    fn lacks_newly_expected_vote(&self) -> bool {
+        let adds_node = |fault: &Fault| matches!(fault.kind, FaultKind::Edit(Key::AddNode(_)));
+        let lacks_vote = |members: &Vec<usize>| {
+            let votequorum = &self.nodes[members[0]].votequorum;
+            members
+                .iter()
+                .all(|&node| self.heard_servers(&self.nodes[node]) == 0)
+                && are_quorate_at_start(votequorum.conf(), |id| votequorum.members().contains(&id))
+        };
+        self.plan.faults.iter().any(adds_node) && self.partitions.iter().any(lacks_vote)
     }
 
     /// Returns whether a node has just reconnected, so that it hears of a node that does not wait for all before its vote is renewed.

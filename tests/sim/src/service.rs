@@ -243,7 +243,10 @@ impl World {
     /// Returns whether a partition must not cast the vote, because the absent nodes could be quorate without it.
     pub(crate) fn must_withhold(&self, members: &[usize]) -> bool {
         let mut nodes = members.iter().map(|&index| &self.nodes[index]);
-        nodes.any(|node| are_absent_quorate(&node.votequorum))
+        nodes.any(|node| {
+            let is_absent = |id| !node.votequorum.members().contains(&id);
+            are_quorate_at_start(node.votequorum.conf(), is_absent)
+        })
     }
 
     fn check_winner(&self) -> Checked {
@@ -316,21 +319,21 @@ impl World {
     }
 }
 
-/// Returns whether the nodes outside the ring would be quorate without a vote if they started together.
-fn are_absent_quorate(votequorum: &Votequorum) -> bool {
+/// Returns whether the chosen nodes of a file would be quorate without a vote if they started together.
+pub(crate) fn are_quorate_at_start(conf: &Conf, is_chosen: impl Fn(u32) -> bool) -> bool {
     let file = Conf {
         wait_for_all: None,
-        ..votequorum.conf().clone()
+        ..conf.clone()
     };
-    let mut absent: Vec<Votequorum> = file
+    let mut chosen: Vec<Votequorum> = file
         .nodes
         .keys()
-        .filter(|id| !votequorum.members().contains(id))
+        .filter(|id| is_chosen(**id))
         .map(|&id| started(id, &file, RingId::new(id, 1)))
         .collect();
     form_at_once(
-        &mut absent.iter_mut().collect::<Vec<_>>(),
+        &mut chosen.iter_mut().collect::<Vec<_>>(),
         RingId::new(1, 2),
     );
-    absent.iter().any(Votequorum::is_quorate)
+    chosen.iter().any(Votequorum::is_quorate)
 }

@@ -2,7 +2,7 @@
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use sim::invariants::Rule;
-use sim::{Difference, Fault, FaultKind, Flaw, Plan, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Key, Plan, Votes, judge};
 
 const FOR_EVER: u64 = u64::MAX;
 
@@ -110,4 +110,31 @@ fn short_sync_timeout_ends_too_early() {
     (plan.timeout, plan.wait_for_all) = (30_000, true);
     let outcome = judge(&plan, Flaw::None);
     assert_eq!(outcome.end.difference, Some(Difference::ShortSyncTimeout));
+}
+
+/// Node 3 starts before the reload. With the C programs, the next ring and the reload wait until the arbiter is lost.
+#[test]
+fn earlier_reload_expects_the_lost_vote() {
+    let cut = |node| FaultKind::Cut {
+        node,
+        up: true,
+        down: true,
+    };
+    let faults = [
+        (10_000, FOR_EVER, FaultKind::Edit(Key::AddNode(2))),
+        (12_000, FOR_EVER, FaultKind::Install(2)),
+        (16_000, 3_000, FaultKind::Partition(vec![0, 1, 2])),
+        (21_000, FOR_EVER, FaultKind::Reload(0)),
+        (30_000, FOR_EVER, cut(0)),
+        (30_000, FOR_EVER, cut(1)),
+        (30_000, FOR_EVER, cut(2)),
+        (30_000, FOR_EVER, FaultKind::Partition(vec![0, 1, 0])),
+    ];
+    let mut plan = world(FfSplit, 3, &faults);
+    plan.votes = Some(Votes {
+        nodes: vec![1, 1],
+        device: Some(1),
+        expected: None,
+    });
+    assert_shows(&plan, Difference::EarlierReload);
 }
