@@ -1,4 +1,4 @@
-//! The limits in `docs/timing.md`. They are the only exceptions of the checks.
+//! The limits in `docs/split-brain.md`. They are the only exceptions of the checks.
 
 macro_rules! limits {
     ($($(#[$doc:meta])* $limit:ident = $name:literal;)+) => {
@@ -7,7 +7,7 @@ macro_rules! limits {
         pub enum Limit { $($(#[$doc])* $limit,)+ }
 
         impl Limit {
-            /// All limits, in the order of the document.
+            /// All limits.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$limit),+];
 
             /// Returns the name in the document and on the command line.

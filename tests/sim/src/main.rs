@@ -14,7 +14,7 @@ usage: sim [--worlds COUNT] [--from SEED] [--threads COUNT] [KIND]
     --threads  number of threads (default 2)
     --seed     shows the events of one simulation; one that fails or ends worse than with the C programs
                is first reduced to few faults, unless --whole is given. --c shows it with the C programs
-    --limit    shows the events of the world in which a limit of docs/timing.md occurs
+    --limit    shows the events of the world in which a limit of docs/split-brain.md occurs
     --scenario plays a named plan with our programs and with C programs, and shows how long two
                partitions serve, or none; --log also shows all events
 

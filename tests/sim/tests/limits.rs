@@ -1,25 +1,23 @@
-//! The limits in `docs/timing.md` and the exceptions of the checks are one list.
+//! The limits in `docs/split-brain.md` and the exceptions of the checks are one list.
 
 use sim::{Difference, Flaw, Limit, judge};
 
-const TIMING: &str = include_str!("../../../docs/timing.md");
+const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
 
 #[test]
 fn document_lists_the_limits_of_the_checks() {
-    let (_, section) = TIMING.split_once("\n## Limits\n").unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    // Each entry ends with its name, as in (`dead-daemon`).
-    let names: Vec<&str> = section
-        .split("\n- ")
-        .skip(1)
-        .map(|entry| {
-            let entry = entry.split("\n\n").next().unwrap().trim_end();
-            let name = entry.strip_suffix("`)").and_then(|it| it.rsplit_once("(`"));
-            name.map_or(entry, |(_, name)| name)
-        })
+    // The last cell of each row has the name, as in `dead-daemon`.
+    let mut documented: Vec<&str> = SPLIT_BRAIN
+        .lines()
+        .filter_map(|line| line.strip_suffix(" |")?.rsplit_once("| "))
+        .map(|(_, cell)| cell.trim_matches('`'))
+        .filter(|&cell| cell != "Name")
         .collect();
-    assert_eq!(names, Limit::ALL.map(Limit::name));
+    documented.sort_unstable();
+    let mut checked = Limit::ALL.map(Limit::name);
+    checked.sort_unstable();
+    assert_eq!(documented, checked);
 }
 
 #[test]
