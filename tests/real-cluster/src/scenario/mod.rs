@@ -31,6 +31,7 @@ mod partitions;
 mod qnetd_loss;
 mod random_changes;
 mod random_faults;
+mod released_marker;
 mod reload;
 mod removed_device;
 mod replayed;
@@ -158,6 +159,7 @@ pub fn all() -> Vec<Scenario> {
         failure::scenarios(),
         device_section::scenarios(),
         reload::scenarios(),
+        released_marker::scenarios(),
         start_stop::scenarios(),
         two_failures::scenarios(),
         claims::scenarios(),
