@@ -10,6 +10,25 @@ arms='arm64 armhf'
 
 say() { printf '\n== %s\n' "$*"; }
 
+# with_progress LOG COMMAND...: runs a long command with its output in a file, and shows the last line twice a minute.
+with_progress() {
+    local log=$1 begin=$SECONDS ticker status=0
+    shift
+    echo "   The whole output is in $log."
+    (
+        trap 'kill $!; exit' TERM
+        while sleep 30 & wait $! && kill -0 $$ 2>/dev/null; do
+            printf '   %2d:%02d  %.100s\n' $(((SECONDS - begin) / 60)) $(((SECONDS - begin) % 60)) "$(tail -n 1 "$log" | sed 's/^ *//')"
+        done
+    ) &
+    ticker=$!
+    "$@" >"$log" 2>&1 || status=$?
+    kill $ticker
+    wait $ticker || :
+    [ $status = 0 ] || tail -n 20 "$log"
+    return $status
+}
+
 # check WHAT COMMAND...: counts and tells; a failure shows what the command said.
 check() {
     local what=$1 out
@@ -55,6 +74,13 @@ summary() {
     [ "$failed" = 0 ]
 }
 
+# made_root FOLDER SUITE PACKAGES: makes a root that can boot, unless the folder has one with these packages.
+made_root() {
+    [ "$(cat "$1.made" 2>/dev/null)" = "$3" ] && return
+    rm -rf "$1" "$1.made"
+    "$here/mkroot.sh" "$@" && echo "$3" >"$1.made"
+}
+
 # A root to try packages in, made once: with who calls the programs, and without their daemons.
 trial_root() {
     local packages=corosync,libnss3-tools,libssl3,adduser,rpm,pcs,resource-agents,man-db
@@ -85,7 +111,7 @@ podman_root() {
 
 # A clean Debian root that builds packages, made once.
 build_root() {
-    local packages=debhelper,cargo-web,rustc-web,libssl-dev,pkg-config,fakeroot,libnss3,rpm,apt-utils,createrepo-c,umoci,jq
+    local packages=debhelper,cargo-web,rustc-web,libssl-dev,pkgconf,fakeroot,libnss3,rpm,umoci,jq
     local architectures arm
     architectures=$(dpkg --print-architecture)
     if [ -n "${ARM:-}" ]; then

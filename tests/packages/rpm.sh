@@ -13,11 +13,10 @@ build() {
     rm -rf "$top"
     mkdir -p "$top/SOURCES" "$top/SPECS"
     cp "$tarball" "$top/SOURCES/"
-    tar -xJf "$tarball" -C "$top/SPECS" --strip-components=2 --wildcards '*/rpm/corosync-qdevice.spec' '*/rpm/rpmlint.toml'
+    tar -xJf "$tarball" -C "$top/SPECS" --strip-components=2 --wildcards '*/rpm/corosync-qdevice.spec' '*/rpm/rpmlint.toml' '*/rpm/macros'
     # --with rustup, and no dependencies: the host's rpm knows none of the host's Debian packages.
-    unshare -n sh -c 'ip link set lo up && exec nice "$@"' sh rpmbuild --define "_topdir $top" --with rustup --nodeps \
-        -bb "$top/SPECS/corosync-qdevice.spec" \
-        >"$top/build.log" 2>&1 || { tail -n 20 "$top/build.log"; return 1; }
+    with_progress "$top/build.log" unshare -n sh -c 'ip link set lo up && exec nice "$@"' sh rpmbuild --define "_topdir $top" --with rustup --nodeps \
+        --load "$top/SPECS/macros" -bb "$top/SPECS/corosync-qdevice.spec"
 }
 
 stand_in() {
@@ -35,8 +34,8 @@ HELPER
 rpm_in() { sh_inside "cd /root/give && rpm $*"; }
 # rpm's places differ.
 listed_for_rpm() {
-    { listed "$1"; [ "$1" != qnetd ] || echo 644 /lib/systemd/system/corosync-qnetd.service.d/selinux.conf; } | sed -e 's# /lib/systemd# /usr/lib/systemd#' -e 's#vendor-completions/#site-functions/#' \
-        -e 's#/usr/share/corosync-qdevice/default#/etc/sysconfig#' | sort
+    { listed "$1"; [ "$1" != qnetd ] || echo 644 /usr/lib/systemd/system/corosync-qnetd.service.d/selinux.conf; } |
+        sed -e 's#vendor-completions/#site-functions/#' -e 's#/usr/share/corosync-qdevice/default#/etc/sysconfig#' | sort
 }
 has_what_is_listed() { diff <(listed_for_rpm "$1") <(installed rpm -ql "corosync-$1"); }
 leftovers() {

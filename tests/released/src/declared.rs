@@ -189,8 +189,11 @@ fn applies<S: Settings + Default>(setting: &str) -> bool {
 }
 
 /// Returns the installed files with their package, without their mode.
+///
+/// Units have their path in `/lib`, as in the first releases. That directory is a link to `/usr/lib`.
 fn files(contents: &Path) -> Names {
     let text = std::fs::read_to_string(contents).unwrap_or_default();
+    let text = text.replace(" /usr/lib/systemd/", " /lib/systemd/");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let files = lines.filter_map(|line| {
         let mut words = line.split(' ');
