@@ -1,5 +1,5 @@
 #!/bin/bash
-# release.sh TARBALL BILL FILES: puts everything that a release publishes into the folder FILES.
+# release.sh TARBALL BILL FILES: puts everything that a release publishes into the folder FILES. dist/sign comes next.
 #
 # TARBALL and BILL are the source and its bill of materials. rpm packages and the container get the programs of
 # the Debian packages, which deb.sh has built in the same root.
@@ -8,43 +8,19 @@ tarball=$(readlink -f "$1") bill=$(readlink -f "$2") files=$3
 . "$(dirname "$0")/../tests/packages/lib.sh"
 build=$work/build-root/build
 
-rm -rf "$build" "$files"
-mkdir -p "$build/files/apt" "$build/rpm/SOURCES"
+"$here/../../dist/collect.sh" "$tarball" "$files"
+mkdir "$build"
+mv "$files" "$build/files"
 cp "$tarball" "$bill" "$build/files"
-cp "$tarball" "$build/rpm/SOURCES"
-cp "$work"/deb/*.deb "$build/files/apt"
+say "Pack the container images"
 in_build_root sh -eu <<'SCRIPT'
 cd /build
-mkdir source programs target target/release
+mkdir source
 tar -xJf files/*.tar.xz -C source --strip-components=1
 # All files in the tarball have the time of the commit.
 SOURCE_DATE_EPOCH=$(stat -c %Y source/Cargo.toml)
 export SOURCE_DATE_EPOCH
 same_times() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
-for package in files/apt/corosync-q*_amd64.deb; do
-    dpkg-deb -x "$package" programs
-done
-mv programs/usr/*bin/* target/release/
-
-echo "== rpm"
-rpmbuild --quiet -bb --nodeps --nocheck --define '_topdir /build/rpm' --define 'programs /build/target' --define '_buildhost localhost' \
-    --define '__os_install_post %{nil}' --define 'use_source_date_epoch_as_buildtime 1' --define 'clamp_mtime_to_source_date_epoch 1' source/rpm/corosync-qdevice.spec
-mkdir files/rpm
-mv rpm/RPMS/*/*.rpm files/rpm/
-same_times files/rpm
-createrepo_c --quiet --revision "$SOURCE_DATE_EPOCH" --set-timestamp-to-revision files/rpm
-
-echo "== apt"
-(
-    cd files/apt
-    apt-ftparchive packages . >Packages
-    xz -k Packages
-    apt-ftparchive release . >../../Release
-    sed -i "s/^Date: .*/Date: $(date -u -R -d "@$SOURCE_DATE_EPOCH")/" ../../Release
-    mv ../../Release .
-)
-
-echo "== container"
 umask 022
 time=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 name=$(basename files/*.tar.xz .tar.xz)

@@ -1,4 +1,4 @@
-# Builds the files of a release, for all processors. docs/release.md says how to try, sign and publish them.
+# Builds the files of a release for all processors, signs them, and publishes them as GitHub Pages. docs/release.md has the set-up.
 name: Release
 
 on:
@@ -9,6 +9,7 @@ permissions:
   contents: read
 
 jobs:
+  # This job runs the build scripts of other people's crates, so it does not get the key.
   build:
     runs-on: ubuntu-latest
     # The build creates namespaces and clean roots.
@@ -25,3 +26,38 @@ jobs:
         with:
           name: release-files
           path: target/release-files
+
+  publish:
+    needs: build
+    runs-on: ubuntu-latest
+    container: debian:12
+    timeout-minutes: 20
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.pages.outputs.page_url }}
+    concurrency: pages
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates gnupg apt-utils rpm createrepo-c xz-utils
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: release-files
+          path: site
+      - name: Sign
+        env:
+          SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
+        run: |
+          [ -n "$SIGNING_KEY" ] || { echo "Add the secret SIGNING_KEY, as docs/release.md says."; exit 1; }
+          export GNUPGHOME="$(mktemp -d)"
+          trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
+          printenv SIGNING_KEY | gpg --batch --import
+          dist/sign corosync-qdevice site
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: site
+      - id: pages
+        uses: actions/deploy-pages@v4

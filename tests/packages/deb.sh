@@ -1,7 +1,7 @@
 #!/bin/bash
 # deb.sh TARBALL: builds Debian's packages without a network and tries them under a real systemd.
 #
-# Root, mmdebstrap and lintian are needed. WORK keeps the roots and packages between runs.
+# Root and mmdebstrap are needed. WORK keeps the roots and packages between runs.
 set -u
 tarball=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
@@ -12,20 +12,20 @@ tarball=$(readlink -f "$1")
 . "$here/machines.sh"
 . "$here/agent.sh"
 . "$here/fips.sh"
+. "$here/signatures.sh"
 mkdir -p "$work/deb"
 
 build() {
     local root=$work/build-root
-    build_root || return
+    say "Set up a clean Debian 12 for the build"
+    with_progress "$work/build-root.log" build_root || return
     rm -rf "$root/build" "$work"/deb/*
     mkdir "$root/build"
     tar -xJf "$tarball" -C "$root/build"
-    in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc' >"$work/deb/build.log" 2>&1 ||
-        { tail -n 20 "$work/deb/build.log"; return 1; }
+    say "Compile and pack, without a network. At the end, each of the six programs is optimised for some minutes"
+    with_progress "$work/deb/build.log" in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc' || return
     [ -z "${ARM:-}" ] || build_for_arm || return
-    # With this index, apt can install from a copy of the folder.
-    in_build_root sh -c 'cd /build && rm -r corosync-*/ && apt-ftparchive packages . >Packages' || return
-    cp "$root"/build/{*.deb,*.changes,*.buildinfo,Packages} "$work/deb/"
+    cp "$root"/build/{*.deb,*.changes,*.buildinfo} "$work/deb/"
     rm -rf "$root/build"
 }
 
@@ -35,8 +35,9 @@ build_for_arm() {
     for arm in $arms; do
         profiles=nocheck
         [ $arm != armhf ] || profiles+=,pkg.corosync-qdevice.server-only
-        in_build_root sh -c "cd /build/corosync-*/ && dpkg-buildpackage -b -us -uc -a$arm -d -P$profiles" >"$work/deb/build-$arm.log" 2>&1 ||
-            { tail -n 20 "$work/deb/build-$arm.log"; return 1; }
+        say "Compile and pack for $arm"
+        with_progress "$work/deb/build-$arm.log" \
+            in_build_root sh -c "cd /build/corosync-*/ && dpkg-buildpackage -b -us -uc -a$arm -d -P$profiles" || return
     done
 }
 # What is left of the files and folders of both packages.
@@ -57,6 +58,13 @@ has_debug_information() {
     dpkg-deb -f "$work"/deb/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
 }
 is_bus_name() { inside busctl --system status "$1"; }
+
+lintian_is_content() {
+    local root=$work/lintian-root
+    made_root "$root" trixie lintian || return
+    rm -rf "$root/packages" && cp -r "$packages" "$root/packages" &&
+        unshare -n -m -p -f --mount-proc="$root/proc" chroot "$root" sh -c 'lintian --allow-root --fail-on error,warning /packages/*.changes'
+}
 
 installed_release() { as_installed "$work/root" && unusual_machines "$work/root"; }
 
@@ -225,20 +233,18 @@ upgrade() {
     down
 }
 
-if [ "${SKIP_BUILD:-}" != 1 ]; then
-    say "Build in a clean Debian 12, without a network (log: $work/deb/build.log)"
-    time build || exit 1
-fi
-ls -l "$work"/deb/*.deb
-[ "${BUILD_ONLY:-}" != 1 ] || exit "$failed"
-say "lintian"
-check "lintian has nothing to say" sh -c "lintian --fail-on error,warning $work/deb/*.changes"
+[ "${SKIP_BUILD:-}" = 1 ] || build || exit 1
+[ "${BUILD_ONLY:-}" != 1 ] || exit 0
+say "lintian of Debian 13"
+check "lintian has nothing to say" lintian_is_content
 check "debug information is in a package of its own" has_debug_information
+check "the repositories are made and signed" make_sites "$tarball"
 trial_root
 c_packages
-for trial in ${TRIALS:-installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
+for trial in ${TRIALS:-signed_repositories installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
     commands_pcs guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
-    guide_proxmox guide_ansible guide_prometheus guide_tasks guide_lost_arbiter guide_container guide_compose}; do
+    guide_proxmox guide_ansible guide_template guide_prometheus guide_tasks guide_lost_arbiter guide_outdated_node \
+    guide_container guide_compose}; do
     "$trial" || check "the machines of $trial boot" false
 done
 summary

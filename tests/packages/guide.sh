@@ -104,6 +104,7 @@ typed() {
     command=${command/ ADDRESS/ ${address:-10.0.0.1}}
     command=${command/%--node NODE/--node ${node:-}}
     command=${command/%-e NODES/-e 1}
+    command=${command/ OTHER:/ node1:}
     command=${command/ URL/ ${url:-}}
     # An administrator would answer the question of these commands on the terminal.
     case $command in
@@ -141,16 +142,15 @@ three_machines() {
 }
 
 first_steps() {
-    local commands=0 token begin name
+    local commands=0 url=http://10.0.0.1 token begin name
     say "First steps of the README: a server and two nodes"
     deliver ours
+    publishes server "$site"
     begin=$(date +%s)
     for name in $machines; do
-        # The folder is as the build writes it. The machines cannot reach Debian's mirror.
-        on $name 'cp -r /root/give /srv/corosync-qdevice && cd /srv/corosync-qdevice && apt-ftparchive packages . >Packages
-            : >/etc/apt/sources.list'
-        documented $name "echo 'deb [trusted=yes lang=none] file:/srv/corosync-qdevice ./' >/etc/apt/sources.list.d/corosync-qdevice.list"
-        documented $name 'apt update'
+        # The machines cannot reach Debian's mirror.
+        on $name ': >/etc/apt/sources.list'
+        adds_repository $name
     done
     documented server 'apt install corosync-qnetd'
     documented node1 'apt install corosync-qdevice'

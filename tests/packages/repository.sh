@@ -6,12 +6,9 @@ set -u
 files=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/guide.sh"
-site=$work/site upgrade=docs/upgrade.md release=docs/release.md
+. "$here/signatures.sh"
+upgrade=docs/upgrade.md
 
-signs() {
-    rm -rf "$site" && cp -r "$files" "$site" && mkdir -m 700 "$work/gpg" &&
-        gpg --batch --passphrase '' --quick-generate-key trial && "$here/../../dist/sign" trial "$site"
-}
 # Prints how many seconds a node had no quorum since $since, from the log of its corosync.
 without_quorum() {
     on "$1" 'journalctl -b -t corosync -o short-unix' | awk -v since="$since" -v now="$(date +%s)" '
@@ -25,13 +22,6 @@ is_connected_to_server() { on "$1" 'corosync-qdevice-tool -s | grep "State:.*Con
 add_c_packages() {
     on "$1" 'cd /root/give && apt-ftparchive packages . >Packages &&
         echo "deb [trusted=yes] file:/root/give ./" >/etc/apt/sources.list && apt-get -q update'
-}
-
-adds_repository() {
-    documented "$1" 'wget -O /etc/apt/keyrings/corosync-qdevice.asc URL/key.asc' $release
-    documented "$1" "echo 'deb [signed-by=/etc/apt/keyrings/corosync-qdevice.asc] URL/apt ./' >/etc/apt/sources.list.d/corosync-qdevice.list" $release
-    documented "$1" 'gpg --show-keys /etc/apt/keyrings/corosync-qdevice.asc' $release
-    documented "$1" 'apt update' $release
 }
 
 # Installs packages while node 2 is down, so that node 1 needs the vote. Prints how long it had no quorum.
@@ -69,13 +59,11 @@ footprints() {
 }
 
 from_repository() {
-    local name commands=0 since web url=http://10.0.0.1
+    local name commands=0 since url=http://10.0.0.1
     local downgrade='--allow-downgrades -o Dpkg::Options::=--force-confold'
     say "C packages on a running cluster"
     quick_start theirs || return
-    ip netns exec "$lan-server" python3 -m http.server --bind 10.0.0.1 --directory "$site" 80 >"$work/web.log" 2>&1 &
-    web=$!
-    soon "the web server runs" server_answers server
+    publishes server "$site"
     footprints
     say "From the repository: the server, then one node after the other"
     for name in $machines; do
@@ -121,26 +109,17 @@ from_repository() {
     adds_repository server
     adds_repository node1
     without_node2 'apt-get install -y -q corosync-qnetd' 'apt-get install -y -q corosync-qdevice'
-    kill "$web"
     lan_down
 }
-server_answers() { on "$1" "wget -q -O /dev/null $url/SHA256SUMS"; }
 reinstall() { echo "apt-get install -y -q --reinstall corosync-$1=\$(dpkg-query -W -f '\${Version}' corosync-$1)"; }
 
 # The same packages on Debian 13, which has a newer corosync and OpenSSL.
 on_debian_13() {
-    # The machine cannot reach Debian's mirror, so it needs all dependencies from the start.
-    local commands=0 web url=http://127.0.0.1 needed=corosync,libnss3-tools,wget,gpg
+    local commands=0 root url=http://127.0.0.1
     say "Debian 13"
-    if [ "$(cat "$work/trixie.made" 2>/dev/null)" != $needed ]; then
-        rm -rf "$work/trixie"
-        "$here/mkroot.sh" "$work/trixie" trixie $needed && echo $needed >"$work/trixie.made"
-    fi
-    up trixie "$work/trixie" || return
-    nsenter -t "$(cat "$SB_DIR/trixie/init.pid")" -n \
-        python3 -m http.server --bind 127.0.0.1 --directory "$site" 80 >"$work/web.log" 2>&1 &
-    web=$!
-    soon "the web server runs" server_answers trixie
+    root=$(installing_root trixie) && up trixie "$root" || return
+    publishes trixie "$site"
+    sh_inside 'mkdir /root/give'
     sh_inside ': >/etc/apt/sources.list'
     adds_repository trixie
     documented trixie 'apt install corosync-qnetd' $upgrade
@@ -150,19 +129,17 @@ on_debian_13() {
     soon "the node has the vote" is_connected
     soon "its cluster is quorate" is_quorate
     check "it has corosync 3.1.9 or newer" sh_inside 'dpkg --compare-versions "$(dpkg-query -W -f "\${Version}" corosync)" ge 3.1.9'
-    kill "$web"
     down
 }
 
-export GNUPGHOME=$work/gpg
-rm -rf "$GNUPGHOME"
+rm -rf "$site" && cp -r "$files" "$site"
 say "Signature"
-check "dist/sign signs" signs
-check "the checksums are right" sh -c "cd '$site' && gpg --verify SHA256SUMS.asc SHA256SUMS && sha256sum --quiet -c SHA256SUMS"
-on_debian_13
+check "dist/sign signs" signs "$site"
+check "the checksums are right" sh -c "cd '$site' && gpg --dearmor <key.asc >../key.gpg && gpgv --keyring ../key.gpg SHA256SUMS.asc SHA256SUMS &&
+    sha256sum --quiet -c SHA256SUMS"
+on_debian_13 || check "Debian 13 boots" false
 trial_root
 c_packages
-from_repository
-gpgconf --kill all
-rm -rf "$GNUPGHOME" "$site"
+from_repository || check "the cluster boots" false
+rm -rf "$site"
 summary && "$here/processors.sh" "$files"

@@ -33,6 +33,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     if !output(root, "git", &changes)?.is_empty() {
         println!("Note: this builds the last commit, without your uncommitted changes.");
     }
+    println!("\n== Copy the source and download its crates");
     let at = output(root, "git", &["log", "-1", "--format=%ct"])?;
     let date = output(root, "git", &["log", "-1", "--format=%cD"])?;
     shell(
@@ -44,6 +45,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     write(&tree.join("THIRD-PARTY.md"), &third_party::text(&crates)?)?;
     fill_in(&tree, &version, &date, &crates)?;
 
+    println!("\n== Compress the source");
     let path = folder.join(format!("{name}.tar.xz"));
     shell(
         &folder,

@@ -26,7 +26,7 @@ mod version;
 use results::{Results, ScenarioReader, TestReader};
 use run::{Background, Outcome, beside_xtask, cargo, cargo_command};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
@@ -43,6 +43,7 @@ usage: cargo xtask COMMAND
   dist     create the release tarball of the last commit, with all crates, in target/dist
   packages build and test packages in clean root directories: deb, rpm or container (needs root; up to an hour);
            --build-only skips the tests
+  repository KEY  build signed repositories for apt and dnf in target/repository, with this key of gpg (needs root)
   release  build the files that a release publishes, in target/release-files, and install from them (needs root and
            cargo-deny); --build-only skips the installation, --names-only only adds the public names (tests/released)
   setup    install the packages that the tests and the demo need; without root, list them
@@ -76,6 +77,7 @@ fn main() -> ExitCode {
         Some("man") => cargo(&root, &["run", "-q", "-p", "manuals"]),
         Some("dist") => dist(&root),
         Some("packages") => packages(&root, &words[1..]),
+        Some("repository") => repository(&root, &words[1..]),
         Some("release") => release(&root, &words[1..]),
         Some("setup") => setup::install_or_name(&setup::ALL),
         _ => {
@@ -250,7 +252,7 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
     };
     let needs: &[&[setup::Need]] = match kind.as_str() {
         "deb" if only == "1" => &[setup::DEB],
-        "deb" => &[setup::DEB, setup::DEB_TRIALS],
+        "deb" => &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING],
         "rpm" => &[setup::BUILD, setup::RUNNING, setup::RPM],
         "container" => &[setup::BUILD, setup::RUNNING],
         _ => {
@@ -259,12 +261,7 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
             ));
         }
     };
-    if !machine::may_create_namespaces() {
-        return Err(
-            "packages: no permission to create namespaces; run it as root, outside a container"
-                .into(),
-        );
-    }
+    require_namespaces("packages")?;
     setup::install_or_name(needs)?;
     let subject = if kind == "container" {
         let mut build = vec!["build", "--release"];
@@ -280,14 +277,51 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
     run::status_of(trial, kind)
 }
 
+/// Builds the packages of the last commit, and makes signed repositories of them.
+fn repository(root: &Path, words: &[String]) -> Outcome {
+    let [key] = words else {
+        return Err("repository: name one key of gpg; README.md shows how to create it".into());
+    };
+    require_namespaces("repository")?;
+    setup::install_or_name(&[setup::DEB, setup::SIGNING])?;
+    // A key that cannot sign must fail before the long build.
+    let mut trial = Command::new("gpg");
+    trial.args(["--local-user", key, "--output", "-", "--detach-sign"]);
+    trial.arg(root.join("LICENSE")).stdout(Stdio::null());
+    run::status_of(trial, "gpg").map_err(|why| {
+        format!("{why}\nCannot sign with the key {key}. README.md shows how to create one.")
+    })?;
+    let tarball = dist::make(root)?;
+    let mut build = package_script(root, "deb")?;
+    build.arg(&tarball.path).env("BUILD_ONLY", "1");
+    run::status_of(build, "deb")?;
+    let files = root.join("target/repository");
+    let mut collect = script(root, "dist/collect.sh")?;
+    collect.args([&tarball.path, &files]);
+    run::status_of(collect, "rpm")?;
+    println!("\n== Sign the repositories");
+    let mut sign = Command::new(root.join("dist/sign"));
+    sign.arg(key).arg(files);
+    run::status_of(sign, "dist/sign").map_err(|why| {
+        format!(
+            "{why}\nThe packages are built. Repeat only this step: dist/sign KEY target/repository"
+        )
+    })
+}
+
+fn require_namespaces(command: &str) -> Outcome {
+    if machine::may_create_namespaces() {
+        Ok(())
+    } else {
+        Err(format!(
+            "{command}: no permission to create namespaces; run it as root, outside a container"
+        ))
+    }
+}
+
 /// Builds everything that a release publishes from the last commit, and installs from it.
 fn release(root: &Path, words: &[String]) -> Outcome {
-    if !machine::may_create_namespaces() {
-        return Err(
-            "release: no permission to create namespaces; run it as root, outside a container"
-                .into(),
-        );
-    }
+    require_namespaces("release")?;
     setup::install_or_name(&[setup::BUILD, setup::RUNNING])?;
     add_names(root)?;
     if words.iter().any(|word| word == "--names-only") {
@@ -316,7 +350,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
     if words.iter().any(|word| word == "--build-only") {
         return Ok(());
     }
-    setup::install_or_name(&[setup::RELEASE_TRIALS])?;
+    setup::install_or_name(&[setup::RELEASE_TRIALS, setup::SIGNING])?;
     let mut trial = package_script(root, "repository")?;
     trial.arg(files);
     run::status_of(trial, "repository")

@@ -111,9 +111,17 @@ pub(crate) const DEB: &[Need] = &[
     program("xz", "xz-utils"),
 ];
 
+/// Packages that `dist/sign` needs.
+pub(crate) const SIGNING: &[Need] = &[
+    program("gpg-agent", "gnupg"),
+    program("apt-ftparchive", "apt-utils"),
+    program("rpmsign", "rpm"),
+    program("createrepo_c", "createrepo-c"),
+];
+
 /// Further packages needed to test the Debian packages.
 pub(crate) const DEB_TRIALS: &[Need] = &[
-    program("lintian", "lintian"),
+    program("python3", "python3"),
     program("ip", "iproute2"),
     program("readelf", "binutils"),
 ];
@@ -137,7 +145,6 @@ pub(crate) const RUNNING: &[Need] = &[
 
 /// Further packages needed to install from a release.
 pub(crate) const RELEASE_TRIALS: &[Need] = &[
-    program("gpg", "gnupg"),
     program("python3", "python3"),
     program("readelf", "binutils"),
     program("qemu-aarch64-static", "qemu-user-static"),
