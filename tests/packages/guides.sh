@@ -227,6 +227,37 @@ guide_ansible() {
     lan_down
 }
 
+# Ansible writes corosync.conf from a template, whose section quorum comes from the guide.
+guide_template() {
+    local guide=docs/templates.md name token
+    say "A template writes corosync.conf"
+    fresh_machines || return
+    on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY; cat >/root/give/template.yml' <<'PLAY'
+- hosts: cluster
+  gather_facts: false
+  tasks:
+    - ansible.builtin.template: {src: corosync.conf.j2, dest: /etc/corosync/corosync.conf}
+PLAY
+    for name in node1 node2; do documented $name 'apt install corosync-qdevice' $guide; done
+    documented server 'apt install corosync-qnetd' $guide
+    documented server 'corosync-qnetd-tool token CLUSTER' $guide
+    token=$(token_in_output)
+    documented node1 'corosync-qdevice-tool join TOKEN --dry-run' $guide
+    says 'remove quorum.two_node'
+    { two_nodes | sed '/^quorum {/,/^}/d'; sed -n '/^   quorum {/,/^   }/s/^   //p' "$here/../../$guide"; } |
+        on node1 'cat >/root/give/corosync.conf.j2'
+    step node1 'ansible-playbook -i INVENTORY template.yml'
+    documented node1 'corosync-cfgtool -R' $guide
+    documented node1 'corosync-qdevice-tool join TOKEN' $guide
+    documented node2 'corosync-qdevice-tool join TOKEN' $guide
+    soon "both nodes have the vote" votes 2
+    step node1 'ansible-playbook -i INVENTORY template.yml'
+    check "join has left both files as they were" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
+    for name in node1 node2; do documented $name 'corosync-qdevice-tool doctor' $guide; done
+    splits Yes No
+    lan_down
+}
+
 # The server is the monitoring machine, too. Its packages are installed, but do not run yet.
 guide_prometheus() {
     local name
@@ -297,11 +328,16 @@ guide_tasks() {
     check "the server requires TLS" on server 'corosync-qnetd-tool -s | grep "TLS:.*Required"'
 
     node=node3
+    documented node3 'systemctl mask --now corosync-qdevice corosync' $tasks
     on node1 'sed -i "/^nodelist {/,/^    }/{/^nodelist/!d}" /etc/corosync/corosync.conf'
     copy_conf node2
-    follow $tasks 'Remove a node'
+    step node1 'corosync-cfgtool -R'
+    documented server 'corosync-qnetd-tool certs revoke CLUSTER --node NODE' $tasks
     soon "two nodes are left" votes 2
-    check "which find no problem" on node1 'corosync-qdevice-tool --doctor'
+    soon "which find no problem" on node1 'corosync-qdevice-tool doctor'
+    # The unit of pmxcfs wants corosync.
+    check "another unit cannot start the removed node" on node3 'systemd-run --wait -p Wants=corosync.service -p After=corosync.service true &&
+        ! pidof corosync'
     lan_down
 }
 copy_conf() { # NODE...
@@ -341,6 +377,47 @@ guide_lost_arbiter() {
     nodes=node1 follow $lost 'If a node is down and there is no other machine'
     soon "node1 is quorate alone" is_quorate_alone
     lan_down
+}
+
+# node2 is off while node1 gets a new device. Then it returns, without or with its network.
+guide_outdated_node() {
+    local lost=docs/lost-arbiter.md node=node2 network token
+    for network in down up; do
+        say "The device was removed while a node was off, which returns with its network $network"
+        fresh_machines || return
+        first_steps
+        on node2 'systemctl stop corosync'
+        two_nodes | sed /two_node/d | on node1 "cat >$conf"
+        step node1 'corosync-cfgtool -R'
+        soon "node1 has no device" on node1 '! pidof corosync-qdevice'
+        becomes_new
+        step server 'apt-get install -y -q corosync-qnetd'
+        on server 'ip address del 10.0.0.1/24 dev lan; ip address add 10.0.0.9/24 dev lan; ip route replace default via 10.0.0.254'
+        makes_token
+        # join does not add a device while a node is down, but cluster tools and editors do.
+        step node1 "rm -r /etc/corosync/qdevice/net/nssdb; corosync-qdevice-net-certutil --join $token"
+        on node2 "sed s/10.0.0.1/10.0.0.9/ $conf" | on node1 "cat >$conf"
+        step node1 'corosync-cfgtool -R'
+        step node1 'systemctl restart corosync-qdevice'
+        soon "node1 is quorate alone" is_quorate_alone
+
+        ip -n "$lan-server" link set node2 $network
+        on node2 'systemctl start corosync corosync-qdevice'
+        [ $network = down ] || soon "node2 has met node1" are_together
+        sleep 15
+        documented node2 'systemctl stop corosync' $lost
+        documented node2 'rm -f /var/lib/corosync/qdevice-servers.json' $lost
+        [ $network = down ] || step node1 "$tool take-over --yes"
+        soon "node1 is quorate alone" is_quorate_alone
+        ip -n "$lan-server" link set node2 up
+        documented node2 'scp OTHER:/etc/corosync/corosync.conf /etc/corosync/' $lost
+        documented server 'corosync-qnetd-tool token --add CLUSTER' $lost
+        token=$(token_in_output)
+        documented node2 'corosync-qdevice-tool join TOKEN' $lost
+        soon "both nodes have the vote" votes 2
+        splits Yes No
+        lan_down
+    done
 }
 is_quorate_alone() { on node1 'corosync-quorumtool -s | grep -A 3 "^Nodes:  *1$" | grep "^Quorate:.*Yes"'; }
 # has_served_since SECONDS: whether node1 is quorate and has always been. The journal must have the texts of today's corosync.
