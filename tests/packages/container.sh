@@ -98,6 +98,9 @@ runtime=$!
 soon "started again it serves" joined /usr/bin/corosync-qnetd-tool -s
 check "with the certificates of before" has_kept "$before"
 ends
+chown -R root:root "$work/volume/qnetd/nssdb"
+check "certificates of another user stop it, and it does not propose new ones" refuses 'chown -R 5403:5403'
+chown -R $nobody:$nobody "$work/volume"
 check "its identity moves to a file" moves
 check "and then it does not start" refuses
 
