@@ -117,15 +117,15 @@ impl LastServers {
     }
 
     fn write(&mut self, change: Change) {
-        let Some(path) = &self.path else {
-            return;
-        };
         if self.writing.is_some() {
             self.unwritten = self.unwritten.max(Some(change));
             return;
         }
-        let (path, text) = (path.clone(), self.list.to_text());
-        let task = spawn_blocking(move || write_durably(&path, text.as_bytes()));
+        let (path, text) = (self.path.clone(), self.list.to_text());
+        let task = spawn_blocking(move || match path {
+            Some(path) => write_durably(&path, text.as_bytes()),
+            None => Ok(()),
+        });
         self.writing = Some((task, change));
     }
 

@@ -105,17 +105,7 @@ impl Start<'_> {
     ) -> Result<Ended, StartError> {
         let settings = &self.options.settings;
         let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
-        let mut snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
-        let mut signals = None;
-        if joining::is_joining() {
-            let signals = signals.insert(Signals::install().map_err(failed)?);
-            report_ready(self.readiness);
-            let joined = joining::wait_for_nodes(corosync, settings, signals).await;
-            match joined.map_err(error)? {
-                Some(newer) => snapshot = newer,
-                None => return Ok(Ended::Requested),
-            }
-        }
+        let snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
         let registration = corosync
             .register(&settings.votequorum_device_name)
             .await
@@ -151,7 +141,13 @@ impl Start<'_> {
         };
         let mut node =
             Node::new(config, start, |host| last_servers.id(host), seed()).map_err(crit)?;
-        if let Some(agreement) = last_servers.agreement() {
+        let mut agreement = last_servers.agreement();
+        if joining::is_joining() {
+            node = node.joining();
+            // The wait needs an agreement, even one that ends with this process.
+            agreement.get_or_insert_default();
+        }
+        if let Some(agreement) = agreement {
             node = node.agreeing(agreement, clock::wall_moment(clock::now()).0);
             corosync.join_group();
         }
@@ -175,7 +171,7 @@ impl Start<'_> {
             event_publisher,
             requests,
             ipc,
-            signals: signals.map_or_else(Signals::install, Ok).map_err(failed)?,
+            signals: Signals::install().map_err(failed)?,
             decided_at: clock::now(),
             alarm: Alarm::new().map_err(failed)?,
             watchdog: Watchdog::start(),

@@ -195,6 +195,8 @@ pub enum Action {
     StoreAgreement(StoredAgreement),
     /// Delete the stored servers and the agreement, because the device was removed from corosync.conf.
     ForgetServers,
+    /// Delete [`JOINING_FILE`](super::JOINING_FILE), because the node has ended its wait.
+    EndJoining,
     /// Notify systemd that the service is ready.
     Ready,
     Tell(Notice),

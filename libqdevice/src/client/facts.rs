@@ -77,9 +77,10 @@ impl Notice {
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
             | Self::HeartbeatTooBig { .. } => (Level::Warning, none),
-            Self::Connected { .. } | Self::ServersBack { .. } | Self::SlowLink { .. } => {
-                (Level::Notice, none)
-            }
+            Self::Connected { .. }
+            | Self::JoiningEnded
+            | Self::ServersBack { .. }
+            | Self::SlowLink { .. } => (Level::Notice, none),
             Self::NoHeuristicsExecs
             | Self::HeartbeatRefused
             | Self::OldRingPolled

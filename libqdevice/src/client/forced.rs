@@ -40,6 +40,9 @@ pub(super) fn check(local: &Local, servers: &Servers, quorum: &Quorum) -> Result
     if membership.quorate == Quorate::Yes && !local.needs_device() {
         return Err(NoForce::Unnecessary);
     }
+    if local.is_joining {
+        return Err(NoForce::Joining);
+    }
     let (votes, quorum_votes) = membership.votes_and_quorum(&local.votes);
     if votes < quorum_votes {
         return Err(NoForce::TooFewVotes {

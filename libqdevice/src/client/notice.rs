@@ -97,6 +97,8 @@ pub enum Notice {
     ForceCast(RingId),
     #[error("The quorum is no longer forced, because {}", .why.clause())]
     ForceEnded { ring: RingId, why: ForcedEnd },
+    #[error("The nodes count the same arbiters, so this one no longer holds its vote back")]
+    JoiningEnded,
     #[error("Vote {} is for old ring {ring}. Ignoring", .vote.as_str())]
     VoteForOldRing { vote: Vote, ring: RingId },
     #[error(

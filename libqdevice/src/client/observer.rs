@@ -1,6 +1,6 @@
 //! History of a node, and a read-only view of its parts. No decision depends on this file.
 
-use super::arbiters::{Agreeing, Quorum, Servers};
+use super::arbiters::{Agreeing, Peers, Quorum, Servers};
 use super::config::{ClientConfig, StartKeys};
 use super::event::Action;
 use super::forced::{self, Forced};
@@ -34,6 +34,15 @@ impl View<'_> {
     /// Describes the agreement. `None` if there is none.
     pub(super) fn agreement(&self) -> Option<AgreementReport> {
         self.agreeing?.consensus().report()
+    }
+
+    /// Returns what this node knows of the others. `None` if it takes no part in the agreement.
+    pub(super) fn peers(&self) -> Option<Peers<'_>> {
+        Some(Peers {
+            agreeing: self.agreeing?,
+            servers: self.servers,
+            local: self.local,
+        })
     }
 
     /// Whether the vote is cast in the current ring.

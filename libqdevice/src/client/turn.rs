@@ -19,6 +19,8 @@ pub(super) struct Local {
     pub(super) run: u64,
     /// `None` if this node takes no part in the agreement.
     pub(super) agreed: Option<Agreed>,
+    /// Whether the node still waits for the others after `join`.
+    pub(super) is_joining: bool,
 }
 
 /// Part of the agreement that concerns every link.
@@ -86,8 +88,13 @@ impl Local {
 
     /// Whether this node must not cast the vote, because the absent nodes could be quorate without it.
     ///
-    /// No server can prevent their quorum. They may have restarted, and then expect fewer votes than this node.
+    /// No server can prevent their quorum. They may have restarted, and then expect fewer votes than this node. While this
+    /// node is joining, it does not know what they count.
     pub(super) fn withholds_vote(&self) -> bool {
+        self.is_joining || self.are_absent_quorate()
+    }
+
+    pub(super) fn are_absent_quorate(&self) -> bool {
         let members = &self.membership.nodes;
         self.membership.ring.is_some()
             && self.votes.are_absent_quorate(|node| members.contains(node))

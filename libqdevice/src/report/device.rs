@@ -61,6 +61,12 @@ pub struct DeviceReport {
     /// Servers on which all nodes have agreed. `null` if they have not: each node then counts those in its corosync.conf.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<AgreementReport>,
+    /// Nodes for which this one waits after `join`, before it casts its first vote. `null` if it does not wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joining: Option<Vec<AwaitedNode>>,
+    /// Nodes with other names of arbiters in corosync.conf, while that prevents the first agreement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_host_names: Vec<NodeId>,
     /// Nodes that are known to be connected to enough of the servers that count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reaching: Option<Vec<NodeId>>,

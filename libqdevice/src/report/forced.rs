@@ -1,6 +1,7 @@
 //! The vote that an administrator forces with `corosync-qdevice-tool force-quorum`.
 
 use super::Moment;
+use super::health::STILL_JOINING;
 use crate::base::words::words;
 use crate::base::{Vote, VoteReason};
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,8 @@ pub enum NoForce {
         "This partition is quorate without the vote of the device, so there is nothing to force"
     )]
     Unnecessary,
+    #[error("{STILL_JOINING}")]
+    Joining,
     #[error(
         "Even with the device, this partition has only {votes} of the {quorum} votes that it needs. Fix: start another node"
     )]

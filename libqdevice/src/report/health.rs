@@ -91,4 +91,10 @@ pub enum NoTakeOver {
         "This node still sees {0}, which has another cluster_name. Make it the same in corosync.conf on all nodes"
     )]
     OtherName(String),
+    #[error("{STILL_JOINING}")]
+    Joining,
 }
+
+/// Reply to an order that a node cannot follow while it waits after `join`.
+pub(super) const STILL_JOINING: &str = "The device casts no vote until all nodes have joined. Fix: run corosync-qdevice-tool \
+    join TOKEN on the other nodes. If they are off, run corosync-qdevice-tool join --take-over here";

@@ -170,6 +170,15 @@ fn state(node: &Node<'_>) -> Result<State> {
             "corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice"
         )
     })?;
+    let joining = report.joining.iter().flatten();
+    let missing = joining.filter(|one| one.reason == AwaitedFor::Connection);
+    let missing: Vec<NodeId> = missing.map(|one| one.node).collect();
+    if missing.iter().any(|other| view.is_member(*other)) {
+        return Ok(State::Joining(missing));
+    }
+    if !missing.is_empty() {
+        return Ok(State::JoiningWithout(missing));
+    }
     match state_of_daemon(node, &view, &report) {
         Some(state) => Ok(state),
         None => bail!(
@@ -199,7 +208,10 @@ fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) ->
         .collect();
     // This node is awaited while it does not reach the new arbiters.
     let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-    if !is_connected || awaited.contains(&view.node) && check_take_over(report).is_err() {
+    if !is_connected
+        || report.joining.is_some()
+        || awaited.contains(&view.node) && check_take_over(report).is_err()
+    {
         return None;
     }
     let others = node.other_members(view);

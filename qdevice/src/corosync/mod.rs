@@ -10,7 +10,6 @@ mod library;
 pub use error::CsError;
 pub use libqdevice::client::MasterWins;
 pub use library::Library;
-pub(crate) use library::register;
 
 use ffi::{ConnectFault, LoadFault};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};

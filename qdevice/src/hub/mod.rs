@@ -9,6 +9,7 @@ use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::{Heuristics, RunRequest};
+use crate::joining::end_joining;
 use crate::keys::Keys;
 use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
@@ -316,6 +317,7 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Action::StoreAgreement(state) => self.last_servers.store_agreement(state),
             Action::ForgetServers => self.last_servers.forget().await,
+            Action::EndJoining => end_joining(),
             Action::Tell(notice) => {
                 self.tell_notice(server, &notice);
             }

@@ -245,6 +245,7 @@ impl State {
                 | Action::Limit { .. }
                 | Action::RunHeuristics { .. }
                 | Action::ForgetServers
+                | Action::EndJoining
                 | Action::ReadDevices
                 | Action::Ready
                 | Action::Tell(_) => {}

@@ -78,7 +78,10 @@ impl World {
         };
         let client = Node::new(config, start, |host| device.last_servers.id(host), seed).ok()?;
         let agreement = device.last_servers.agreement.clone().unwrap_or_default();
-        let client = client.agreeing(agreement, self.now);
+        let mut client = client.agreeing(agreement, self.now);
+        if device.is_joining {
+            client = client.joining();
+        }
         Some(DeviceProgram::Ours(Box::new(client)))
     }
 
@@ -169,6 +172,15 @@ impl World {
             Key::AddNode(self.plan.nodes).apply(&mut file);
         }
         file
+    }
+
+    /// Runs `join` on a node: its file gets a device with these servers, and its qdevice waits for the others.
+    pub(crate) fn join(&mut self, node: usize, list: Vec<usize>) {
+        let votes = self.plan.usual_votes();
+        let node_state = &mut self.nodes[node];
+        (node_state.list, node_state.device.is_joining) = (list, true);
+        Key::AddDevice(votes.device, votes.expected).apply(&mut node_state.file);
+        self.reload_ring(node);
     }
 
     /// Reloads corosync.conf in the ring of a node, or tries again later. Does nothing if the node is off.

@@ -2,6 +2,7 @@
 
 mod agreeing;
 mod consensus;
+mod joining;
 mod outsiders;
 mod quorum;
 mod return_plan;
@@ -9,6 +10,7 @@ mod servers;
 
 pub(super) use agreeing::Agreeing;
 pub use consensus::StoredAgreement;
+pub(super) use joining::{Joining, Peers};
 pub(super) use quorum::Quorum;
 pub(super) use return_plan::ReturnPlan;
 pub(super) use servers::Servers;

@@ -88,6 +88,9 @@ impl Node {
                     agreeing.on_text(node, &text);
                 }
             }
+            Corosync::DevicesAlive(nodes) if self.local.is_joining => {
+                self.joining.on_devices_alive(nodes);
+            }
             Corosync::DevicesAlive(nodes) => {
                 if let Some(agreeing) = &mut self.agreeing {
                     agreeing.on_devices_alive(&nodes);

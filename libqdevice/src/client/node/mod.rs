@@ -1,8 +1,9 @@
 //! The node: routes each event to its links and arbiters, then lets the voter decide.
 
 mod corosync;
+mod joining;
 
-use super::arbiters::{Agreeing, Quorum, ReturnPlan, Servers, StoredAgreement};
+use super::arbiters::{Agreeing, Joining, Quorum, ReturnPlan, Servers, StoredAgreement};
 use super::config::ClientConfig;
 use super::event::{Action, Event, Link};
 use super::forced::{self, Forced};
@@ -33,6 +34,8 @@ pub struct Node {
     servers: Servers,
     /// `None` if this node counts the servers in its corosync.conf and does not talk to the others.
     agreeing: Option<Agreeing>,
+    /// Used only while [`Local::is_joining`].
+    joining: Joining,
     return_plan: ReturnPlan,
     forced: Forced,
     voter: Voter,
@@ -95,11 +98,13 @@ impl Node {
                 membership,
                 run: seed,
                 agreed: None,
+                is_joining: false,
             },
             start,
             heuristics: Runs::default(),
             servers,
             agreeing: None,
+            joining: Joining::default(),
             return_plan: ReturnPlan::default(),
             forced: Forced::default(),
             voter: Voter::default(),
@@ -152,6 +157,7 @@ impl Node {
         let own = [
             self.heuristics.next_deadline(),
             self.return_plan.next_deadline(),
+            self.joining.next_deadline(),
             self.forced.next_deadline(),
             self.voter.next_deadline(),
             self.agreeing.as_ref().and_then(Agreeing::next_deadline),
@@ -256,7 +262,9 @@ impl Node {
             self.disconnect_all(now, &reason, actions);
         }
         self.update_arbiters(now, actions);
-        self.vote(now, actions);
+        if !self.keeps_waiting(now, actions) {
+            self.vote(now, actions);
+        }
         if let Some(ok) = self.servers.end() {
             actions.push((0, Action::Exit { ok }));
         }

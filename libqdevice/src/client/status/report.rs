@@ -2,7 +2,7 @@
 
 use super::run_report::Wall;
 use crate::base::{KeepActivePartition, NodeId, Quorate, Time, Vote};
-use crate::client::arbiters::Agreeing;
+use crate::client::arbiters::{Agreeing, Peers};
 use crate::client::config::ClientConfig;
 use crate::client::link::{ServerLink, Session};
 use crate::client::node::Node;
@@ -25,6 +25,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         typical_link(&view),
     );
     let consensus = view.agreeing.map(Agreeing::consensus);
+    let peers = view.peers();
     let silent = consensus.iter().flat_map(|consensus| consensus.silent());
     let mut reaching = announcers(&view, |node, one| {
         // A node announces its connections only while its corosync.conf differs from the agreement.
@@ -85,6 +86,11 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         cast: cast_report(&view, wall),
         servers: backing_servers(&view, wall),
         agreement: view.agreement(),
+        joining: view
+            .local
+            .is_joining
+            .then(|| peers.iter().flat_map(Peers::awaited).collect()),
+        other_host_names: peers.iter().flat_map(Peers::with_other_names).collect(),
         reaching: Some(reaching),
         storage: (!failing.is_empty()).then(|| StorageReport {
             failing,
@@ -105,7 +111,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
 /// `None` if it does not, or if the algorithm gives this partition no vote anyway.
 fn needed_expected_votes(local: &Local) -> Option<u64> {
     let (votes, algorithm) = (&local.votes, local.config.strategy.algorithm());
-    if local.withholds_vote() && votes.allows_split_brain(algorithm) {
+    if local.are_absent_quorate() && votes.allows_split_brain(algorithm) {
         Some(votes.node_votes() + votes.device_votes())
     } else {
         None

@@ -109,6 +109,7 @@ impl Node {
                 | Action::LeaveVote(_)
                 | Action::RememberServer(_)
                 | Action::ForgetServers
+                | Action::EndJoining
                 | Action::Ready
                 | Action::Tell(_)
                 | Action::Exit { .. } => {}

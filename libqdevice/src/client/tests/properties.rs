@@ -181,6 +181,7 @@ impl World {
                 | Action::Ready
                 | Action::RememberServer(_)
                 | Action::ForgetServers
+                | Action::EndJoining
                 | Action::StoreAgreement(_)
                 | Action::CancelWaitForAll
                 | Action::ReadDevices

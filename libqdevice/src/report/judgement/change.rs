@@ -146,6 +146,9 @@ impl Case<'_> {
     }
 
     pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
+        if self.report.joining.is_some() {
+            return Err(NoTakeOver::Joining);
+        }
         if let [_, ..] = &self.report.yields_to[..] {
             let mut others = self.report.yields_to.iter();
             let present = others.find(|node| !self.absent.contains(node));

@@ -1,5 +1,6 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 
+mod agreement;
 mod change;
 mod forced;
 mod link;
@@ -33,6 +34,7 @@ pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Healt
         Case::forced,
         Case::other_name,
         Case::named_twice,
+        Case::joining,
         Case::unsafe_votes,
         Case::cannot_store,
         Case::vote_not_counted,
@@ -45,6 +47,7 @@ pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Healt
         Case::node_apart,
         Case::changing_arbiters,
         Case::node_missing,
+        Case::other_host_names,
         Case::arbiter_missing,
         Case::heuristics_fail,
         Case::restart_corosync,

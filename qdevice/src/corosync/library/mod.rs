@@ -8,8 +8,6 @@ mod group;
 mod thread;
 mod votequorum;
 
-pub(crate) use votequorum::register;
-
 use super::ffi::ConnectFault;
 use super::{
     Corosync, CsError, Event, FollowFault, LeaveFault, MasterWins, OpenFault, Poll, RegisterFault,

@@ -135,8 +135,13 @@ impl VotequorumClient {
             .collect()
     }
 
+    /// Returns the nodes whose device is alive. Also restores a lost registration, because a joining node does not [poll](Self::poll).
     pub(super) fn alive_devices(&mut self, nodes: &[NodeId]) -> Result<BTreeSet<NodeId>, CsError> {
+        let name = self.name.clone();
         let connection = self.connected()?;
+        if connection.info(NodeId(0))?.flags & Info::DEVICE_REGISTERED == 0 {
+            register(connection, &name)?;
+        }
         let mut is_alive = |node| {
             connection
                 .info(node)
@@ -219,7 +224,7 @@ impl VotequorumClient {
 ///
 /// That happens if a device was registered while the membership changed. votequorum would then reject every device until it
 /// restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
-pub(crate) fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
+fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
     match connection.register(name) {
         Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {
             connection.register(name)

@@ -15,6 +15,7 @@ mod device_section;
 mod doctor;
 mod expected_votes;
 mod failure;
+mod first_vote;
 mod forced;
 mod forecast;
 mod frozen;
@@ -121,6 +122,7 @@ pub fn all() -> Vec<Scenario> {
         replayed::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),
+        first_vote::scenarios(),
         cures::scenarios(),
         samples::scenarios(),
         qnetd_loss::scenarios(),

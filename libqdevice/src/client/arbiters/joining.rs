@@ -1,0 +1,152 @@
+//! The wait after `corosync-qdevice-tool join`: a new device casts no vote before the nodes count the same arbiters.
+//!
+//! Until then, another node may be quorate without this node's arbiters: by `two_node`, or with the vote of another arbiter.
+//! A daemon that announces itself rules out the first, because votequorum refuses a device beside such a key. Its announcement
+//! rules out the second. A registration in votequorum proves neither, because it outlives its daemon.
+//!
+//! The node does not poll while it waits. So a device that votequorum calls alive has ended its wait, or has never had one.
+
+use super::agreeing::Agreeing;
+use super::servers::Servers;
+use crate::base::{Millis, NodeId, Time};
+use crate::client::event::Action;
+use crate::client::turn::{Local, Turn};
+use crate::report::{AwaitedFor, AwaitedNode};
+use crate::wire::{Announcement, is_same};
+use std::collections::BTreeSet;
+
+/// State of a node that waits for the others.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(in crate::client) struct Joining {
+    /// The nodes whose device was alive at the last reading.
+    alive: BTreeSet<NodeId>,
+    read_at: Option<Time>,
+}
+
+impl Joining {
+    pub(in crate::client) const fn next_deadline(&self) -> Option<Time> {
+        self.read_at
+    }
+
+    /// Handles the answer to [`Action::ReadDevices`].
+    pub(in crate::client) fn on_devices_alive(&mut self, alive: BTreeSet<NodeId>) {
+        self.alive = alive;
+    }
+
+    /// Reads the devices of the other nodes if that is due.
+    pub(in crate::client) fn watch(&mut self, turn: &mut Turn<'_>) {
+        if self.read_at.is_none_or(|at| at <= turn.now) {
+            self.read_at = Some(turn.now.after(READ_INTERVAL));
+            turn.act(Action::ReadDevices);
+        }
+    }
+
+    /// Whether the wait is over: all nodes have agreed, or this one is an addition to a working cluster.
+    pub(in crate::client) fn is_over(&self, peers: &Peers<'_>) -> bool {
+        let is_working = |node: NodeId| {
+            self.alive.contains(&node)
+                && peers.local.membership.nodes.contains(node)
+                && peers.counts_own_arbiters(node)
+        };
+        peers.others().all(|node| peers.has_agreed(node)) || peers.others().any(is_working)
+    }
+}
+
+/// Knowledge of this node about the other ones.
+pub(in crate::client) struct Peers<'a> {
+    pub(in crate::client) agreeing: &'a Agreeing,
+    pub(in crate::client) servers: &'a Servers,
+    pub(in crate::client) local: &'a Local,
+}
+
+impl Peers<'_> {
+    /// Returns the nodes that have not agreed, with the reason.
+    pub(in crate::client) fn awaited(&self) -> Vec<AwaitedNode> {
+        let awaited = |node| {
+            let reason = match self.announcement(node) {
+                None => AwaitedFor::Connection,
+                Some(other) if other.cannot_store => AwaitedFor::Disk,
+                Some(other) if !is_same(&other.wanted, &self.own().wanted) => {
+                    AwaitedFor::Configuration
+                }
+                Some(_) => AwaitedFor::NewServers,
+            };
+            AwaitedNode { node, reason }
+        };
+        let others = self.others().filter(|node| !self.has_agreed(*node));
+        others.map(awaited).collect()
+    }
+
+    /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.
+    pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
+        let own = self.own();
+        let hosts = |one: &Announcement| -> Vec<String> {
+            one.wanted.iter().map(|one| one.host.clone()).collect()
+        };
+        let differs = |node: &NodeId| {
+            let other = self.announcement(*node);
+            own.agreement.sets.is_empty() && other.is_some_and(|other| hosts(other) != hosts(own))
+        };
+        self.others().filter(differs).collect()
+    }
+
+    /// Whether a node has stored the agreement of this one, or has the same arbiters where no agreement can be made.
+    fn has_agreed(&self, node: NodeId) -> bool {
+        self.announcement(node).is_some_and(|other| {
+            let is_final = !other.agreement.sets.is_empty()
+                || self.has_same_processes(other)
+                || self.has_server_without_relay();
+            is_final && self.counts_own_arbiters(node)
+        })
+    }
+
+    /// Whether a node counts the same arbiters as this one.
+    fn counts_own_arbiters(&self, node: NodeId) -> bool {
+        let (own, consensus) = (self.own(), self.agreeing.consensus());
+        let Some(other) = self.announcement(node) else {
+            // The node runs the C program or an early release. Only our server can tell whether it is connected.
+            let is_outside_group =
+                consensus.is_together(self.local.config.node) && !consensus.is_together(node);
+            let is_at_own_server =
+                consensus.silent().contains(&node) && self.agreeing.reaches(node);
+            return is_at_own_server || is_outside_group && self.has_server_without_relay();
+        };
+        let has_same_arbiters = !own.agreement.sets.is_empty()
+            || is_same(&own.wanted, &other.wanted)
+            || self.has_same_processes(other);
+        other.agreement == own.agreement && has_same_arbiters && !other.has_other_name(&own.cluster)
+    }
+
+    /// Whether the names of another node lead to the same server processes as those of this node.
+    fn has_same_processes(&self, other: &Announcement) -> bool {
+        !other.runs.is_empty() && other.runs == self.own().runs
+    }
+
+    /// Whether this node is connected to a C server. Such a server does not start an agreement.
+    fn has_server_without_relay(&self) -> bool {
+        let mut sessions = self.servers.iter().filter_map(|link| link.session());
+        sessions.any(|session| !session.server().relay)
+    }
+
+    /// Returns the announcement of a member of the process group. Any other one may be outdated.
+    fn announcement(&self, node: NodeId) -> Option<&Announcement> {
+        let consensus = self.agreeing.consensus();
+        if consensus.is_together(node) {
+            consensus.announcement(node)
+        } else {
+            None
+        }
+    }
+
+    const fn own(&self) -> &Announcement {
+        self.agreeing.consensus().own()
+    }
+
+    fn others(&self) -> impl Iterator<Item = NodeId> {
+        let config = &self.local.config;
+        config.nodes.ids().filter(|node| *node != config.node)
+    }
+}
+
+/// Time between two readings. votequorum does not report changes of the devices of other nodes.
+const READ_INTERVAL: Millis = Millis(500);

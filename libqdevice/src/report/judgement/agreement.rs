@@ -1,0 +1,84 @@
+//! Advice before the nodes have agreed on their arbiters for the first time.
+
+use super::{Case, Problem};
+use crate::base::NodeId;
+use crate::report::checks::Finding;
+use crate::report::code::Code;
+use crate::report::device::AwaitedFor;
+use crate::report::health::HealthState;
+use crate::report::phrases::{sentence, verb};
+
+impl Case<'_> {
+    /// Finds a device that waits after `join`. A full disk or a lost arbiter has its own rule.
+    pub(super) fn joining(&self) -> Problem {
+        let awaited = self.report.joining.as_ref()?;
+        let waits_for = |reason| -> Vec<NodeId> {
+            let matching = awaited.iter().filter(|one| one.reason == reason);
+            matching.map(|one| one.node).collect()
+        };
+        let (missing, differing) = (
+            waits_for(AwaitedFor::Connection),
+            waits_for(AwaitedFor::Configuration),
+        );
+        let finding = if !missing.is_empty() {
+            self.not_joined(&missing)
+        } else if self.report.storage.is_some() || !self.reaches_agreed() {
+            return None;
+        } else {
+            let all: Vec<NodeId> = awaited.iter().map(|one| one.node).collect();
+            let who = self.nodes(&all);
+            let remedy = if differing.is_empty() {
+                format!("wait some seconds. If it lasts, run corosync-qdevice-tool doctor on {who}")
+            } else {
+                format!(
+                    "wait some seconds. If it lasts, {}",
+                    self.use_own_names(&differing)
+                )
+            };
+            let text = format!(
+                "The device casts no vote until all nodes count the same arbiters. It waits for {who}"
+            );
+            Finding::warning(Code::Joining, text, remedy)
+        };
+        Some((HealthState::Waiting, finding))
+    }
+
+    fn not_joined(&self, nodes: &[NodeId]) -> Finding {
+        let who = self.nodes(nodes);
+        let mut remedy = format!(
+            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used"
+        );
+        if nodes.iter().all(|node| self.absent.contains(node)) {
+            remedy.push_str(
+                ". To go on while a node is off, run corosync-qdevice-tool join --take-over here",
+            );
+        }
+        let text =
+            format!("The device casts no vote until all nodes have joined. It waits for {who}");
+        Finding::warning(Code::Joining, text, remedy)
+    }
+
+    /// The nodes agree only on equal lists. Without an agreement, each of them counts whatever answers under its names.
+    pub(super) fn other_host_names(&self) -> Problem {
+        let others = &self.report.other_host_names;
+        if others.is_empty() {
+            return None;
+        }
+        let text = format!(
+            "{} {} the arbiter by another name than this node, so the nodes have not agreed on it",
+            sentence(&self.nodes(others)),
+            verb(others, "calls", "call"),
+        );
+        let finding = Finding::warning(Code::ChangingArbiters, text, self.use_own_names(others));
+        Some((HealthState::ChangingArbiters, finding))
+    }
+
+    fn use_own_names(&self, nodes: &[NodeId]) -> String {
+        let hosts = match &self.report.agreement {
+            Some(agreement) => agreement.servers.join(" "),
+            None => self.hosts(|_| true).replace(',', ""),
+        };
+        let who = self.nodes(nodes);
+        format!("on {who}, run corosync-qdevice-tool arbiters set {hosts}")
+    }
+}

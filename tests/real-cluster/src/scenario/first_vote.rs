@@ -1,0 +1,130 @@
+//! The wait after `join`: no node casts its first vote before the nodes count the same arbiters.
+
+use super::administrator::{run_tool, script, watch_for_split_brain};
+use super::commands::{
+    expect_state, expect_waiting, heal, on_node, places, split, start_without_device, token,
+};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::addresses;
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use crate::interrupt;
+use crate::program::{Program, Side};
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "join-two-arbiters",
+            "two nodes join with the tokens of different arbiters, and split at once",
+            only_ours(two_arbiters),
+        ),
+        Scenario::new(
+            "join-left-registration",
+            "a failed C daemon has left node 2 registered beside two_node; node 1 joins, and the nodes split",
+            only_ours(left_registration),
+        )
+        .against_c()
+        .by_name_only(),
+        Scenario::new(
+            "join-two-names",
+            "two nodes join one arbiter under different names; they vote, say so, and agree after the fix",
+            only_ours(two_names),
+        )
+        .by_name_only(),
+    ]
+}
+
+fn two_arbiters(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, " two_node: 1\n")?;
+        let address = addresses(2)[1];
+        let second = cluster.add_host("second", address)?;
+        let first_token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let second_token = token(cluster, &second, CLUSTER, &address.to_string())?;
+        expect_waiting(&on_node(cluster, 1, &format!("join {first_token}"))?, &[2])?;
+        // The command would wait until the nodes have agreed.
+        let join =
+            format!("corosync-qdevice-tool join {second_token} >/dev/null 2>&1 </dev/null &");
+        run_tool(cluster, cluster.node(2)?.host(), &join)?;
+        wait_for_report(cluster, 2, "a connection", |now| {
+            now["link"]["state"] == "connected"
+        })?;
+        interrupt::pause(Duration::from_secs(2))?;
+        cluster.cut(&places(&[1]), &places(&[2]))?;
+        watch_for_split_brain(cluster)?;
+
+        heal(cluster)?;
+        wait_for_report(cluster, 1, "the vote", |now| now["cast"]["vote"] == "ack")?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+fn left_registration(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, " two_node: 1\n")?;
+        let c_daemon = cluster
+            .programs()
+            .path(Side::C, Program::Qdevice)
+            .map_err(anyhow::Error::msg)?;
+        let start = format!(
+            "mkdir -p /run/corosync-qdevice; '{}' -f",
+            c_daemon.display()
+        );
+        let failed = cluster.node(2)?.host().run("sh", &["-c", &start])?;
+        ensure!(failed.code == Some(1), "{failed:?}");
+        let quorum = on_node(cluster, 2, "--quorum")?;
+        ensure!(quorum.to_string().contains("registered"), "{quorum}");
+
+        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let first = on_node(cluster, 1, &format!("join {token}"))?;
+        split(cluster, &[1], &[2], &[2])?;
+        expect_waiting(&first, &[2])?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, "")?;
+        for id in cluster.ids() {
+            let host = cluster.node(id)?.host();
+            host.set_names(&format!("{QNETD} arbiter\n"))?;
+        }
+        let by_name = token(cluster, cluster.qnetd_host(), CLUSTER, "arbiter")?;
+        let by_address = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        on_node(cluster, 1, &format!("join {by_name}"))?;
+        let second = on_node(cluster, 2, &format!("join {by_address}"))?;
+        expect_state(&second, "voting")?;
+
+        let report = wait_for_report(cluster, 1, "a warning", |now| {
+            now["health"]["code"] == "changing-arbiters"
+        })?;
+        let remedy = report["health"]["remedy"].as_str().unwrap_or_default();
+        let arguments = remedy.strip_prefix("on n2, run corosync-qdevice-tool ");
+        let arguments = arguments.with_context(|| report.to_string())?;
+        on_node(cluster, 2, &format!("{arguments} --yes"))?;
+        wait_for_report(cluster, 1, "an agreement", |now| {
+            now["health"]["state"] == "healthy" && now["agreement"]["servers"][0] == "arbiter"
+        })?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+/// Waits until the daemon of a node runs and its report matches.
+fn wait_for_report(
+    cluster: &Cluster,
+    id: u32,
+    goal: &str,
+    matches: impl Fn(&Value) -> bool,
+) -> Result<Value> {
+    let command = script(cluster, "corosync-qdevice-tool -s --json");
+    interrupt::until(&format!("{goal} on node {id}"), EVENT_TIMEOUT, || {
+        let ended = cluster.node(id)?.host().run("sh", &["-c", &command])?;
+        Ok(serde_json::from_str(&ended.stdout).ok().filter(&matches))
+    })
+}
