@@ -85,6 +85,17 @@ impl NodeCertificates {
         }
     }
 
+    /// Fails if [`enrol`](Self::enrol) would, as far as the server and the token are concerned. Does not use the token up.
+    pub fn check_token(
+        &self,
+        token: &JoinToken,
+        cluster: Option<&str>,
+    ) -> Result<(), CommandError> {
+        joining(token, cluster)
+            .and_then(|joining| joining.check())
+            .map_err(node_error)
+    }
+
     /// Gets a certificate with the token, and stores it. Returns remarks for the administrator.
     pub fn enrol(
         &self,
@@ -92,8 +103,7 @@ impl NodeCertificates {
         cluster: Option<&str>,
     ) -> Result<Vec<String>, CommandError> {
         let (result, remarks) = Env::capture(Side::Node, &self.dir, |env| {
-            let new_token = "corosync-qnetd-tool token --add";
-            Joining::new(token.clone(), cluster.map(str::to_owned), new_token)?.run(env)
+            joining(token, cluster)?.run(env)
         });
         result.map_err(node_error)?;
         Ok(remarks)
@@ -135,6 +145,11 @@ impl NodeCertificates {
     fn identity(&self) -> Result<Identity, CertError> {
         Identity::load(&self.dir, CLUSTER_NICKNAME, Side::Node, Utc::now())
     }
+}
+
+fn joining(token: &JoinToken, cluster: Option<&str>) -> Result<Joining, Failure> {
+    let new_token = "corosync-qnetd-tool token --add";
+    Joining::new(token.clone(), cluster.map(str::to_owned), new_token)
 }
 
 fn node_error(failure: Failure) -> CommandError {

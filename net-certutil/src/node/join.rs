@@ -218,15 +218,24 @@ impl Joining {
 
     /// Gets a certificate, checks that the server accepts it, and stores it. Returns the name of the cluster.
     pub(crate) fn run(&self, env: &mut Env<'_>) -> Result<String, Failure> {
-        let identity = self.enrol()?;
+        let identity = self.retry(async || self.enrol().await)?;
         self.check_accepted(&identity)?;
         let cluster = identity.cluster.clone();
         identity.store(env, self.configured.as_deref())?;
         Ok(cluster)
     }
 
-    /// Gets a certificate. Repeats the attempt while the server is busy.
-    fn enrol(&self) -> Result<NewIdentity, Failure> {
+    /// Checks that the server would enrol this node, without using the token up.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.retry(async || {
+            let (link, ..) = self.begin().await?;
+            link.close().await;
+            Ok(())
+        })
+    }
+
+    /// Repeats an attempt while the server is busy.
+    fn retry<T>(&self, attempt: impl AsyncFn() -> Result<T, Attempt>) -> Result<T, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -234,8 +243,8 @@ impl Joining {
         let end = clock::now().after(RETRY_TIME);
         let result = runtime.block_on(async {
             loop {
-                match self.attempt().await {
-                    Ok(identity) => return Ok(identity),
+                match attempt().await {
+                    Ok(value) => return Ok(value),
                     Err(Attempt::Failed(failure)) => return Err(failure),
                     Err(Attempt::Retry(reason)) if clock::now() >= end => {
                         return Err(self.unreachable(&reason));
@@ -252,15 +261,16 @@ impl Joining {
     }
 
     fn unreachable(&self, reason: &str) -> Failure {
-        let (host, port) = (&self.token.host, self.token.port);
+        let server = &self.server;
         Failure::failed(format!(
-            "Cannot join through {host}:{port}: {reason}. Check that corosync-qnetd runs and that the port is open, \
+            "Cannot join through {server}: {reason}. Check that corosync-qnetd runs and that the port is open, \
              then try again."
         ))
         .exiting_with(3)
     }
 
-    async fn attempt(&self) -> Result<NewIdentity, Attempt> {
+    /// Proves the token to its server. Returns the connection, the server's CA and the cluster of the token.
+    async fn begin(&self) -> Result<(Link, X509, String), Attempt> {
         let mut stream = self.connect().await?;
         self.ask(&mut stream).await?;
         let (mut link, authority) = self.handshake(stream).await?;
@@ -276,6 +286,12 @@ impl Joining {
                 .into());
             }
         }
+        Ok((link, authority, cluster))
+    }
+
+    /// Gets a certificate.
+    async fn enrol(&self) -> Result<NewIdentity, Attempt> {
+        let (mut link, authority, cluster) = self.begin().await?;
         let certificate = self.request(&mut link, &cluster).await?;
         link.close().await;
         let identity = NewIdentity {
