@@ -101,8 +101,8 @@
     <method name="ForceQuorum">
     </method>
     <!--
-     The property Forced has changed. When it returns to off, the reason is ring-changed, server-answers, granted, refused
-     or shutdown. Otherwise the reason is empty.
+     The property Forced has changed. When it returns to off, the reason is ring-changed, server-answers, granted, refused,
+     shutdown or abandoned. Otherwise the reason is empty.
      -->
     <signal name="ForceChanged">
       <arg name="cluster" type="s"/>

@@ -4,9 +4,11 @@ use crate::outcome::{self, problem};
 use crate::{reports, setup};
 use anyhow::bail;
 use libqdevice::base::NodeId;
+use libqdevice::io::ipc_client::{AskError, connect};
 use libqdevice::ipc::Command;
 use libqdevice::report::DeviceReport;
-use tool_common::answer::TextRequest;
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
+use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
@@ -18,14 +20,10 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         let status = setup::status_unless_joining(daemon)?;
         daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
         change.confirm(&danger(&status))?;
-        let request = TextRequest::brief(Command::ForceQuorum);
         let action = "Cast the vote of the device without an arbiter";
-        if change
-            .step(action, || Ok(daemon.text(&request)?))?
-            .is_none()
-        {
+        let Some(_connection) = change.step(action, || order(daemon))? else {
             return Ok(());
-        }
+        };
         let ordered = reports::status(daemon)?;
         if let Some(forced) = ordered.forced.filter(|forced| !forced.is_cast) {
             let millis = forced
@@ -33,7 +31,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
                 .0
                 .saturating_sub(ordered.heading.at_ms.0);
             change.note(&format!(
-                "Waiting {} s, until the leases of the absent nodes must have ended.",
+                "Waiting {} s, until the leases of the absent nodes must have ended. Ctrl-C cancels the command.",
                 millis.div_ceil(1_000)
             ));
         }
@@ -43,6 +41,19 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         })?;
         report_result(&status, change)
     })
+}
+
+/// Sends the order. Until the vote is cast, the daemon drops the order when the returned connection closes.
+fn order(daemon: Source<'_>) -> anyhow::Result<impl Read> {
+    let mut connection = connect(daemon.socket()).map_err(Failed::Connect)?;
+    connection.write_all(b"force-quorum attached\n")?;
+    let (mut reply, mut status) = (BufReader::new(connection), String::new());
+    reply.read_line(&mut status)?;
+    match status.as_str() {
+        "OK\n" => Ok(reply),
+        "" => Err(AskError::NoAnswer.into()),
+        _ => bail!("{}", io::read_to_string(reply)?),
+    }
 }
 
 fn danger(status: &DeviceReport) -> String {

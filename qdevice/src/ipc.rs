@@ -31,6 +31,8 @@ pub(crate) enum Answer {
     TakeOver,
     /// The node must force its vote. The reply is empty.
     ForceQuorum,
+    /// The node must force its vote, unless the connection ends first. It stays open until the client closes it.
+    ForceQuorumAttached,
 }
 
 /// Answers a request line.
@@ -65,12 +67,12 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             }
             Err(why) => Reply::error(&why.to_string()),
         },
-        Ok(request @ (QdeviceRequest::ForceQuorum | QdeviceRequest::CheckForceQuorum)) => {
-            match state.node.view().check_force() {
-                Ok(()) if request == QdeviceRequest::ForceQuorum => return Answer::ForceQuorum,
-                Ok(()) => Reply::done(),
-                Err(why) => Reply::error(&why.to_string()),
-            }
+        Ok(QdeviceRequest::ForceQuorum) => return if_forcible(state, Answer::ForceQuorum),
+        Ok(QdeviceRequest::ForceQuorumAttached) => {
+            return if_forcible(state, Answer::ForceQuorumAttached);
+        }
+        Ok(QdeviceRequest::CheckForceQuorum) => {
+            return if_forcible(state, Answer::Reply(Reply::done(), Then::Close));
         }
         Ok(QdeviceRequest::Json(QdeviceJson::Status)) => Reply::json(&report(state)),
         Ok(QdeviceRequest::Json(QdeviceJson::Heuristics)) => {
@@ -82,6 +84,14 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
         Err(error) => error.into(),
     };
     Answer::Reply(reply, Then::Close)
+}
+
+/// Returns `answer` if an administrator may force the vote, and otherwise the refusal.
+fn if_forcible(state: State<'_>, answer: Answer) -> Answer {
+    match state.node.view().check_force() {
+        Ok(()) => answer,
+        Err(why) => Answer::Reply(Reply::error(&why.to_string()), Then::Close),
+    }
 }
 
 /// Returns the state of the node, its servers and its vote.

@@ -33,6 +33,8 @@ pub enum Event {
     ///
     /// Ignored unless [`View::check_force`](super::View::check_force) succeeds.
     ForceQuorum,
+    /// The command that has sent [`ForceQuorum`](Self::ForceQuorum) has ended. Its order ends too, unless the vote is already cast.
+    ForceAbandoned,
     /// The daemon was asked to exit.
     Shutdown,
     /// The daemon was asked to exit, and another process will replace it at once.

@@ -80,6 +80,14 @@ impl Forced {
         turn.tell(Notice::ForcePending(wait));
     }
 
+    /// Ends an order that still waits, because the administrator has interrupted the command.
+    pub(super) fn abandon(&mut self, turn: &mut Turn<'_>) {
+        if let Some(Order { ring, .. }) = self.0.take_if(|order| order.phase == Phase::Pending) {
+            let why = ForcedEnd::Abandoned;
+            turn.tell(Notice::ForceEnded { ring, why });
+        }
+    }
+
     /// Handles the NACK of an arbiter that counts.
     pub(super) const fn overrule(&mut self) {
         if let Some(order) = &mut self.0 {

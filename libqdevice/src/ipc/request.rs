@@ -77,6 +77,10 @@ pub enum QdeviceRequest {
     TakeOver,
     /// Casts the vote without an arbiter. The C program does not have this request.
     ForceQuorum,
+    /// Like [`ForceQuorum`](Self::ForceQuorum), but the order ends if the client disconnects before the vote is cast.
+    ///
+    /// An older daemon ignores the second word of the request, and closes the connection after its reply.
+    ForceQuorumAttached,
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,
     /// Request for a reply in JSON. The C program does not have this request.
@@ -101,7 +105,11 @@ impl QdeviceRequest {
         } else if command.eq_ignore_ascii_case(b"take-over") {
             Ok(Self::TakeOver)
         } else if command.eq_ignore_ascii_case(b"force-quorum") {
-            Ok(Self::ForceQuorum)
+            if words.next_word().eq_ignore_ascii_case(b"attached") {
+                Ok(Self::ForceQuorumAttached)
+            } else {
+                Ok(Self::ForceQuorum)
+            }
         } else if command.eq_ignore_ascii_case(b"check-force-quorum") {
             Ok(Self::CheckForceQuorum)
         } else if command.eq_ignore_ascii_case(b"json") {

@@ -50,6 +50,8 @@ words! {
         Refused = "refused", "an arbiter refuses this partition the vote";
         /// The daemon stops.
         Shutdown = "shutdown", "the daemon stops";
+        /// The command has ended before the vote was cast.
+        Abandoned = "abandoned", "the command was interrupted";
     }
 }
 
@@ -65,7 +67,9 @@ impl ForcedEnd {
             Self::Granted => (Vote::Ack, VoteReason::ServerDecision),
             Self::Refused => (Vote::Nack, VoteReason::ServerDecision),
             Self::Shutdown => (Vote::Nack, VoteReason::Shutdown),
-            Self::RingChanged | Self::ServerAnswers => (Vote::Nack, VoteReason::ForceEnded),
+            Self::RingChanged | Self::ServerAnswers | Self::Abandoned => {
+                (Vote::Nack, VoteReason::ForceEnded)
+            }
         }
     }
 }

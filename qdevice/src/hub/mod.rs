@@ -35,6 +35,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use tokio::sync::mpsc;
 
 /// The node and everything it depends on.
 pub(crate) struct Hub<'a, C> {
@@ -60,6 +61,8 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) readiness: &'a mut Option<Readiness>,
     /// New configuration while its host names are being resolved.
     pub(crate) resolving: Option<Pin<Box<dyn Future<Output = CmapSnapshot>>>>,
+    /// Connection of the last `force-quorum`, until that command ends. Nothing is sent on it.
+    pub(crate) forcing: Option<mpsc::Sender<String>>,
 }
 
 /// How the daemon ended.
@@ -80,6 +83,8 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
+    /// The command `force-quorum` has ended.
+    ForcingEnded,
     Link(usize, FromLink),
     Keys(Connector),
     Request(Incoming<HubRequest>),
@@ -122,6 +127,10 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Corosync(event) => self.on_corosync(event).await,
                 Wakeup::Resolved(snapshot) => self.on_config(&snapshot).await,
                 Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
+                Wakeup::ForcingEnded => {
+                    self.forcing = None;
+                    self.handle(Event::ForceAbandoned).await
+                }
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
                     self.event_publisher
                         .publish(|builder, events| builder.heuristics(result, events));
@@ -166,6 +175,12 @@ impl<C: Corosync> Hub<'_, C> {
                 None => std::future::pending().await,
             }
         };
+        let forcing_ended = async {
+            match &self.forcing {
+                Some(connection) => connection.closed().await,
+                None => std::future::pending().await,
+            }
+        };
         // Not a timer of the runtime: it would wake the process more often than needed.
         let deadlines = [
             self.node.next_deadline(),
@@ -176,6 +191,7 @@ impl<C: Corosync> Hub<'_, C> {
         tokio::select! {
             biased;
             () = self.signals.received() => Wakeup::Signal,
+            () = forcing_ended => Wakeup::ForcingEnded,
             result = self.alarm.reached(deadline) => Wakeup::Timer(result),
             event = self.corosync.next_event() => Wakeup::Corosync(event),
             snapshot = resolved => Wakeup::Resolved(snapshot),

@@ -11,6 +11,7 @@ use libqdevice::io::ipc_server::{Question, Then};
 use libqdevice::io::log::tell;
 use libqdevice::ipc::Reply;
 use libqdevice::notify::lines;
+use tokio::sync::mpsc;
 
 impl<C: Corosync> Hub<'_, C> {
     fn state(&self) -> State<'_> {
@@ -63,6 +64,12 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Answer::ForceQuorum => {
                 question.answer(Reply::done(), Then::Close);
+                return self.handle(Event::ForceQuorum).await;
+            }
+            Answer::ForceQuorumAttached => {
+                let (connection, lines) = mpsc::channel(1);
+                question.answer_lines(lines);
+                self.forcing = Some(connection);
                 return self.handle(Event::ForceQuorum).await;
             }
         }

@@ -206,6 +206,7 @@ impl Node {
                         node.forced.order(ring, turn);
                     }
                 }
+                Event::ForceAbandoned => node.forced.abandon(turn),
                 Event::Restart => {
                     let leave = |at| LeftVote::of(&node.servers, &node.quorum(), at, turn);
                     let left = node.voter.cast_at().and_then(leave);

@@ -44,6 +44,24 @@ fn last_change(bench: &Bench) -> (Vote, VoteReason) {
 }
 
 #[test]
+fn abandoned_order_ends_unless_it_is_cast() {
+    let mut bench = alone(WaitForAll::No);
+    bench.handle(Event::ForceQuorum);
+    bench.wait(WAIT - 1);
+    bench.handle(Event::ForceAbandoned);
+    bench.handle(Event::ForceQuorum);
+    bench.wait(WAIT - 1);
+    assert!(
+        !bench.cast().contains(&(RING, true)),
+        "the wait begins anew"
+    );
+
+    let mut bench = forced();
+    bench.handle(Event::ForceAbandoned);
+    assert!(bench.report().forced.unwrap().is_cast);
+}
+
+#[test]
 fn vote_waits_for_leases_and_then_lasts() {
     let mut bench = alone(WaitForAll::No);
     bench.handle(Event::ForceQuorum);

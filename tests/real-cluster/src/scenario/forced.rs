@@ -35,6 +35,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(beside_lease),
         ),
         Scenario::new(
+            "force-interrupted",
+            "Ctrl-C ends force-quorum while it waits: the vote is not cast",
+            only_ours(interrupted),
+        ),
+        Scenario::new(
             "force-split",
             "two of three nodes split while force-quorum waits on both: neither becomes quorate",
             only_ours(split_while_waiting),
@@ -109,6 +114,23 @@ fn beside_lease(stage: &Stage<'_>) -> Result<Outcome> {
             now["forced"].is_null() && now["cast"]["vote"] == "ack"
         })?;
         ensure_served(cluster, 1, began)
+    })
+}
+
+fn interrupted(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        boot(cluster)?;
+        cluster.kill_node(2)?;
+        cluster.take_qnetd()?.kill()?;
+        wait_for_no_quorum(cluster, &[1])?;
+        let command = "timeout -s INT 3 corosync-qdevice-tool force-quorum --yes || true";
+        let output = shell(cluster, cluster.node(1)?.host(), command)?;
+        ensure!(output.contains("Waiting"), "{output}");
+        outlast_handover(cluster)?;
+        wait_for_status(cluster, 1, "has never been forced", |now| {
+            now["forced"].is_null() && !now["history"].to_string().contains("forced")
+        })?;
+        wait_for_no_quorum(cluster, &[1]).map(drop)
     })
 }
 
