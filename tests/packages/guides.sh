@@ -410,6 +410,7 @@ guide_outdated_node() {
         [ $network = down ] || step node1 "$tool take-over --yes"
         soon "node1 is quorate alone" is_quorate_alone
         ip -n "$lan-server" link set node2 up
+        soon "node2 has its network" on node2 'ping -c 1 -W 1 node1'
         documented node2 'scp OTHER:/etc/corosync/corosync.conf /etc/corosync/' $lost
         documented server 'corosync-qnetd-tool token --add CLUSTER' $lost
         token=$(token_in_output)
