@@ -15,7 +15,7 @@ use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
 use crate::links::Links;
 use crate::resolve::resolve_nodes;
-use crate::service_manager::{feed_watchdog, report_ready};
+use crate::service_manager::report_ready;
 use crate::signals::Signals;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
@@ -161,8 +161,7 @@ impl<C: Corosync> Hub<'_, C> {
             }
             self.links.avoid_foreign_servers(&self.node);
             self.corosync.set_text(vote_text(&self.node));
-            self.log_health();
-            feed_watchdog(&mut self.watchdog, &self.node);
+            self.show_state();
         }
     }
 

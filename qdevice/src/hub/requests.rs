@@ -4,6 +4,7 @@ use super::{Ended, Hub};
 use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
 use crate::ipc::{self, Answer, State};
+use crate::service_manager::feed_watchdog;
 use libqdevice::client::{Event, HeuristicsMode};
 use libqdevice::events::Source;
 use libqdevice::io::clock;
@@ -24,10 +25,16 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    pub(super) fn log_health(&mut self) {
-        if let Some(health) = ipc::report(self.state()).health {
+    /// Updates the log and the status line of the service manager. After `join`, that line says what the node waits for.
+    pub(super) fn show_state(&mut self) {
+        let report = ipc::report(self.state());
+        if let Some(health) = &report.health {
             self.health_log
-                .update(clock::now(), &health, self.node.config().timeout);
+                .update(clock::now(), health, self.node.config().timeout);
+        }
+        match (report.joining, report.health) {
+            (Some(_), Some(health)) => self.watchdog.beat(health.to_string()),
+            (None, _) | (_, None) => feed_watchdog(&mut self.watchdog, &self.node),
         }
     }
 
