@@ -152,6 +152,9 @@ pub struct NodeReport {
     /// Peer address: `address:port`.
     pub address: String,
     pub protection: Protection,
+    /// SHA-256 of the node's certificate. `None` if it has shown none, or if the daemon is of a release that does not say it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
     pub connected_at_ms: Moment,
     /// Time of the last message from the node.
     pub last_heard_at_ms: Moment,

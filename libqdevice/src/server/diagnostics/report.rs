@@ -225,6 +225,7 @@ impl Server {
             name: summary.names.get(id).cloned(),
             address: connection.address().to_string(),
             protection: session.protection(),
+            certificate: connection.certificate().map(ToString::to_string),
             connected_at_ms: wall(connection.since()),
             last_heard_at_ms: wall(contact.last_heard),
             heartbeat_ms: contact.heartbeat.0.into(),
