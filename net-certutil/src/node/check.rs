@@ -171,13 +171,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
             return Demand::Certificate;
         }
     };
-    let targets: Vec<Target> = server_names(hosts)
-        .map(|host| Target {
-            host: host.to_owned(),
-            port,
-            cluster: ClusterName::new(cluster.as_slice()),
-        })
-        .collect();
+    let targets = targets(hosts, port, cluster);
     // At the same time, because each may take seconds if it fails.
     let outcomes: Vec<_> = thread::scope(|scope| {
         let probes: Vec<_> = targets
@@ -186,6 +180,10 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
             .collect();
         probes.into_iter().map(ScopedJoinHandle::join).collect()
     });
+    let mut results = targets.iter().zip(&outcomes);
+    let accepting =
+        results.find(|(_, outcome)| matches!(outcome, Ok(Ok(Outcome::Accepted { .. }))));
+    let accepting = accepting.map(|(target, _)| target.host.as_str());
     let mut demand = Demand::NoCertificate;
     for (target, outcome) in targets.iter().zip(outcomes) {
         let accepts_anybody = matches!(
@@ -199,11 +197,38 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         if !accepts_anybody {
             demand = Demand::Certificate;
         }
-        if let Ok(outcome) = outcome {
-            report(target, own, conf, outcome, findings);
+        match (outcome, accepting) {
+            (Ok(Err(probe::Error::Handshake(fault))), Some(accepting))
+                if fault.fix() == Some(Fix::Enrol) =>
+            {
+                let host = &target.host;
+                findings.error(
+                    Code::ArbiterMissing,
+                    format!("{host} has other keys than {accepting}, but all arbiters of a cluster need the same"),
+                    copy_keys(accepting, host),
+                );
+            }
+            (Ok(outcome), _) => report(target, own, conf, outcome, findings),
+            (Err(_), _) => {}
         }
     }
     demand
+}
+
+fn targets(hosts: &str, port: u16, cluster: &[u8]) -> Vec<Target> {
+    let target = |host: &str| Target {
+        host: host.to_owned(),
+        port,
+        cluster: ClusterName::new(cluster),
+    };
+    server_names(hosts).map(target).collect()
+}
+
+/// Returns the command that gives an arbiter the keys of another one.
+pub(crate) fn copy_keys(from: &str, to: &str) -> String {
+    format!(
+        "corosync-qnetd-tool backup qnetd.tar (on {from}; then copy the file to {to}, and run there: corosync-qnetd-tool restore qnetd.tar)"
+    )
 }
 
 fn report(
@@ -215,7 +240,7 @@ fn report(
 ) {
     let Target { host, port, .. } = target;
     let shown = |address: SocketAddr| {
-        let plain = format!("{}:{port}", host.escape_debug());
+        let plain = with_port(host, *port);
         if plain == address.to_string() {
             plain
         } else {
@@ -266,9 +291,18 @@ fn report(
     }
 }
 
+/// Formats `HOST:PORT`, with brackets around an IPv6 address.
+fn with_port(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("[{}]:{port}", host.escape_debug())
+    } else {
+        format!("{}:{port}", host.escape_debug())
+    }
+}
+
 fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings: &mut Findings) {
     let Target { host, port, .. } = target;
-    let shown = format!("{}:{port}", host.escape_debug());
+    let shown = with_port(host, *port);
     let remedy = |fault: &TlsFault, otherwise: &str| match fault.fix() {
         Some(Fix::Enrol) => conf.enrol_command(),
         Some(Fix::Clock) => CLOCK.to_owned(),
@@ -374,6 +408,17 @@ impl NodeConf {
             enrol_command(cluster, server.unwrap_or("SERVER")),
             shell_word(cluster)
         )
+    }
+
+    /// Returns a server in this file that accepts the certificate of the node.
+    pub(crate) fn accepting_server(&self, identity: &Identity) -> Option<String> {
+        let port = self.port.as_deref().unwrap_or("5403").parse().ok()?;
+        let connector =
+            Connector::new(identity.own.as_ref().ok(), &identity.anchors, SERVER_NAME).ok()?;
+        let accepts =
+            |target: &Target| matches!(probe(target, &connector), Ok(Outcome::Accepted { .. }));
+        let mut targets = targets(self.host.as_ref()?, port, self.cluster.as_ref()?).into_iter();
+        Some(targets.find(accepts)?.host)
     }
 
     /// Whether the cluster has several servers.

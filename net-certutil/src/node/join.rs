@@ -2,7 +2,7 @@
 //!
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
-use crate::node::check::NodeConf;
+use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, print_section};
 use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
@@ -44,6 +44,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     } else {
         None
     };
+    check_keeps_arbiters(&env.database(Side::Node), &conf, &token)?;
     // First, so that a faulty file prevents the enrolment.
     let change = prepare_change(env, call, &conf, &token)?;
     let server = host_text(&token.host, token.port);
@@ -83,6 +84,25 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         }
     }
     configure_after_join(env, call, change)
+}
+
+/// Fails if the node would give up the CA of several working arbiters for that of the token.
+fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Result<(), Failure> {
+    let Ok(identity) = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()) else {
+        return Ok(());
+    };
+    if !conf.has_several_servers() || identity.anchors.iter().any(|anchor| token.is_of(anchor)) {
+        return Ok(());
+    }
+    let Some(accepting) = conf.accepting_server(&identity) else {
+        return Ok(());
+    };
+    let host = &token.host;
+    Err(Failure::failed(format!(
+        "{host} has other keys than {accepting}, which works. With a certificate of {host}, this node would lose the other \
+         arbiters and its vote. Nothing was changed.\nRun: {}",
+        copy_keys(accepting.as_str(), host)
+    )))
 }
 
 /// Prepares the device in `corosync.conf` if the caller wants it.
