@@ -14,15 +14,22 @@ mod shared;
 
 pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token};
 pub use node::conf_file::{NewFile, keep_copy};
-pub use server::certificates::{Revocation, ServerCertificates};
-pub use server::tokens::{Issued, TokenRequest};
+pub use server::archive::Backup;
+pub use server::backup::{Moved, secrecy_warning};
+pub use server::certificates::ServerCertificates;
+pub use server::merge::Merged;
+pub use server::restore::Restored;
+pub use server::revocation::{Revocation, Revoked};
+pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
 pub use shared::env::Env;
 pub use shared::failure::CommandError;
+pub use shared::listing::Listing;
 pub use shared::option_values::token_values;
 pub use shared::options::{node_command, server_command};
 
 use chrono::Utc;
 use libqdevice::certs::Side;
+use server::long_options;
 use shared::command_line::{
     Format, Invocation, NodeCall, NodeOperation, ServerCall, ServerOperation, cluster_name,
 };
@@ -50,17 +57,17 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
             warn_of_ignored(env, call.ignored.as_deref());
             match call.operation {
                 ServerOperation::Bundle => server::bundle::print(env, &call),
-                ServerOperation::Backup => server::backup::backup(env, &call),
-                ServerOperation::Restore => server::backup::restore(env, &call),
-                ServerOperation::Move => server::backup::relocate(env, &call),
-                ServerOperation::Token => server::tokens::create(env, &call),
-                ServerOperation::RevokeTokens => server::tokens::revoke(env, &call),
+                ServerOperation::Backup => long_options::backup(env, &call),
+                ServerOperation::Restore => long_options::restore(env, &call),
+                ServerOperation::Move => long_options::relocate(env, &call),
+                ServerOperation::Token => long_options::token(env, &call),
+                ServerOperation::RevokeTokens => long_options::revoke_tokens(env, &call),
                 ServerOperation::Init => server::ca::init(env, &call),
                 ServerOperation::Sign => server::ca::sign(env, &call),
                 ServerOperation::List => listing::list(env, Side::Server, call.format),
                 ServerOperation::Check => return check(env, Side::Server, call.format),
                 ServerOperation::Renew => server::renewal::run(env, &call),
-                ServerOperation::Revoke => server::revocation::revoke(env, &call),
+                ServerOperation::Revoke => long_options::revoke(env, &call),
             }
         }
         Err(error) => Err(with_check_status(error, args)),

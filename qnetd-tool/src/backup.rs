@@ -1,11 +1,11 @@
 //! The commands `backup` and `restore`: the keys and certificates of this server in one file.
 
-use crate::installed::{Installed, QNETD, note_all};
-use anyhow::{Context as _, Result, ensure};
+use crate::installed::{Installed, QNETD};
+use anyhow::{Result, ensure};
 use clap::{Args, ValueHint};
+use corosync_net_certutil::{Restored, secrecy_warning};
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ServerReport;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
@@ -25,7 +25,7 @@ pub(crate) struct BackupOptions {
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreOptions {
-    /// The backup, or - for standard input
+    /// The backup, which may be compressed, or - for standard input
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
     #[command(flatten)]
@@ -34,25 +34,38 @@ pub(crate) struct RestoreOptions {
 
 pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
     change::run(context, "backup", options.change, |change| {
-        let (certificates, file) = (Installed::find(context)?.certificates, &options.file);
+        let (server, file) = (Installed::find(context)?, &options.file);
         ensure!(
             file != Path::new("-"),
             "The output of this command is its report. Fix: for a pipe, run corosync-qnetd-certutil --backup -"
         );
-        let lines = if options.relocate {
-            change.confirm("This server stops for good. Its clusters have no vote until you restore the file elsewhere.")?;
-            let action = format!(
-                "Stop the server and move its identity to {}",
-                file.display()
-            );
-            change.step(&action, || Ok(certificates.relocate(file)?))?
-        } else {
-            let action = format!("Write the identity of this server to {}", file.display());
-            change.step(&action, || Ok(certificates.backup(file)?))?
-        };
-        note_all(change, lines);
+        if options.relocate {
+            return relocate(&server, change, file);
+        }
+        server.certificates.check_backup(file)?;
+        let action = format!("Write the identity of this server to {}", file.display());
+        if change
+            .step(&action, || Ok(server.certificates.backup(file)?))?
+            .is_some()
+        {
+            server.check_revocations(change);
+            change.note(&secrecy_warning(file));
+        }
         Ok(())
     })
+}
+
+fn relocate(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
+    server.certificates.check_relocate(file)?;
+    change.confirm("This server stops for good. Its clusters have no vote until you restore the file elsewhere.")?;
+    let action = format!(
+        "Stop the server and move its identity to {}",
+        file.display()
+    );
+    if let Some(moved) = change.step(&action, || Ok(server.certificates.relocate(file)?))? {
+        change.note(&moved.next_steps(file, "corosync-qnetd-tool restore"));
+    }
+    Ok(())
 }
 
 pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
@@ -62,9 +75,6 @@ pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
 }
 
 fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
-    if file != Path::new("-") {
-        File::open(file).with_context(|| format!("Cannot read {}", file.display()))?;
-    }
     let was_running = server.is_running();
     if was_running {
         let status: ServerReport = server.daemon().ask(&QnetdJson::Status)?;
@@ -73,6 +83,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
             "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them"
         );
     }
+    let backup = server.certificates.check_restore(file)?;
     change.confirm(
         "This server takes the identity in the file. If it also has the name or address of the server that wrote the file, \
          that server must stay off: otherwise both halves of a cluster can get a vote.",
@@ -81,14 +92,22 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         QNETD.stop(change)?;
     }
     let action = format!("Restore the identity in {}", file.display());
-    let restored = change.step(&action, || Ok(server.certificates.restore(file)?));
+    let restored = change.step(&action, || Ok(server.certificates.restore(&backup)?));
     // A server that has run also runs after a failure.
     if was_running || restored.is_ok() && QNETD.is_enabled()? {
         server.start(change)?;
     } else if restored.is_ok() {
         change.note("corosync-qnetd does not start at boot on this machine, so start it yourself.");
     }
-    note_all(change, restored?);
+    match restored? {
+        Some(Restored::Merged(merged)) => change.note(&merged.to_string()),
+        Some(Restored::Replaced { old: Some(old) }) => change.note(&format!(
+            "The unused database that was here is now in {}.",
+            old.display()
+        )),
+        Some(Restored::Replaced { old: None }) | None => {}
+    }
+    server.check_revocations(change);
     change.note(
         "The file has no options, such as -s req, and no hooks. If the nodes do not know this server by its address yet, \
          run corosync-qdevice-tool arbiters set with the addresses of all arbiters on every node.",

@@ -1,13 +1,15 @@
 //! The commands `token` and `certs`: the certificates with which nodes reach this server.
 
-use crate::installed::{Installed, QNETD, note_all};
+use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use corosync_net_certutil::{Revocation, TokenRequest, token_values};
+use corosync_net_certutil::{Revocation, TokenRequest, Uniqueness, ended_text, token_values};
 use libqdevice::base::{Fingerprint, shell_word};
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::ClusterList;
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::{Context, Format};
-use tool_common::tool::{Exit, print};
+use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenCommand {
@@ -77,51 +79,60 @@ pub(crate) struct RevokeOptions {
 pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
     change::run(context, "token", command.change, |change| {
         let server = Installed::find(context)?;
-        let cluster = &command.cluster;
+        let uniqueness = if command.add {
+            Uniqueness::MayBeEnrolled
+        } else {
+            let add_command = "corosync-qnetd-tool token --add";
+            Uniqueness::MustBeNew { add_command }
+        };
+        let request = command
+            .token
+            .request(&server, &command.cluster, uniqueness)?;
         if !server.certificates.exist() {
             let create = || Ok(server.certificates.create()?);
             change.step("Create the CA and the certificate of this server", create)?;
-        } else if let (Some(nodes), false) =
-            (server.certificates.enrolled_nodes(cluster)?, command.add)
-        {
-            bail!(
-                "Cluster \"{cluster}\" is already enrolled{}. Two clusters must not share a name. Fix: if it is the same \
-                 cluster, run corosync-qnetd-tool token --add {}",
-                if nodes.is_empty() {
-                    String::new()
-                } else {
-                    format!(", with {}", nodes.join(", "))
-                },
-                shell_word(cluster)
-            );
         }
         if !server.is_running() {
             QNETD.enable(change)?;
             server.start(change)?;
         }
-        issue(&server, change, cluster, &command.token, "")
+        issue(&server, change, &request, "")
     })
+}
+
+impl TokenOptions {
+    /// Returns a request that the server has checked.
+    fn request(
+        &self,
+        server: &Installed,
+        cluster: &str,
+        uniqueness: Uniqueness,
+    ) -> Result<TokenRequest> {
+        let request = TokenRequest {
+            cluster: cluster.to_owned(),
+            uniqueness,
+            address: self.host.clone(),
+            own_port: server.port,
+            lifetime: self.ttl,
+            uses: self.uses,
+        };
+        server.certificates.check_token(&request)?;
+        Ok(request)
+    }
 }
 
 /// Creates a token, and prints the line for the nodes last. `join_options` follow the token in that line.
 fn issue(
     server: &Installed,
     change: &mut Change,
-    cluster: &str,
-    options: &TokenOptions,
+    request: &TokenRequest,
     join_options: &str,
 ) -> Result<()> {
-    let request = TokenRequest {
-        cluster: cluster.to_owned(),
-        address: options.host.clone(),
-        own_port: server.port,
-        lifetime: options.ttl,
-        uses: options.uses,
-    };
-    let action = format!("Create a token for cluster \"{}\"", cluster.escape_debug());
-    let Some(issued) = change.step(&action, || {
-        Ok(server.certificates.create_token(&request)?)
-    })?
+    let action = format!(
+        "Create a token for cluster \"{}\"",
+        request.cluster.escape_debug()
+    );
+    let Some(issued) = change.step(&action, || Ok(server.certificates.create_token(request)?))?
     else {
         return Ok(());
     };
@@ -130,7 +141,7 @@ fn issue(
     change.note(&format!(
         "It works until {}, for up to {} nodes. They connect to {}.\nIf they reach this server by another address, add \
          --host.\nRun this line on each node, as root:",
-        issued.expires, options.uses, issued.address
+        issued.expires, request.uses, issued.address
     ));
     change.note(&format!(
         "corosync-qdevice-tool join {}{join_options}",
@@ -143,7 +154,7 @@ fn issue(
 pub(crate) fn certs(context: &Context, command: Option<CertsCommand>) -> Exit {
     match command {
         None | Some(CertsCommand::List) => match list(context) {
-            Ok(lines) => print(&(lines.join("\n") + "\n")),
+            Ok(exit) => exit,
             Err(error) => {
                 context.tool.complain(&format_args!("{error:#}"));
                 Exit::Refused
@@ -169,11 +180,11 @@ pub(crate) fn certs(context: &Context, command: Option<CertsCommand>) -> Exit {
     }
 }
 
-fn list(context: &Context) -> Result<Vec<String>> {
-    let certificates = Installed::find(context)?.certificates;
+fn list(context: &Context) -> Result<Exit> {
+    let listing = Installed::find(context)?.certificates.list()?;
     Ok(match context.format {
-        Format::Text => certificates.list()?,
-        Format::Json => certificates.list_as_json()?,
+        Format::Text => print(&format!("{listing}\n")),
+        Format::Json => print_json(&listing),
     })
 }
 
@@ -184,18 +195,23 @@ fn renew(
     options: &TokenOptions,
 ) -> Result<()> {
     let Some(cluster) = cluster else {
+        server.certificates.check_usable()?;
         let renew = || Ok(server.certificates.renew()?);
-        let lines = change.step("Renew the certificate of this server", renew)?;
-        note_all(change, lines);
+        if let Some(end) = change.step("Renew the certificate of this server", renew)? {
+            change.note(&format!(
+                "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections."
+            ));
+        }
         return Ok(());
     };
-    if server.certificates.enrolled_nodes(cluster)?.is_none() {
+    if !server.certificates.is_enrolled(cluster)? {
         bail!(
             "This server has signed no certificate for cluster \"{cluster}\". Fix: run corosync-qnetd-tool certs list for the \
              names of the clusters"
         );
     }
-    issue(server, change, cluster, options, " --renew")
+    let request = options.request(server, cluster, Uniqueness::MayBeEnrolled)?;
+    issue(server, change, &request, " --renew")
 }
 
 fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> Result<()> {
@@ -205,30 +221,71 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         options.node.clone(),
         options.fingerprint,
     ) {
-        (Some(cluster), _, _) if options.tokens => {
-            let action = format!(
-                "Revoke the tokens of cluster \"{}\"",
-                cluster.escape_debug()
-            );
-            let lines = change.step(&action, || Ok(certificates.revoke_tokens(&cluster)?))?;
-            note_all(change, lines);
-            return Ok(());
-        }
+        (Some(cluster), _, _) if options.tokens => return revoke_tokens(server, change, &cluster),
         (Some(cluster), Some(node), _) => Revocation::Node { cluster, node },
         (Some(cluster), None, _) => Revocation::Cluster(cluster),
         (None, _, Some(fingerprint)) => Revocation::Fingerprint(fingerprint),
         (None, _, None) => bail!("Name a cluster, or a certificate with --fingerprint"),
     };
     let selected = certificates.select(&revocation)?;
+    if let Revocation::Node { cluster, node } = &revocation {
+        check_uses_own_key(server, cluster, node)?;
+    }
     change.confirm(&format!(
         "A node with one of these certificates loses the vote of this server at once, and needs a new token:\n  {}",
         selected.join("\n  ")
     ))?;
-    let lines = change.step("Revoke the certificates", || {
-        Ok(certificates.revoke(&revocation)?)
-    })?;
-    note_all(change, lines);
+    let revoke = || Ok(certificates.revoke(&revocation)?);
+    if let Some(revoked) = change.step("Revoke the certificates", revoke)? {
+        let warnings = revoked.warnings("corosync-qnetd-tool certs revoke");
+        for line in revoked.lines().iter().chain(&warnings) {
+            change.note(line);
+        }
+    }
+    server.check_revocations(change);
     change
         .note("Unless the server runs with -s req, it also admits nodes that show no certificate.");
     Ok(())
+}
+
+fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Result<()> {
+    // Checks the name and the database. A cluster can have tokens before it is enrolled.
+    server.certificates.is_enrolled(cluster)?;
+    let action = format!(
+        "Revoke the tokens of cluster \"{}\"",
+        cluster.escape_debug()
+    );
+    if let Some(ended) = change.step(&action, || {
+        Ok(server.certificates.revoke_tokens(cluster)?)
+    })? {
+        change.note(&ended_text(cluster, ended));
+    }
+    Ok(())
+}
+
+/// Fails if a node is connected with the key of another one. The revocation would not concern it.
+fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<()> {
+    let request = QnetdJson::List(Some(cluster.into()));
+    // Without a running server of this release, nothing is known of the connections.
+    let Ok(list) = server.daemon().ask::<ClusterList>(&request) else {
+        return Ok(());
+    };
+    let mut connected = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
+    let named = connected.find(|one| {
+        one.name
+            .as_ref()
+            .is_some_and(|name| name.to_string() == node)
+    });
+    let Some(used) = named.and_then(|one| one.certificate.as_ref()) else {
+        return Ok(());
+    };
+    let mut owners = server.certificates.owners()?.into_iter();
+    match owners.find(|(certificate, _)| certificate.to_string() == *used) {
+        Some((_, owner)) if owner != node => bail!(
+            "{node} uses the key of {owner}, so this would not lock it out. Fix: run corosync-qnetd-tool certs renew {}, and \
+             the command that it prints on {owner}. Restart corosync-qdevice there. Then run corosync-qnetd-tool certs revoke --fingerprint {used}",
+            shell_word(cluster)
+        ),
+        Some(_) | None => Ok(()),
+    }
 }

@@ -57,6 +57,13 @@ impl Installed {
         self.daemon().process().is_some()
     }
 
+    /// Warns if the list of revoked certificates is damaged.
+    pub(crate) fn check_revocations(&self, change: &mut Change) {
+        if let Some(warning) = self.certificates.fault_of_revocations() {
+            change.note(&warning);
+        }
+    }
+
     /// Starts the service, and checks that the server answers.
     pub(crate) fn start(&self, change: &mut Change) -> Result<()> {
         QNETD.start(change)?;
@@ -66,12 +73,5 @@ impl Installed {
             self.socket.display()
         );
         Ok(())
-    }
-}
-
-/// Shows the lines that a step has returned. A dry run has none.
-pub(crate) fn note_all(change: &mut Change, lines: Option<Vec<String>>) {
-    for line in lines.into_iter().flatten() {
-        change.note(&line);
     }
 }

@@ -5,14 +5,108 @@
 use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, check_version, text_version};
-use libqdevice::certs::CertError;
+use libqdevice::certs::{CertError, shell_word};
 use openssl::sha::sha256;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read as _};
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::thread;
 
 /// Contents of files by their path in the archive.
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
+
+/// The files of a complete backup.
+pub struct Backup(Files);
+
+/// Does not show the files, because they contain keys.
+impl fmt::Debug for Backup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Backup")
+    }
+}
+
+impl Backup {
+    /// Reads a backup, which may be compressed. `-` stands for the standard input.
+    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+        let bytes = if file == Path::new("-") {
+            read_limited(io::stdin().lock())
+        } else {
+            File::open(file).and_then(read_limited)
+        };
+        let bytes = bytes.map_err(|error| CertError::file(file, error))?;
+        let files = read(file, &decompress(bytes)?)?;
+        check_is_backup(&files)?;
+        Ok(Self(files))
+    }
+
+    pub(super) const fn files(&self) -> &Files {
+        &self.0
+    }
+}
+
+fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(MAX_SIZE).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Decompresses a file with the program that has compressed it. Returns any other file unchanged.
+fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
+    let Some((program, _)) = COMPRESSORS
+        .iter()
+        .find(|(_, magic)| bytes.starts_with(magic))
+    else {
+        return Ok(bytes);
+    };
+    let failed = |error: io::Error| {
+        Failure::failed(format!(
+            "Cannot decompress this file with {program}: {error}. Fix: install {program}, or decompress the file on another machine"
+        ))
+    };
+    let mut command = Command::new(program);
+    command
+        .arg("-dc")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
+    let mut child = command.spawn().map_err(failed)?;
+    let (input, output) = (child.stdin.take(), child.stdout.take());
+    let plain = thread::scope(|scope| {
+        // If the program stops reading, its exit status tells.
+        scope.spawn(|| input.map(|mut input| input.write_all(&bytes)));
+        output.map(read_limited).transpose()
+    });
+    match (
+        child.wait().map_err(failed)?.success(),
+        plain.map_err(failed)?,
+    ) {
+        (true, Some(plain)) => Ok(plain),
+        _ => Err(incomplete()),
+    }
+}
+
+/// Fails for an archive that somebody has made of the directory of the database, or of one above it.
+fn check_is_backup(files: &Files) -> Result<(), Failure> {
+    let is_database = |path: &&PathBuf| path.ends_with("cert9.db") || path.ends_with("cert8.db");
+    let dirs: Vec<&Path> = files
+        .keys()
+        .filter(is_database)
+        .filter_map(|path| path.parent())
+        .collect();
+    // An archive of /etc/corosync may also have the database of a node, or older ones of the server.
+    let of_server = dirs.iter().find(|dir| dir.ends_with("qnetd/nssdb"));
+    match of_server.or(dirs.first()) {
+        Some(dir) if !dir.as_os_str().is_empty() => Err(Failure::failed(format!(
+            "This file is an archive of a directory, not a backup. Fix: unpack it in an empty directory, and run there: \
+             corosync-qnetd-certutil --database {} --backup qnetd.tar\nThen restore that new file",
+            shell_word(&Path::new(".").join(dir).to_string_lossy())
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
 
 /// Returns the archive with these files.
 pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
@@ -29,7 +123,7 @@ pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the files of an archive that was read from `source`. Fails if it is incomplete, damaged or of another version.
-pub(crate) fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
+fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
     let files = regular_files(archive).ok_or_else(incomplete)?;
     let content = |name: &str| files.get(Path::new(name)).map_or(&[][..], Vec::as_slice);
     check_version(text_version(content("version")), &[1])
@@ -79,6 +173,17 @@ fn checksums(files: &Files) -> String {
     };
     files.iter().map(line).collect()
 }
+
+/// Programs that compress files, with the first bytes of their output.
+const COMPRESSORS: [(&str, &[u8]); 4] = [
+    ("gzip", b"\x1f\x8b"),
+    ("xz", b"\xfd7zXZ\0"),
+    ("zstd", b"\x28\xb5\x2f\xfd"),
+    ("bzip2", b"BZh"),
+];
+
+/// Maximum size of a backup. Thousands of clusters need a few megabytes.
+const MAX_SIZE: u64 = 1 << 30;
 
 const CHECKSUMS: &str = "SHA256SUMS";
 

@@ -33,7 +33,7 @@ pub(crate) fn print(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure>
     let authority = existing_authority(&dir)?;
     let issuer = authority.certificate().to_owned();
     let joined = JoinedDir::create(&locked, Owner::of(&env.server_dir()))?;
-    let certificate = joined.issue(authority, &request, "bundle")?;
+    let certificate = joined.issue(authority, &request, NODE)?;
     let bundle = Bundle {
         certificate: certificate.clone(),
         key,
@@ -89,3 +89,6 @@ cp \"$files/node.p12\" $db/qdevice-net-node.p12
 )"
     ))
 }
+
+/// Stands for the node of a certificate that all nodes share through a bundle.
+pub(super) const NODE: &str = "bundle";

@@ -6,8 +6,8 @@ use crate::shared::inventory::{REPLACED, must_not_be_revoked};
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, KeyKind, LockedDir,
-    Request, SERVER_NICKNAME, Side, Staging, certificate_der, fingerprint, generate_key,
+    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, FileOwner, KeyKind,
+    LockedDir, Request, SERVER_NICKNAME, Side, Staging, certificate_der, fingerprint, generate_key,
     parse_certificate, text_and_pem,
 };
 use openssl::x509::{X509, X509Ref};
@@ -146,22 +146,39 @@ impl<'a> SignedFile<'a> {
         read_as(&self.path(), parse_certificate)
     }
 
+    /// Stores a certificate that another server of this CA has signed. The later one becomes the latest.
+    pub(super) fn add(&self, certificate: &X509Ref) -> Result<(), Failure> {
+        match self.read() {
+            Ok(latest) if latest.not_before() >= certificate.not_before() => {
+                Ok(self.keep(&self.locked.stage()?, certificate)?)
+            }
+            Ok(_) | Err(_) => self.write(certificate),
+        }
+    }
+
     /// Writes a certificate atomically. Keeps the replaced one in another file, so that it can
     /// still be revoked.
     pub(crate) fn write(&self, certificate: &X509Ref) -> Result<(), Failure> {
         let bytes = certificate_der(certificate)?;
         let staging = self.locked.stage()?;
-        let file_owner = self.owner.with_mode(apply_umask(0o660));
         if let Ok(old) = self.read() {
-            let old_bytes = certificate_der(&old)?;
-            if old_bytes != bytes {
-                let name = format!("{REPLACED}{}.crt", fingerprint(&old)?);
-                staging.write(&name, &old_bytes)?;
-                staging.publish(&name, file_owner)?;
+            if certificate_der(&old)? != bytes {
+                self.keep(&staging, &old)?;
             }
         }
         staging.write(&self.name, &bytes)?;
-        Ok(staging.publish(&self.name, file_owner)?)
+        Ok(staging.publish(&self.name, self.file_owner())?)
+    }
+
+    /// Stores a certificate that is not the latest one.
+    fn keep(&self, staging: &Staging<'_>, certificate: &X509Ref) -> Result<(), CertError> {
+        let name = format!("{REPLACED}{}.crt", fingerprint(certificate)?);
+        staging.write(&name, &certificate_der(certificate)?)?;
+        staging.publish(&name, self.file_owner())
+    }
+
+    fn file_owner(&self) -> FileOwner {
+        self.owner.with_mode(apply_umask(0o660))
     }
 }
 

@@ -1,47 +1,32 @@
 //! The certificates of a server, as `corosync-qnetd-tool` manages them.
+//!
+//! The long options of `corosync-qnetd-certutil` call the same procedures, and print their results in other words.
 
-use crate::server::tokens::{Issued, TokenRequest};
-use crate::server::{backup, ca, renewal, revocation, tokens};
-use crate::shared::command_line::{Format, ServerCall, ServerOperation};
+use crate::server::archive::Backup;
+use crate::server::backup::{self, Moved};
+use crate::server::restore::{self, Restored};
+use crate::server::revocation::{self, Revocation, Revoked};
+use crate::server::tokens::{self, Issued, TokenRequest};
+use crate::server::{bundle, ca, renewal};
+use crate::shared::command_line::{ServerCall, ServerOperation, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
-use crate::shared::listing;
+use crate::shared::inventory::from_nodes;
+use crate::shared::listing::Listing;
+use chrono::Utc;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{Database, Side};
+use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The certificate database of a server. It need not exist.
 ///
-/// Methods that return lines return what `corosync-qnetd-certutil` prints for the same operation.
+/// Each method `check_…` fails where its procedure would, as far as that can be known without a change.
 #[derive(Debug, Clone)]
 pub struct ServerCertificates {
     dir: PathBuf,
 }
-
-/// Certificates to revoke.
-#[derive(Debug, Clone)]
-pub enum Revocation {
-    Cluster(String),
-    Node { cluster: String, node: String },
-    Fingerprint(Fingerprint),
-}
-
-impl Revocation {
-    fn call(&self) -> ServerCall {
-        let mut call = ServerCall::new(ServerOperation::Revoke);
-        match self {
-            Self::Cluster(cluster) => call.name = cluster.into(),
-            Self::Node { cluster, node } => {
-                call.name = cluster.into();
-                call.node.clone_from(node);
-            }
-            Self::Fingerprint(fingerprint) => call.fingerprint = Some(*fingerprint),
-        }
-        call
-    }
-}
-
-type Lines = Result<Vec<String>, CommandError>;
 
 impl ServerCertificates {
     pub const fn at(dir: PathBuf) -> Self {
@@ -53,85 +38,101 @@ impl ServerCertificates {
     }
 
     /// Creates the CA and the certificate of the server.
-    pub fn create(&self) -> Lines {
-        self.lines(|env| ca::init(env, &ServerCall::new(ServerOperation::Init)))
+    pub fn create(&self) -> Result<(), CommandError> {
+        let call = ServerCall::new(ServerOperation::Init);
+        // The lines are those of the C script, and only show its progress.
+        let (result, _) = Env::capture(Side::Server, &self.dir, |env| ca::init(env, &call));
+        result.map_err(error)
     }
 
-    /// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for it.
-    pub fn enrolled_nodes(&self, cluster: &str) -> Result<Option<Vec<String>>, CommandError> {
-        self.value(|env| tokens::enrolled_nodes(env, cluster))
+    /// Whether the server has signed a certificate for a cluster.
+    pub fn is_enrolled(&self, cluster: &str) -> Result<bool, CommandError> {
+        tokens::is_enrolled(&self.dir, cluster).map_err(error)
     }
 
-    /// Creates a token, also for a cluster that has certificates.
+    /// Returns the certificates that belong to one node each, with its name.
+    pub fn owners(&self) -> Result<BTreeMap<Fingerprint, String>, CommandError> {
+        let entries = from_nodes(&self.dir, Utc::now()).map_err(error)?;
+        let named = entries.into_iter();
+        let named = named.filter_map(|entry| Some((entry.fingerprint, entry.node?)));
+        Ok(named.filter(|(_, node)| node != bundle::NODE).collect())
+    }
+
+    /// Checks a request for [`create_token`](Self::create_token). The database need not exist yet.
+    pub fn check_token(&self, request: &TokenRequest) -> Result<(), CommandError> {
+        tokens::check(&self.dir, request).map_err(error)
+    }
+
     pub fn create_token(&self, request: &TokenRequest) -> Result<Issued, CommandError> {
-        self.value(|env| tokens::issue(env, request))
+        tokens::issue(&self.dir, request, |_| Ok(())).map_err(error)
     }
 
-    pub fn revoke_tokens(&self, cluster: &str) -> Lines {
-        let mut call = ServerCall::new(ServerOperation::RevokeTokens);
-        call.name = cluster.into();
-        self.lines(|env| tokens::revoke(env, &call))
+    /// Revokes all tokens of a cluster. Returns the number of those that were still valid.
+    pub fn revoke_tokens(&self, cluster: &str) -> Result<usize, CommandError> {
+        let name = cluster_name(cluster.as_ref()).map_err(error)?;
+        tokens::revoke(&self.dir, &name).map_err(error)
     }
 
-    pub fn list(&self) -> Lines {
-        self.lines(|env| listing::list(env, Side::Server, Format::Text))
+    pub fn list(&self) -> Result<Listing, CommandError> {
+        Listing::read(&self.dir, Side::Server).map_err(error)
     }
 
-    pub fn list_as_json(&self) -> Lines {
-        self.lines(|env| listing::list(env, Side::Server, Format::Json))
+    /// Fails if a file that the server needs is missing or damaged.
+    pub fn check_usable(&self) -> Result<(), CommandError> {
+        backup::check_usable(&self.dir).map_err(error)
     }
 
-    /// Renews the certificate of the server itself.
-    pub fn renew(&self) -> Lines {
-        self.lines(|env| renewal::run(env, &ServerCall::new(ServerOperation::Renew)))
+    /// Renews the certificate of the server itself. Returns the date on which the new one expires.
+    pub fn renew(&self) -> Result<String, CommandError> {
+        renewal::renew_server(&self.dir, None).map_err(error)
     }
 
     /// Describes each certificate that [`revoke`](Self::revoke) would revoke.
-    pub fn select(&self, revocation: &Revocation) -> Lines {
-        self.value(|env| revocation::describe_selected(env, &revocation.call()))
+    pub fn select(&self, revocation: &Revocation) -> Result<Vec<String>, CommandError> {
+        revocation::describe_selected(&self.dir, revocation).map_err(error)
     }
 
     /// Revokes certificates, and all tokens of their cluster.
-    pub fn revoke(&self, revocation: &Revocation) -> Lines {
-        self.lines(|env| revocation::add_to_list(env, &revocation.call()))
+    pub fn revoke(&self, revocation: &Revocation) -> Result<Revoked, CommandError> {
+        revocation::revoke(&self.dir, revocation).map_err(error)
     }
 
-    pub fn backup(&self, file: &Path) -> Lines {
-        self.lines(|env| backup::backup(env, &with_file(ServerOperation::Backup, file)))
+    /// Returns a warning if the list of revoked certificates is damaged or has invalid lines.
+    pub fn fault_of_revocations(&self) -> Option<String> {
+        revocation::fault_of_list(&self.dir)
     }
 
-    /// Stops the server for good, and writes the backup.
-    pub fn relocate(&self, file: &Path) -> Lines {
-        self.lines(|env| backup::relocate(env, &with_file(ServerOperation::Move, file)))
+    pub fn check_backup(&self, file: &Path) -> Result<(), CommandError> {
+        backup::check_backup(&self.dir, file).map_err(error)
     }
 
-    /// Restores a backup. The server must be stopped. Returns only warnings.
-    pub fn restore(&self, file: &Path) -> Lines {
-        self.value(|env| backup::restore(env, &with_file(ServerOperation::Restore, file)))?;
-        self.lines(|env| {
-            revocation::warn_of_invalid_list(env, &self.dir);
-            Ok(())
-        })
+    /// Writes a backup to a new file.
+    pub fn backup(&self, file: &Path) -> Result<(), CommandError> {
+        backup::backup(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
-    fn lines(&self, operation: impl FnOnce(&mut Env<'_>) -> Result<(), Failure>) -> Lines {
-        match Env::capture(Side::Server, &self.dir, operation) {
-            (Ok(()), lines) => Ok(lines),
-            (Err(failure), lines) => Err(CommandError::new(&failure, Side::Server).with(&lines)),
-        }
+    pub fn check_relocate(&self, file: &Path) -> Result<(), CommandError> {
+        backup::check_relocate(&self.dir, file).map_err(error)
     }
 
-    fn value<T>(
-        &self,
-        operation: impl FnOnce(&mut Env<'_>) -> Result<T, Failure>,
-    ) -> Result<T, CommandError> {
-        let (result, _) = Env::capture(Side::Server, &self.dir, operation);
-        result.map_err(|failure| CommandError::new(&failure, Side::Server))
+    /// Stops the server for good, and writes a backup to a new file.
+    pub fn relocate(&self, file: &Path) -> Result<Moved, CommandError> {
+        backup::relocate(&self.dir, file, &mut io::sink()).map_err(error)
+    }
+
+    /// Reads a backup, and checks it for [`restore`](Self::restore). The server may still run. `-` stands for the standard input.
+    pub fn check_restore(&self, file: &Path) -> Result<Backup, CommandError> {
+        let backup = Backup::read(file).map_err(error)?;
+        restore::check(&self.dir, &backup).map_err(error)?;
+        Ok(backup)
+    }
+
+    /// Restores a backup. The server must be stopped.
+    pub fn restore(&self, backup: &Backup) -> Result<Restored, CommandError> {
+        restore::restore(&self.dir, backup).map_err(error)
     }
 }
 
-fn with_file(operation: ServerOperation, file: &Path) -> ServerCall {
-    let mut call = ServerCall::new(operation);
-    file.clone_into(&mut call.file);
-    call
+fn error(failure: impl Into<Failure>) -> CommandError {
+    CommandError::new(&failure.into(), Side::Server)
 }

@@ -5,6 +5,7 @@
 //! file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;
+use crate::shared::files::Owner;
 use libqdevice::certs::DenyList;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 use rustix::io::Errno;
@@ -32,6 +33,16 @@ const OTHER_ENTRIES: [&str; 4] = [
     "key4.db-journal",
     JoinedDir::NAME,
 ];
+
+/// Returns the directory that contains the database in `dir`, normally `/etc/corosync/qnetd`.
+pub(super) fn server_dir(dir: &Path) -> &Path {
+    dir.parent().unwrap_or(Path::new(""))
+}
+
+/// Returns the owner of new files in the database in `dir`.
+pub(super) fn owner_of(dir: &Path) -> Owner {
+    Owner::of(server_dir(dir))
+}
 
 /// Whether a file whose name must start with `prefix` belongs into a backup.
 pub(super) fn is_ours(name: &str, prefix: &str) -> bool {

@@ -1,7 +1,7 @@
 //! `corosync-qnetd-certutil`: the CA and the certificates of the server.
 
 pub(crate) mod answer_join;
-mod archive;
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod bundle;
 pub(crate) mod ca;
@@ -9,6 +9,10 @@ pub(crate) mod certificates;
 pub(crate) mod check;
 mod database_dir;
 mod joined;
+pub(crate) mod long_options;
+pub(crate) mod merge;
+mod own_address;
 pub(crate) mod renewal;
+pub(crate) mod restore;
 pub(crate) mod revocation;
 pub(crate) mod tokens;

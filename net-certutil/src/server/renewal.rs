@@ -1,16 +1,16 @@
 //! `--renew`: replaces a certificate. The old one is used until the new one is imported.
 
 use crate::server::ca::{SignedFile, existing_authority};
-use crate::server::tokens;
+use crate::server::long_options;
 use crate::shared::command_line::{ServerCall, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, must_exist, read_as};
 use crate::shared::inventory::{Status, certificates, date, must_not_be_revoked, names, newest};
-use chrono::Utc;
+use chrono::{Days, Utc};
 use libqdevice::certs::{
-    CertError, CertifiedName, Description, Profile, SERVER_NICKNAME, Side, certified_names,
-    parse_certificate, shell_word,
+    CertError, CertifiedName, Database, Description, Profile, SERVER_NICKNAME, Side,
+    certified_names, parse_certificate, shell_word,
 };
 use openssl::x509::X509;
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
             )));
         }
         drop(locked);
-        return tokens::create(env, call);
+        return long_options::token(env, call);
     }
     let old = certificate_to_renew(&file, call, &name)?;
     env.print("Renewing cluster certificate");
@@ -117,15 +117,21 @@ fn server(env: &mut Env<'_>, dir: &Path, call: &ServerCall) -> Result<(), Failur
         return Err(Failure::usage("You have to specify cluster name"));
     }
     env.print("Renewing server certificate");
-    let locked = lock(dir)?;
-    let old = newest(dir, SERVER_NICKNAME)?;
-    let authority = existing_authority(dir)?.valid_for(call.days);
-    let certificate = authority.renew(&old, Profile::Server, Utc::now())?;
-    locked.change(|database| database.import_certificate(&certificate, SERVER_NICKNAME))?;
+    let end = renew_server(dir, call.days)?;
     env.print(format_args!(
-        "The new certificate is valid until {}. A running corosync-qnetd uses it for new\n\
-         connections. The corosync-qnetd of the C package must be restarted.",
-        date(Description::of(&certificate)?.end)
+        "The new certificate is valid until {end}. A running corosync-qnetd uses it for new\n\
+         connections. The corosync-qnetd of the C package must be restarted."
     ));
     Ok(())
+}
+
+/// Gives the server a new certificate for its key. Returns the date on which that expires.
+pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, CertError> {
+    Database::existing_files(dir)?;
+    let locked = lock(dir)?;
+    let old = newest(dir, SERVER_NICKNAME)?;
+    let authority = existing_authority(dir)?.valid_for(days);
+    let certificate = authority.renew(&old, Profile::Server, Utc::now())?;
+    locked.change(|database| database.import_certificate(&certificate, SERVER_NICKNAME))?;
+    Ok(date(Description::of(&certificate)?.end))
 }

@@ -1,10 +1,9 @@
-//! `--revoke`: adds certificates to the list that the server rejects.
+//! Adds certificates to the list that the server rejects.
 
-use crate::server::tokens::end_tokens;
-use crate::shared::command_line::{ServerCall, cluster_name};
-use crate::shared::env::Env;
+use crate::server::tokens::{end_tokens, ended_text};
+use crate::shared::command_line::cluster_name;
 use crate::shared::failure::Failure;
-use crate::shared::files::{Owner, lock, must_exist, read_as};
+use crate::shared::files::{lock, must_exist, read_as};
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
@@ -13,117 +12,143 @@ use libqdevice::certs::{
     issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
 };
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Revokes certificates, and explains the consequences.
-pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    add_to_list(env, call)?;
-    if !call.node.is_empty() {
-        env.print(format_args!(
-            "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
-            call.node,
-            shell_word(&call.name.to_string_lossy())
-        ));
-    }
-    let file = env.database(Side::Server).join(DenyList::FILE);
-    env.print(format_args!(
-        "The list is in {}. A running corosync-qnetd disconnects these clients\n\
-         at once. Without the option -s req, it also admits nodes that show no certificate.\n\
-         The corosync-qnetd of the C package ignores the list.",
-        file.display()
-    ));
-    Ok(())
+/// Certificates to revoke.
+#[derive(Debug, Clone)]
+pub enum Revocation {
+    Cluster(String),
+    Node {
+        cluster: String,
+        node: String,
+    },
+    Fingerprint(Fingerprint),
+    /// The certificate in this file.
+    File(PathBuf),
 }
 
-/// Describes each certificate that the call would revoke.
-pub(crate) fn describe_selected(env: &Env<'_>, call: &ServerCall) -> Result<Vec<String>, Failure> {
-    let (dir, now) = (env.existing_database(Side::Server)?, Utc::now());
-    let entries = inventory::certificates(&dir, Side::Server, now)?;
-    let selected = selected(call, &dir, &entries, now)?;
+impl Revocation {
+    fn cluster(&self) -> Option<&str> {
+        match self {
+            Self::Cluster(cluster) | Self::Node { cluster, .. } => Some(cluster),
+            Self::Fingerprint(_) | Self::File(_) => None,
+        }
+    }
+}
+
+/// Result of a revocation.
+#[derive(Debug, Default)]
+pub struct Revoked {
+    /// The certificates, and whether each was valid until now.
+    certificates: Vec<(Selected, bool)>,
+    /// Clusters with the number of their tokens that were valid until now.
+    tokens: Vec<(String, usize)>,
+    /// Names of valid certificates that also admit nodes to the cluster, with its name.
+    other_spellings: Vec<(String, String)>,
+}
+
+impl Revoked {
+    /// Returns a line for each certificate, and for the tokens of each cluster.
+    pub fn lines(&self) -> Vec<String> {
+        let of_certificate = |(one, is_new): &(Selected, bool)| {
+            let done = if *is_new {
+                "Revoked"
+            } else {
+                "Already revoked"
+            };
+            let other = one
+                .twin
+                .map_or(String::new(), |twin| format!(" and {twin}"));
+            format!(
+                "{done}: {}, fingerprint {}{other}",
+                one.what, one.fingerprint
+            )
+        };
+        let of_tokens = |(cluster, ended): &(String, usize)| ended_text(cluster, *ended);
+        let certificates = self.certificates.iter().map(of_certificate);
+        certificates
+            .chain(self.tokens.iter().map(of_tokens))
+            .collect()
+    }
+
+    /// Warns of certificates that still admit nodes to the cluster. `command` revokes the cluster whose name follows it.
+    pub fn warnings(&self, command: &str) -> Vec<String> {
+        let warning = |(name, cluster): &(String, String)| {
+            format!(
+                "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid. \
+                 Fix: {command} {} (unless another cluster has that name)",
+                shell_word(name)
+            )
+        };
+        self.other_spellings.iter().map(warning).collect()
+    }
+}
+
+/// Describes each certificate that [`revoke`] would revoke.
+pub(super) fn describe_selected(
+    dir: &Path,
+    revocation: &Revocation,
+) -> Result<Vec<String>, Failure> {
+    Database::existing_files(dir)?;
+    let now = Utc::now();
+    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let selected = selected(revocation, dir, &entries, now)?;
     Ok(selected.into_iter().map(|one| one.what).collect())
 }
 
-/// Revokes certificates, and prints a line for each.
-pub(crate) fn add_to_list(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    let dir = env.database(Side::Server);
-    let Some([certificates, _]) = Database::files(&dir) else {
-        return Err(CertError::NoDatabase { dir }.into());
-    };
-    let selections = [
-        !call.name.is_empty(),
-        !call.file.as_os_str().is_empty(),
-        call.fingerprint.is_some(),
-    ];
-    if selections.iter().filter(|given| **given).count() != 1 {
-        return Err(Failure::usage(
-            "You have to specify what to revoke: all certificates of a cluster (-n), those of one node (-n and \
-             --node), one in a file (-c) or one by its fingerprint (--fingerprint)",
-        ));
-    }
-    if !call.file.as_os_str().is_empty() {
-        must_exist(&call.file)?;
-    }
+/// Revokes certificates, and all tokens of their clusters.
+pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Failure> {
+    Database::existing_files(dir)?;
     let now = Utc::now();
-    let locked = lock(&dir)?;
-    let entries = inventory::certificates(&dir, Side::Server, now)?;
-    warn_of_other_spellings(env, &call.name.to_string_lossy(), &entries);
-    let selected = selected(call, &dir, &entries, now)?;
-    let mut list = read_deny_list(&dir)?;
-    let mut lines = Vec::new();
-    let mut is_changed = false;
+    let locked = lock(dir)?;
+    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let mut list = read_deny_list(dir)?;
+    let before = list.clone();
+    let mut revoked = Revoked::default();
     let mut clusters = BTreeSet::new();
-    for Selected {
-        fingerprint,
-        what,
-        clusters: own,
-        twin,
-    } in &selected
-    {
-        clusters.extend(own);
-        let is_new = list.add(*fingerprint, &format!("{what}; revoked on {}", date(now)));
-        is_changed |= is_new;
-        if let Some(twin) = twin {
-            is_changed |= list.add(*twin, "the same with another form of its signature");
+    for one in selected(revocation, dir, &entries, now)? {
+        clusters.extend(one.clusters.iter().cloned());
+        let is_new = list.add(
+            one.fingerprint,
+            &format!("{}; revoked on {}", one.what, date(now)),
+        );
+        if let Some(twin) = one.twin {
+            list.add(twin, "the same with another form of its signature");
         }
-        let done = if is_new { "Revoked" } else { "Already revoked" };
-        let other = twin.map_or(String::new(), |twin| format!(" and {twin}"));
-        lines.push(format!("{done}: {what}, fingerprint {fingerprint}{other}"));
+        revoked.certificates.push((one, is_new));
     }
     // First of all: who has a token could get a new certificate.
     for cluster in clusters {
-        let name = cluster_name(OsStr::new(cluster))?;
-        let ended = end_tokens(&locked, &name, Owner::of(&env.server_dir()))?;
+        let ended = end_tokens(&locked, &cluster_name(cluster.as_ref())?)?;
         if ended > 0 {
-            lines.push(format!(
-                "Tokens of cluster \"{name}\" that can no longer be used: {ended}"
-            ));
+            revoked.tokens.push((cluster, ended));
         }
     }
     // Staging also removes the files of a killed run, so do it even without a change.
     let staging = locked.stage()?;
-    if is_changed {
-        publish(&locked, &staging, &list, certificates)?;
+    if list != before {
+        publish(&locked, &staging, &list)?;
     }
-    drop(staging);
-    for line in lines {
-        env.print(line);
+    if let Some(cluster) = revocation.cluster() {
+        let names = other_spellings(cluster, &entries).into_iter();
+        revoked.other_spellings = names
+            .map(|name| (name.clone(), cluster.to_owned()))
+            .collect();
     }
-    warn_of_invalid_list(env, &dir);
-    Ok(())
+    Ok(revoked)
 }
 
-/// Prints a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.
-pub(crate) fn warn_of_invalid_list(env: &mut Env<'_>, dir: &Path) {
+/// Returns a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.
+pub(super) fn fault_of_list(dir: &Path) -> Option<String> {
     let fault = read_deny_list(dir).map(|list| list.fault(&dir.join(DenyList::FILE)));
-    if let Some(fault) = fault.unwrap_or_else(Some) {
-        env.print_error(format_args!(
-            "Some revoked certificates may be accepted: {fault}"
-        ));
-    }
+    let fault = fault.unwrap_or_else(Some)?;
+    Some(format!(
+        "Some revoked certificates may be accepted: {fault}"
+    ))
 }
 
 /// Certificate to revoke.
+#[derive(Debug)]
 struct Selected {
     fingerprint: Fingerprint,
     /// Description of the certificate, for messages and for the list of revoked certificates.
@@ -147,100 +172,106 @@ impl Selected {
 
 /// Returns the certificates to revoke.
 fn selected(
-    call: &ServerCall,
+    revocation: &Revocation,
     dir: &Path,
     entries: &[Entry],
     now: DateTime<Utc>,
 ) -> Result<Vec<Selected>, Failure> {
-    if let Some(fingerprint) = call.fingerprint {
-        let entry = entries
-            .iter()
-            .find(|entry| entry.fingerprint == fingerprint);
-        if let Some(entry) = entry {
-            check_is_cluster(entry)?;
+    match revocation {
+        Revocation::Cluster(cluster) => select_by_name(cluster, None, dir, entries),
+        Revocation::Node { cluster, node } => select_by_name(cluster, Some(node), dir, entries),
+        Revocation::Fingerprint(fingerprint) => {
+            Ok(vec![select_by_fingerprint(*fingerprint, entries)?])
         }
-        let unknown = || Selected {
+        Revocation::File(file) => Ok(vec![select_in_file(file, entries, now)?]),
+    }
+}
+
+fn select_by_fingerprint(fingerprint: Fingerprint, entries: &[Entry]) -> Result<Selected, Failure> {
+    let Some(entry) = entries.iter().find(|one| one.fingerprint == fingerprint) else {
+        return Ok(Selected {
             fingerprint,
             what: "an unknown certificate".to_owned(),
             clusters: Vec::new(),
             twin: None,
-        };
-        return Ok(vec![entry.map_or_else(|| Ok(unknown()), Selected::of)?]);
-    }
-    if !call.file.as_os_str().is_empty() {
-        let certificate = read_as(&call.file, parse_certificate)?;
-        let entry = Entry::of(
-            Role::Cluster,
-            Location::File(String::new()),
-            &certificate,
-            now,
-        )?;
-        if let Some(known) = entries
-            .iter()
-            .find(|one| one.fingerprint == entry.fingerprint)
-        {
-            check_is_cluster(known)?;
-        }
-        let mut authorities = entries.iter().filter(|one| one.role == Role::Authority);
-        if !authorities.any(|authority| issued_by(&certificate, &authority.certificate)) {
-            return Err(Failure::failed(
-                "Another authority issued the certificate: the server rejects it anyway",
-            ));
-        }
-        return Ok(vec![Selected::of(&entry)?]);
-    }
-    let name = cluster_name(&call.name)?;
-    let of_cluster: Vec<&Entry> = entries
+        });
+    };
+    check_is_cluster(entry)?;
+    Ok(Selected::of(entry)?)
+}
+
+fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<Selected, Failure> {
+    must_exist(file)?;
+    let certificate = read_as(file, parse_certificate)?;
+    let entry = Entry::of(
+        Role::Cluster,
+        Location::File(String::new()),
+        &certificate,
+        now,
+    )?;
+    if let Some(known) = entries
         .iter()
-        .filter(|entry| {
-            entry.role == Role::Cluster && entry.clusters.iter().any(|own| own == name.as_str())
-        })
-        .collect();
-    let is_selected =
-        |entry: &&&Entry| call.node.is_empty() || entry.node.as_ref() == Some(&call.node);
-    let selected = of_cluster
-        .iter()
-        .filter(is_selected)
-        .map(|entry| Selected::of(entry))
-        .collect::<Result<Vec<_>, _>>()?;
-    if selected.is_empty() && !of_cluster.is_empty() {
-        return Err(no_certificate_of_node(call, &name, &of_cluster));
+        .find(|one| one.fingerprint == entry.fingerprint)
+    {
+        check_is_cluster(known)?;
     }
+    let mut authorities = entries.iter().filter(|one| one.role == Role::Authority);
+    if !authorities.any(|authority| issued_by(&certificate, &authority.certificate)) {
+        return Err(Failure::failed(
+            "Another authority issued the certificate: the server rejects it anyway",
+        ));
+    }
+    Ok(Selected::of(&entry)?)
+}
+
+/// Returns the certificates of a cluster, or those of one of its nodes.
+fn select_by_name(
+    cluster: &str,
+    node: Option<&str>,
+    dir: &Path,
+    entries: &[Entry],
+) -> Result<Vec<Selected>, Failure> {
+    let name = cluster_name(cluster.as_ref())?;
+    let is_of_cluster = |entry: &&Entry| {
+        entry.role == Role::Cluster && entry.clusters.iter().any(|own| own == name.as_str())
+    };
+    let mut selected: Vec<&Entry> = entries.iter().filter(is_of_cluster).collect();
     if selected.is_empty() {
+        let spelling = match other_spellings(cluster, entries).first() {
+            Some(other) => format!(", but there is one of \"{other}\""),
+            None => String::new(),
+        };
         return Err(Failure::failed(format!(
-            "There is no certificate of cluster \"{name}\" in {}. To revoke it by --fingerprint, run \
+            "There is no certificate of cluster \"{name}\" in {}{spelling}. To revoke it by --fingerprint, run \
              corosync-qdevice-net-certutil --list on a node, which shows the fingerprint",
             dir.display()
         )));
     }
-    Ok(selected)
+    if let Some(node) = node {
+        let is_of_node = |entry: &&Entry| entry.node.as_deref() == Some(node);
+        if !selected.iter().any(is_of_node) {
+            return Err(no_certificate_of_node(node, &name, &selected));
+        }
+        selected.retain(is_of_node);
+    }
+    let selected = selected.into_iter().map(Selected::of);
+    Ok(selected.collect::<Result<_, _>>()?)
 }
 
-/// Warns of certificates that admit to `cluster` although they have its name in another case.
+/// Returns the names of valid certificates that admit to `cluster` although they have its name in another case.
 ///
 /// They are not revoked with it, because they may belong to another cluster.
-fn warn_of_other_spellings(env: &mut Env<'_>, cluster: &str, entries: &[Entry]) {
-    let spellings: BTreeSet<&String> = entries
+fn other_spellings<'a>(cluster: &str, entries: &'a [Entry]) -> BTreeSet<&'a String> {
+    entries
         .iter()
         .filter(|entry| entry.role == Role::Cluster && entry.status != Status::Revoked)
         .flat_map(|entry| &entry.clusters)
         .filter(|name| *name != cluster && name.eq_ignore_ascii_case(cluster))
-        .collect();
-    for name in spellings {
-        env.print_error(format_args!(
-            "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid. \
-             Fix: corosync-qnetd-certutil --revoke -n {} (unless another cluster has that name)",
-            shell_word(name)
-        ));
-    }
+        .collect()
 }
 
 /// Returns the error for a node that has no certificate of its own.
-fn no_certificate_of_node(
-    call: &ServerCall,
-    name: &CertifiedName,
-    of_cluster: &[&Entry],
-) -> Failure {
+fn no_certificate_of_node(node: &str, name: &CertifiedName, of_cluster: &[&Entry]) -> Failure {
     let known: BTreeSet<&str> = of_cluster
         .iter()
         .filter_map(|entry| entry.node.as_deref())
@@ -255,7 +286,7 @@ fn no_certificate_of_node(
     };
     Failure::failed(format!(
         "Cluster \"{name}\" has no certificate of node \"{}\". {others}",
-        call.node.escape_debug()
+        node.escape_debug()
     ))
 }
 
@@ -284,16 +315,16 @@ fn check_is_cluster(entry: &Entry) -> Result<(), Failure> {
 /// Writes the list of revoked certificates.
 ///
 /// The daemon must be able to read it, so a new file gets the owner of the database.
-fn publish(
+pub(super) fn publish(
     locked: &LockedDir,
     staging: &Staging<'_>,
     list: &DenyList,
-    certificates: &str,
 ) -> Result<(), CertError> {
     let file = locked.dir().join(DenyList::FILE);
     let file_owner = if file.exists() {
         FileOwner::of(&file)?
     } else {
+        let [certificates, _] = Database::existing_files(locked.dir())?;
         FileOwner::of(&locked.dir().join(certificates))?
     };
     staging.write(DenyList::FILE, list.text())?;

@@ -80,11 +80,6 @@ impl From<CertError> for Failure {
 pub struct CommandError(String);
 
 impl CommandError {
-    /// Adds what the operation has printed before it failed.
-    pub(crate) fn with(self, lines: &[String]) -> Self {
-        Self([&[self.0], lines].concat().join("\n"))
-    }
-
     pub(crate) fn new(failure: &Failure, side: Side) -> Self {
         Self(match failure {
             Failure::Message { text, .. } => text.clone(),

@@ -4,33 +4,66 @@ use crate::shared::command_line::Format;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
-use chrono::Utc;
-use libqdevice::certs::{Phase, Role, Side, renewal_command};
-use serde::Serialize;
+use chrono::{DateTime, Utc};
+use libqdevice::certs::{CertError, Phase, Role, Side, renewal_command, with_database};
+use serde::{Serialize, Serializer};
+use std::fmt;
+use std::path::{Path, PathBuf};
 
 /// Prints all certificates of this host.
 pub(crate) fn list(env: &mut Env<'_>, side: Side, format: Format) -> Result<(), Failure> {
-    let dir = env.database(side);
-    let now = Utc::now();
-    let entries = inventory::certificates(&dir, side, now)?;
+    let listing = Listing::read(&env.database(side), side)?;
     match format {
-        Format::Text => {
-            let blocks: Vec<String> = entries.iter().map(|entry| block(entry, side)).collect();
-            env.print(env.with_database(&blocks.join("\n\n")));
-        }
-        Format::Json => {
-            let certificates = entries.iter();
-            env.print_json(&List {
-                schema: SCHEMA,
-                side: side_name(side),
-                database: dir.display().to_string(),
-                certificates: certificates
-                    .map(|entry| Certificate::of(entry, (entry.description.end - now).num_days()))
-                    .collect(),
-            });
-        }
+        Format::Text => env.print(&listing),
+        Format::Json => env.print_json(&listing),
     }
     Ok(())
+}
+
+/// All certificates of a host. `Display` is the text for people.
+#[derive(Debug)]
+pub struct Listing {
+    dir: PathBuf,
+    side: Side,
+    now: DateTime<Utc>,
+    entries: Vec<Entry>,
+}
+
+impl Listing {
+    pub(crate) fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
+        let now = Utc::now();
+        Ok(Self {
+            entries: inventory::certificates(dir, side, now)?,
+            dir: dir.to_owned(),
+            side,
+            now,
+        })
+    }
+}
+
+impl fmt::Display for Listing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let blocks: Vec<String> = self
+            .entries
+            .iter()
+            .map(|entry| block(entry, self.side))
+            .collect();
+        f.write_str(&with_database(&blocks.join("\n\n"), self.side, &self.dir))
+    }
+}
+
+impl Serialize for Listing {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let certificate =
+            |entry: &Entry| Certificate::of(entry, (entry.description.end - self.now).num_days());
+        let list = List {
+            schema: SCHEMA,
+            side: side_name(self.side),
+            database: self.dir.display().to_string(),
+            certificates: self.entries.iter().map(certificate).collect(),
+        };
+        list.serialize(serializer)
+    }
 }
 
 /// Version of the JSON format. The version stays the same when a field is added.

@@ -1,0 +1,183 @@
+//! The long options that `corosync-qnetd-tool` has as commands too. Each calls its procedure and prints the result.
+
+use crate::server::archive::Backup;
+use crate::server::backup::{self, secrecy_warning};
+use crate::server::restore::{self, Restored};
+use crate::server::revocation::{self, Revocation, fault_of_list};
+use crate::server::tokens::{self, Issued, TokenRequest, Uniqueness, ended_text};
+use crate::shared::command_line::{Format, ServerCall, ServerOperation, cluster_name};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::listing::SCHEMA;
+use libqdevice::certs::{DenyList, Side, shell_word};
+use serde::Serialize;
+use std::time::Duration;
+
+/// Creates a token and prints the command for the nodes: to join, or with `--renew`, to get new certificates.
+pub(crate) fn token(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    let renews = call.operation == ServerOperation::Renew;
+    let request = TokenRequest {
+        cluster: cluster_name(&call.name)?.as_str().to_owned(),
+        uniqueness: if call.adds || renews {
+            Uniqueness::MayBeEnrolled
+        } else {
+            let add_command = "corosync-qnetd-certutil --token --add -n";
+            Uniqueness::MustBeNew { add_command }
+        },
+        address: call.host.clone(),
+        own_port: 5403,
+        lifetime: Duration::from_secs(call.ttl.num_seconds().unsigned_abs()),
+        uses: call.uses,
+    };
+    let dir = env.database(Side::Server);
+    let print = |issued: &Issued| {
+        print_token(env, call, &request, issued);
+        env.written().map_err(|error| {
+            Failure::failed(format!(
+                "Cannot write the output: {error}. No token was created"
+            ))
+        })
+    };
+    tokens::issue(&dir, &request, print).map(drop)
+}
+
+fn print_token(env: &mut Env<'_>, call: &ServerCall, request: &TokenRequest, issued: &Issued) {
+    let (cluster, uses) = (request.cluster.as_str(), request.uses);
+    let Issued {
+        token,
+        address,
+        expires,
+    } = issued;
+    if call.format == Format::Json {
+        return env.print_json(&Created {
+            schema: SCHEMA,
+            cluster,
+            token,
+            expires,
+            uses,
+        });
+    }
+    let (purpose, option) = if call.operation == ServerOperation::Renew {
+        (", to get a new certificate and key", " --renew")
+    } else {
+        ("", "")
+    };
+    env.print_error(format_args!(
+        "Run this on each node of cluster \"{cluster}\", as root{purpose}. It works until {expires}, for up to \
+         {uses} nodes.\nNodes connect to {address}. If that is not how they reach this server, add --host HOST[:PORT]."
+    ));
+    env.print(format_args!(
+        "corosync-qdevice-net-certutil --join {token}{option}"
+    ));
+}
+
+#[derive(Serialize)]
+struct Created<'a> {
+    schema: u32,
+    cluster: &'a str,
+    token: &'a str,
+    expires: &'a str,
+    uses: u32,
+}
+
+pub(crate) fn revoke_tokens(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    let name = cluster_name(&call.name)?;
+    let ended = tokens::revoke(&env.database(Side::Server), &name)?;
+    env.print(ended_text(name.as_str(), ended));
+    Ok(())
+}
+
+/// Revokes certificates, and explains the consequences.
+pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    let dir = env.existing_database(Side::Server)?;
+    let revoked = revocation::revoke(&dir, &selection(call)?)?;
+    for warning in revoked.warnings("corosync-qnetd-certutil --revoke -n") {
+        env.print_error(warning);
+    }
+    for line in revoked.lines() {
+        env.print(line);
+    }
+    warn_of_invalid_list(env);
+    if !call.node.is_empty() {
+        env.print(format_args!(
+            "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
+            call.node,
+            shell_word(&call.name.to_string_lossy())
+        ));
+    }
+    env.print(format_args!(
+        "The list is in {}. A running corosync-qnetd disconnects these clients\n\
+         at once. Without the option -s req, it also admits nodes that show no certificate.\n\
+         The corosync-qnetd of the C package ignores the list.",
+        dir.join(DenyList::FILE).display()
+    ));
+    Ok(())
+}
+
+/// Returns the certificates that the options select.
+fn selection(call: &ServerCall) -> Result<Revocation, Failure> {
+    let (has_name, has_file) = (!call.name.is_empty(), !call.file.as_os_str().is_empty());
+    match (has_name, has_file, call.fingerprint) {
+        (true, false, None) => {
+            let cluster = cluster_name(&call.name)?.as_str().to_owned();
+            Ok(if call.node.is_empty() {
+                Revocation::Cluster(cluster)
+            } else {
+                let node = call.node.clone();
+                Revocation::Node { cluster, node }
+            })
+        }
+        (false, true, None) => Ok(Revocation::File(call.file.clone())),
+        (false, false, Some(fingerprint)) => Ok(Revocation::Fingerprint(fingerprint)),
+        _ => Err(Failure::usage(
+            "You have to specify what to revoke: all certificates of a cluster (-n), those of one node (-n and \
+             --node), one in a file (-c) or one by its fingerprint (--fingerprint)",
+        )),
+    }
+}
+
+pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    backup::backup(&env.database(Side::Server), &call.file, env.out)?;
+    warn_of_invalid_list(env);
+    env.print_error(secrecy_warning(&call.file));
+    Ok(())
+}
+
+pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    let moved = backup::relocate(&env.database(Side::Server), &call.file, env.out)?;
+    env.print_error(moved.next_steps(&call.file, "corosync-qnetd-certutil --restore"));
+    Ok(())
+}
+
+pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    let restored = restore::restore(&env.database(Side::Server), &Backup::read(&call.file)?)?;
+    warn_of_invalid_list(env);
+    match restored {
+        Restored::Merged(merged) => {
+            env.print(format_args!(
+                "{merged} Start it: systemctl start corosync-qnetd"
+            ));
+        }
+        Restored::Replaced { old } => {
+            if let Some(old) = old {
+                let old = old.display();
+                env.print(format_args!(
+                    "The unused database that was here is now in {old}"
+                ));
+            }
+            env.print(
+                "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
+                 Two servers must never answer under one name or address: both halves of a cluster could get the vote.\n\
+                 Start it: systemctl start corosync-qnetd\nIf its address has changed, run on each node: \
+                 corosync-qdevice-net-certutil --configure HOST",
+            );
+        }
+    }
+    Ok(())
+}
+
+fn warn_of_invalid_list(env: &mut Env<'_>) {
+    if let Some(warning) = fault_of_list(&env.database(Side::Server)) {
+        env.print_error(warning);
+    }
+}

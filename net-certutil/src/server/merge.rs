@@ -1,0 +1,109 @@
+//! Adds to a server's database what a backup of the same CA has in addition.
+//!
+//! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So nothing is removed, and a
+//! certificate that either has revoked is revoked afterwards.
+
+use crate::server::ca::SignedFile;
+use crate::server::database_dir::owner_of;
+use crate::server::joined::JoinedDir;
+use crate::server::revocation::publish;
+use crate::shared::command_line::cluster_name;
+use crate::shared::failure::Failure;
+use crate::shared::inventory::{Entry, from_files, newest};
+use chrono::Utc;
+use libqdevice::certs::{DenyList, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list};
+use std::fmt;
+use std::path::Path;
+
+/// Additions from a backup. `Display` describes them in whole sentences.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Merged {
+    /// Entries of the list of revoked certificates.
+    revocations: usize,
+    /// Certificates of clusters and nodes.
+    certificates: usize,
+    is_renewed: bool,
+    /// Whether the list of the backup is damaged or has invalid lines.
+    has_invalid_list: bool,
+}
+
+impl fmt::Display for Merged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("This server already has the identity in the file. ")?;
+        if *self == Self::default() {
+            return f.write_str("Nothing was changed.");
+        }
+        write!(
+            f,
+            "Revoked fingerprints added from it: {}. Certificates of clusters and nodes added: {}.",
+            self.revocations, self.certificates
+        )?;
+        if self.is_renewed {
+            f.write_str(" The server also uses its newer certificate.")?;
+        }
+        if self.has_invalid_list {
+            f.write_str(
+                " Some revoked certificates may be accepted, because revoked.txt in the backup has invalid lines.",
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Merges the unpacked backup in `backup` into a database. The revocations come first, in case this is interrupted.
+pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
+    let revoked = read_deny_list(backup)?;
+    Ok(Merged {
+        has_invalid_list: revoked.fault(backup).is_some(),
+        revocations: add_revocations(&revoked, database)?,
+        certificates: add_certificates(backup, database)?,
+        is_renewed: add_server_certificate(backup, database)?,
+    })
+}
+
+fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, Failure> {
+    let mut list = read_deny_list(database.dir())?;
+    let mut added = 0;
+    for fingerprint in of_backup.fingerprints() {
+        added += usize::from(list.add(*fingerprint, "revoked in a restored backup"));
+    }
+    if added > 0 {
+        publish(database, &database.stage()?, &list)?;
+    }
+    Ok(added)
+}
+
+/// Adds the certificates that were signed elsewhere, so that they can be revoked by name.
+fn add_certificates(backup: &Path, database: &LockedDir) -> Result<usize, Failure> {
+    let (now, owner) = (Utc::now(), owner_of(database.dir()));
+    let known = from_files(database.dir(), now)?;
+    let mut new = from_files(backup, now)?;
+    new.retain(|entry| known.iter().all(|one| one.fingerprint != entry.fingerprint));
+    for Entry {
+        node,
+        clusters,
+        certificate,
+        ..
+    } in &new
+    {
+        if let Some(node) = node {
+            JoinedDir::create(database, owner)?.store(certificate, node)?;
+        } else if let Some(cluster) = clusters.first() {
+            SignedFile::of(database, &cluster_name(cluster.as_ref())?, owner).add(certificate)?;
+        }
+    }
+    Ok(new.len())
+}
+
+fn add_server_certificate(backup: &Path, database: &LockedDir) -> Result<bool, Failure> {
+    let of_backup = Identity::load(backup, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
+    let present = newest(database.dir(), SERVER_NICKNAME);
+    if present.is_ok_and(|present| present.not_before() >= of_backup.certificate.not_before()) {
+        return Ok(false);
+    }
+    database.change(|database| {
+        database.import_key(&of_backup.key)?;
+        database.import_certificate(&of_backup.certificate, SERVER_NICKNAME)
+    })?;
+    Ok(true)
+}

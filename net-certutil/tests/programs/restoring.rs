@@ -1,0 +1,145 @@
+//! `--restore` of what administrators bring: a newer backup of the same CA, a compressed one, and a plain archive.
+
+use crate::arbiter::{Arbiter, join, pause_for};
+use crate::host::{AUTHORITY, Host, OURS, REQUEST};
+use std::fs;
+use std::time::Duration;
+
+const FILE: &str = "/etc/corosync/arbiter.tar";
+
+/// Writes a backup on one host, and restores it on another. Returns the output.
+fn copy_identity(from: &Host, to: &Host) -> String {
+    from.run_ok(OURS.server, &["--backup", FILE]);
+    fs::copy(from.path("arbiter.tar"), to.path("arbiter.tar")).unwrap();
+    fs::remove_file(from.path("arbiter.tar")).unwrap();
+    to.run_ok(OURS.server, &["--restore", FILE])
+}
+
+/// Returns the sorted lines of `--list` with a fingerprint or a state.
+fn certificates(host: &Host) -> Vec<String> {
+    let list = host.run_ok(OURS.server, &["--list"]);
+    let lines = list
+        .lines()
+        .filter(|line| line.contains("Fingerprint:") || line.contains("State:"));
+    let mut lines: Vec<String> = lines.map(str::to_owned).collect();
+    lines.sort();
+    lines
+}
+
+#[test]
+fn newer_backup_brings_its_revocations() {
+    let Some(first) = Arbiter::start() else {
+        return;
+    };
+    let second = Host::new().unwrap();
+    copy_identity(&first.host, &second);
+    let node = Host::new().unwrap();
+    assert_eq!(join(&node, &first.token(&[])).exit, Some(0));
+    first.host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    first.host.run_ok(OURS.node, &["-i", "-c", AUTHORITY]);
+    first.host.run_ok(OURS.node, &["-r", "-n", "shared"]);
+    first
+        .host
+        .run_ok(OURS.server, &["-s", "-n", "shared", "-c", REQUEST]);
+    // Certificates tell their age in seconds.
+    pause_for(Duration::from_secs(1));
+    first.host.run_ok(OURS.server, &["--renew"]);
+
+    copy_identity(&first.host, &second);
+    assert_eq!(certificates(&second), certificates(&first.host));
+    let again = copy_identity(&first.host, &second);
+    assert!(again.contains("Nothing was changed"), "{again}");
+    let second = Arbiter::run_on(second);
+    let refused = join(&node, &second.token(&["--add"]));
+    assert!(
+        refused.out.starts_with("This node is enrolled in"),
+        "{refused:?}"
+    );
+}
+
+#[test]
+fn older_backup_takes_nothing_back() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
+    host.run_ok(OURS.server, &["--backup", FILE]);
+    host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    let before = certificates(&host);
+    host.run_ok(OURS.server, &["--restore", FILE]);
+    assert_eq!(certificates(&host), before);
+}
+
+#[test]
+fn restores_compressed_backup_unless_it_is_cut() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    host.run_ok(OURS.server, &["--backup", FILE]);
+    host.run_ok("gzip", &[FILE]);
+    let compressed = fs::read(host.path("arbiter.tar.gz")).unwrap();
+    let new = Host::new().unwrap();
+    fs::write(new.path("arbiter.tar"), &compressed[..compressed.len() - 1]).unwrap();
+    let cut = new.run(OURS.server, &["--restore", FILE]);
+    assert!(cut.err.contains("not a complete backup"), "{cut:?}");
+    fs::write(new.path("arbiter.tar"), compressed).unwrap();
+    new.run_ok(OURS.server, &["--restore", FILE]);
+    assert_eq!(certificates(&new), certificates(&host));
+}
+
+#[test]
+fn advice_turns_plain_archive_into_backup() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.enrol(OURS, OURS, "c");
+    for (inside, content) in [
+        ("/", "etc/corosync/qdevice etc/corosync/qnetd"),
+        ("/etc/corosync/qnetd/nssdb", "."),
+    ] {
+        host.run_ok(
+            "sh",
+            &["-c", &format!("tar -C {inside} -czf {FILE} {content}")],
+        );
+        let new = Host::new().unwrap();
+        fs::copy(host.path("arbiter.tar"), new.path("arbiter.tar")).unwrap();
+        let refused = new.run(OURS.server, &["--restore", FILE]);
+        let (_, advice) = refused.err.split_once("corosync-qnetd-certutil ").unwrap();
+        let (program, options) = (OURS.server, advice.lines().next().unwrap());
+        let script = format!(
+            "mkdir /etc/corosync/empty; cd /etc/corosync/empty; tar -xf {FILE}; {program} {options}; {program} --restore qnetd.tar"
+        );
+        new.run_ok("sh", &["-ec", &script]);
+        assert_eq!(certificates(&new), certificates(&host));
+    }
+}
+
+/// The other arbiters of the node work, so it must keep their CA.
+#[test]
+fn node_keeps_its_arbiters_if_one_is_reinstalled() {
+    let Some(first) = Arbiter::start() else {
+        return;
+    };
+    let (node, reinstalled) = (Host::new().unwrap(), Arbiter::start().unwrap());
+    assert_eq!(join(&node, &first.token(&[])).exit, Some(0));
+    let (working, new, port) = (
+        first.address.ip(),
+        reinstalled.address.ip(),
+        first.address.port(),
+    );
+    let net = format!("host: {working}\nmore_hosts: {new}\nport: {port}");
+    let conf =
+        format!("totem {{\ncluster_name: c\n}}\nquorum {{\ndevice {{\nnet {{\n{net}\n}}\n}}\n}}\n");
+    fs::write(node.path("corosync.conf"), conf).unwrap();
+
+    let before = node.run_ok(OURS.node, &["--list"]);
+    let refused = join(&node, &reinstalled.token(&[]));
+    assert_eq!(refused.exit, Some(1), "{refused:?}");
+    assert_eq!(node.run_ok(OURS.node, &["--list"]), before);
+    let advice = format!("backup qnetd.tar (on {working}; then copy the file to {new},");
+    assert!(refused.err.contains(&advice), "{refused:?}");
+    let checked = node.run(OURS.node, &["--check"]);
+    assert!(checked.out.contains(&advice), "{checked:?}");
+}

@@ -1,0 +1,123 @@
+//! The commands of `corosync-qnetd-tool` that share their procedures with `corosync-qnetd-certutil`.
+
+use crate::host::{Host, OURS, RunResult};
+use std::fs;
+use test_support::servers::ours;
+
+fn tool(host: &Host, line: &str) -> RunResult {
+    let words: Vec<&str> = line.split(' ').collect();
+    host.run(ours("corosync-qnetd-tool").to_str().unwrap(), &words)
+}
+
+/// Checks that a command fails for a reason, with and without `--dry-run`, and changes nothing.
+#[track_caller]
+fn assert_fails_alike(host: &Host, line: &str, reason: &str) {
+    let before = host.files("qnetd");
+    for option in ["--dry-run", "--yes"] {
+        let result = tool(host, &format!("{line} {option}"));
+        assert_eq!(result.exit, Some(4), "{line} {option}: {result:?}");
+        assert!(result.err.contains(reason), "{line} {option}: {result:?}");
+    }
+    assert_eq!(host.files("qnetd"), before, "{line}");
+}
+
+#[test]
+fn dry_run_fails_without_database() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    for line in [
+        "backup /etc/corosync/new.tar",
+        "backup /etc/corosync/new.tar --move",
+        "certs renew",
+        "certs revoke c --tokens",
+    ] {
+        assert_fails_alike(&host, line, "/etc/corosync/qnetd/nssdb");
+    }
+    assert_fails_alike(&host, "token a/b --host 127.0.0.1", "contains a slash");
+}
+
+#[test]
+fn dry_run_fails_with_unusable_file() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    assert_eq!(tool(&host, "backup /etc/corosync/old.tar").exit, Some(0));
+    assert_fails_alike(&host, "backup /etc/corosync/old.tar", "already exists");
+    assert_fails_alike(
+        &host,
+        "backup /etc/corosync/absent/new.tar --move",
+        "does not exist",
+    );
+    let backup = fs::read(host.path("old.tar")).unwrap();
+    fs::write(host.path("cut.tar"), &backup[..backup.len() / 2]).unwrap();
+    assert_fails_alike(
+        &host,
+        "restore /etc/corosync/cut.tar",
+        "not a complete backup",
+    );
+
+    fs::remove_dir_all(host.path("qnetd/nssdb")).unwrap();
+    host.run_ok(OURS.server, &["-i"]);
+    let planned = tool(&host, "restore /etc/corosync/old.tar --dry-run");
+    assert_eq!(planned.exit, Some(0), "{planned:?}");
+    host.run_ok(OURS.server, &["--bundle", "-n", "d"]);
+    assert_fails_alike(
+        &host,
+        "restore /etc/corosync/old.tar",
+        "has signed certificates for d",
+    );
+}
+
+#[test]
+fn both_programs_list_and_revoke_alike() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.enrol(OURS, OURS, "c");
+    assert_eq!(
+        tool(&host, "certs list").out,
+        host.run_ok(OURS.server, &["--list"])
+    );
+    assert_eq!(
+        tool(&host, "certs list --json").out,
+        host.run_ok(OURS.server, &["--list", "--json"])
+    );
+    let revoked = host
+        .clone_host()
+        .run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    let by_tool = tool(&host, "certs revoke c --yes");
+    assert!(
+        by_tool.out.contains(revoked.lines().next().unwrap()),
+        "{by_tool:?}"
+    );
+}
+
+/// The network namespace has no route to the outside.
+#[test]
+fn token_has_only_address_of_server() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    for (addresses, expected) in [
+        ("10.9.0.1/24 fd00::1/64", Some("10.9.0.1/")),
+        ("fd00::1/64", Some("[fd00::1]/")),
+        ("10.9.0.1/24 10.9.1.1/24", None),
+    ] {
+        let script = format!(
+            "hostname server; ip link set lo up; ip link add one type veth peer name two; ip link set one up; \
+             for it in {addresses}; do ip address add $it dev one; done; exec {} --token -n c",
+            OURS.server
+        );
+        let result = host.run("unshare", &["-n", "-u", "sh", "-ec", &script]);
+        match expected {
+            Some(address) => assert!(
+                result.out.contains(&format!("--join {address}")),
+                "{result:?}"
+            ),
+            None => assert!(result.err.contains("Add --host"), "{result:?}"),
+        }
+    }
+}
