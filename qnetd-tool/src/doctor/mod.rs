@@ -6,6 +6,7 @@
 //! firewall      checks that the firewall accepts nodes
 //! clusters      finds nodes that fail or keep reconnecting
 //! cluster_names finds clusters that share a name, and clusters with two names
+//! shared_keys   finds nodes that use the key of another node
 //! ```
 
 mod cluster_names;
@@ -13,10 +14,12 @@ mod clusters;
 mod daemon;
 mod files;
 mod firewall;
+mod shared_keys;
 
 pub(crate) use clusters::problems;
 pub(crate) use daemon::DAEMON;
 
+use corosync_net_certutil::ServerCertificates;
 use daemon::{check_daemon, check_tls, listens_on_loopback, split_address};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
@@ -107,7 +110,13 @@ fn examine(places: &Places, daemon: Source<'_>) -> Vec<Finding> {
     findings.push(check_daemon(&reply, places.port));
     if let Some(status) = status {
         match daemon.ask::<ClusterList>(&QnetdJson::List(None)) {
-            Ok(list) => findings.extend(clusters::check(status, &list.clusters)),
+            Ok(list) => {
+                findings.extend(clusters::check(status, &list.clusters));
+                // The check of the certificates reports a database that cannot be read.
+                if let Ok(owners) = ServerCertificates::at(places.database.clone()).owners() {
+                    findings.extend(shared_keys::check(&list.clusters, &owners));
+                }
+            }
             Err(fault) => findings.push(doctor::without_report(DAEMON, &fault)),
         }
     }

@@ -41,6 +41,7 @@ mod returning;
 mod samples;
 mod service;
 mod several_arbiters;
+mod shared_keys;
 mod signals;
 mod split;
 mod start_stop;
@@ -123,6 +124,7 @@ pub fn all() -> Vec<Scenario> {
         commands::scenarios(),
         command_guards::scenarios(),
         first_vote::scenarios(),
+        shared_keys::scenarios(),
         cures::scenarios(),
         samples::scenarios(),
         qnetd_loss::scenarios(),
