@@ -121,6 +121,11 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
         finds(cluster, 2, &at_server("ERROR    Cannot establish TLS with ", unknown))?;
 
         certificates.install_nodes(cluster, Some(&certificates.cluster))?;
+        if stage.pairing.qdevice == Side::Ours {
+            // Our daemon may have loaded the wrong certificates meanwhile, and would connect with them.
+            cluster.restart_qdevice(1, Duration::ZERO)?;
+            cluster.wait_for_all_votes()?;
+        }
         // The database of the server is created again while the node is connected.
         serve(cluster, &other_authority, &other_authority.server)?;
         if stage.pairing.qdevice == Side::Ours {
