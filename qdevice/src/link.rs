@@ -11,7 +11,7 @@ use libqdevice::io::clock;
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::log::{tell, tell_of};
 use libqdevice::io::os_error::Numbered;
-use libqdevice::io::{Backoff, tune};
+use libqdevice::io::{Backoff, fit_backoff, tune};
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::wire::{Message, SendFault};
 use rustix::io::Errno;
@@ -197,6 +197,7 @@ impl Link {
         if let Some(probe) = &mut self.probe {
             probe.on_sent(message, &bytes);
         }
+        fit_backoff(framed.stream(), message);
         framed.queue(bytes);
         Ok(())
     }

@@ -3,6 +3,7 @@ use crate::hub::{Admitted, SharedHub, address_text};
 use crate::joins::Joins;
 use crate::mailbox::Mail;
 use libqdevice::base::{Facts, Level, Repeats};
+use libqdevice::io::fit_backoff;
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::log::tell_of;
 use libqdevice::io::os_error::Numbered;
@@ -163,6 +164,9 @@ impl Connection {
                     if let Some(joins) = joins {
                         return Ok(Step::Join(joins));
                     }
+                }
+                if let Ok(message) = &message {
+                    fit_backoff(framed.stream(), message);
                 }
                 let bytes = framed.take_bytes_read();
                 self.client.mailbox.look_later();

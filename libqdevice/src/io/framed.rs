@@ -73,6 +73,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         }
     }
 
+    /// Returns the stream, to change its options.
+    pub const fn stream(&self) -> &S {
+        &self.stream
+    }
+
     /// Returns the stream and the bytes read beyond the last message. Discards the send queue.
     pub fn into_parts(self) -> (S, Vec<u8>) {
         (self.stream, self.unread)

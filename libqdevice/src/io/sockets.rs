@@ -2,12 +2,14 @@
 
 use super::log::tell_of;
 use super::os_error::Numbered;
-use crate::base::{Facts, Level, Repeats};
+use crate::base::{Facts, Level, Millis, Repeats, vote_times};
 use crate::settings::{Group, SettingsError};
+use crate::wire::Message;
 use nix::errno::Errno;
 use nix::sys::socket::setsockopt;
 use rustix::net::sockopt;
 use std::os::fd::AsFd;
+use std::sync::LazyLock;
 use std::time::Duration;
 use std::{env, fs, io};
 use tokio::time::{Instant, sleep_until};
@@ -46,7 +48,7 @@ impl AcceptBackoff {
 /// Time between the retransmissions of a TCP socket during a long network failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backoff {
-    /// At most [`Backoff::CAP`].
+    /// At most [`Backoff::CAP`], or what [`fit_backoff`] has set.
     Capped,
     /// The time doubles after the sixth retransmission, because the kernel is older than 6.15.
     Exponential,
@@ -84,7 +86,60 @@ pub fn tune(socket: &impl AsFd) -> io::Result<Backoff> {
 fn cap_backoff(socket: &impl AsFd) -> io::Result<Backoff> {
     // The kernel gives up after 15 retransmissions. With the cap, that would take only 14 s, less than a long lease.
     sockopt::set_tcp_user_timeout(socket, GIVE_UP_MILLIS)?;
-    let cap = usize::try_from(Backoff::CAP.as_millis()).unwrap_or(usize::MAX);
+    set_cap(socket, Backoff::CAP)
+}
+
+/// Fits the limit of the backoff to the heartbeat that a message announces, if it does.
+///
+/// While a route is missing, the kernel cannot send at all. It then gives up after `tcp_retries2` attempts, whatever the user
+/// timeout is. So these attempts must not follow one another too quickly.
+pub fn fit_backoff(socket: &impl AsFd, message: &Message) {
+    let Some(heartbeat) = message.announced_heartbeat() else {
+        return;
+    };
+    if env::var_os(OLD_KERNEL).is_some() {
+        return;
+    }
+    if let Err(error) = set_cap(socket, cap_for(heartbeat, *ATTEMPTS)) {
+        tracing::debug!("Can't limit the backoff of TCP: {error}");
+    }
+}
+
+/// Returns the shortest limit with which this number of attempts takes as long as a server waits for a silent node.
+fn cap_for(heartbeat: Millis, attempts: u32) -> Duration {
+    let wait = Duration::from_millis(vote_times::silent(heartbeat).0.into());
+    let mut cap = Backoff::CAP;
+    while cap < LONGEST_CAP && time_of_attempts(attempts, cap) < wait {
+        cap += Backoff::CAP;
+    }
+    cap
+}
+
+fn time_of_attempts(attempts: u32, cap: Duration) -> Duration {
+    (0..attempts)
+        .map(|attempt| {
+            FIRST_INTERVAL
+                .saturating_mul(2_u32.saturating_pow(attempt))
+                .min(cap)
+        })
+        .sum()
+}
+
+/// Value of `net.ipv4.tcp_retries2`, or its default if it cannot be read.
+static ATTEMPTS: LazyLock<u32> = LazyLock::new(|| {
+    let text = fs::read_to_string("/proc/sys/net/ipv4/tcp_retries2").ok();
+    text.and_then(|text| text.trim().parse::<u8>().ok())
+        .map_or(15, u32::from)
+});
+
+/// Shortest time before the first retransmission in Linux.
+const FIRST_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The longest limit that Linux accepts, and its default.
+const LONGEST_CAP: Duration = Duration::from_secs(120);
+
+fn set_cap(socket: &impl AsFd, cap: Duration) -> io::Result<Backoff> {
+    let cap = usize::try_from(cap.as_millis()).unwrap_or(usize::MAX);
     match setsockopt(socket, option::TcpRtoMaxMs, &cap) {
         Ok(()) => Ok(Backoff::Capped),
         Err(Errno::ENOPROTOOPT) => Ok(Backoff::Exponential),
@@ -178,6 +233,15 @@ mod tests {
         let cap = nix::sys::socket::getsockopt(&accepted, option::TcpRtoMaxMs);
         assert_eq!(cap, expected);
         assert_eq!(sockopt::tcp_user_timeout(&accepted), Ok(GIVE_UP_MILLIS));
+    }
+
+    #[test]
+    fn attempts_outlast_wait_for_silent_node() {
+        let seconds = |heartbeat, attempts| cap_for(Millis(heartbeat), attempts).as_secs();
+        assert_eq!(seconds(8_000, 15), 1);
+        assert_eq!(seconds(24_000, 15), 3);
+        assert_eq!(seconds(8_000, 8), 3);
+        assert_eq!(seconds(8_000, 5), 120);
     }
 
     #[test]

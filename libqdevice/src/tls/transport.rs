@@ -1,6 +1,7 @@
 use super::fault::{TlsFault, explained};
 use crate::certs::{Side, key_number};
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -41,6 +42,15 @@ impl Transport {
         match self {
             Self::Plain(stream) => Ok(stream),
             Self::Tls(_) => Err(TlsFault::internal("TLS within TLS")),
+        }
+    }
+}
+
+impl AsFd for Transport {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Plain(stream) => stream.as_fd(),
+            Self::Tls(tls) => tls.stream.get_ref().stream.as_fd(),
         }
     }
 }

@@ -133,6 +133,17 @@ impl Message {
         writer.finish()
     }
 
+    /// Returns the heartbeat that a client announces with this message.
+    pub const fn announced_heartbeat(&self) -> Option<Millis> {
+        if let Self::Init(Init { heartbeat, .. }) | Self::SetOption(Options { heartbeat, .. }) =
+            self
+        {
+            *heartbeat
+        } else {
+            None
+        }
+    }
+
     /// Returns the sequence number, if the message has one.
     pub const fn seq(&self) -> Option<u32> {
         match self {
