@@ -96,6 +96,8 @@ pub enum Reason {
         "This server is not the agreed arbiter, and another one replies at {0}. Connecting to that address"
     )]
     ForeignServer(String),
+    #[error("The same server replies as {0}, which corosync.conf names. Connecting to that name")]
+    ConfiguredName(String),
     #[error(
         "Another server replies at the other address, or it is less protected. Disconnecting from server. \
          Fix: unless the server has just restarted, let all addresses of the name lead to one server"
@@ -178,6 +180,7 @@ impl Reason {
             Self::OtherAddress(_) | Self::Stalled => {
                 (Next::Retry, Level::Warning, ServerLoss::Silent)
             }
+            Self::ConfiguredName(_) => (Next::Retry, Level::Info, ServerLoss::Closed),
             Self::ForeignServer(_) => (Next::Retry, Level::Warning, ServerLoss::Incompatible),
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),
@@ -243,6 +246,7 @@ impl Reason {
             | Self::StrategyRefused(_)
             | Self::UnexpectedEcho
             | Self::ForeignServer(_)
+            | Self::ConfiguredName(_)
             | Self::OtherServerAtAddress
             | Self::FirstHeuristicsTimeout => VoteReason::ServerLost,
         }

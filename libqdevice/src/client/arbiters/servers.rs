@@ -6,7 +6,9 @@
 use super::quorum::Quorum;
 use crate::base::{Millis, Time, Vote, VoteReason};
 use crate::client::link::{Backing, ServerLink, Session};
+use crate::client::reason::Reason;
 use crate::client::turn::{Local, Turn};
+use crate::report::ConnectionState;
 use crate::wire::{Agreement, Arbiter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -180,7 +182,11 @@ impl Servers {
         let server = turn.server;
         self.same_as.remove(&server);
         if let Some(other) = duplicate_at.and_then(|run| self.connected_to(run)) {
-            self.same_as.insert(server, other);
+            if server < self.configured && other >= self.configured {
+                self.move_to_configured_name(other, turn);
+            } else {
+                self.same_as.insert(server, other);
+            }
         }
         // A server with the relay sends its identity next.
         match self[server].session().map(Session::server) {
@@ -191,6 +197,26 @@ impl Servers {
         }
     }
 
+    /// Lets the link of this turn take the place of link `old`, which reaches the same server under a name that corosync.conf
+    /// no longer has. The old address may be taken away at any time.
+    fn move_to_configured_name(&mut self, old: usize, turn: &mut Turn<'_>) {
+        let new = turn.server;
+        // The links of corosync.conf come first.
+        let (configured, others) = self.links.split_at_mut(old);
+        let (successor, old_link) = (&mut configured[new], &mut others[0]);
+        let reason = Reason::ConfiguredName(successor.host().to_owned());
+        old_link.disconnect(reason, &mut turn.of(old));
+        old_link.rest(None);
+        successor.succeed(old_link, turn);
+        if let Some(&id) = self.identities.get(&old) {
+            self.identities.insert(new, id);
+        }
+        for connected in self.same_as.values_mut().filter(|link| **link == old) {
+            *connected = new;
+        }
+        self.same_as.insert(old, new);
+    }
+
     /// Returns the link that is connected to the server process with this number.
     fn connected_to(&self, run: u64) -> Option<usize> {
         let run_of = |link: &ServerLink| link.session()?.server().run;
@@ -199,16 +225,19 @@ impl Servers {
 
     /// Lets a link rest while its server is connected under another name.
     ///
-    /// After the end of that connection, the other link connects first, because it may have kept its vote.
+    /// After the end of that connection, the other link connects first if it has kept its vote, or is already connecting.
     pub(in crate::client) fn rest_other_names(&mut self, turn: &Turn<'_>) {
         self.same_as.retain(|&server, other| {
-            let is_connected = self.links[*other].session().is_some();
-            let has_vote = is_connected || self.links[*other].lasting_lease().is_some();
+            let other = &self.links[*other];
+            let is_connected = other.session().is_some();
+            let goes_first = is_connected
+                || other.lasting_lease().is_some()
+                || other.state() == ConnectionState::Connecting;
             self.links[server].rest((!is_connected).then_some(turn.now.after(LATER)));
-            if !has_vote {
+            if !goes_first {
                 self.links[server].connect_soon(turn.now);
             }
-            has_vote
+            goes_first
         });
     }
 

@@ -444,6 +444,13 @@ impl ServerLink {
         self.close(next, urgency, turn);
     }
 
+    /// Connects in place of a link that has just left the same server under another name, and continues its vote.
+    pub(super) fn succeed(&mut self, old: &mut Self, turn: &mut Turn<'_>) {
+        std::mem::swap(&mut self.grant, &mut old.grant);
+        self.last_server.clone_from(&old.last_server);
+        self.connect(turn);
+    }
+
     /// Ends the link without a log line, because the node no longer needs this server.
     pub(super) fn leave(&mut self, turn: &mut Turn<'_>) {
         let next = Next::Exit { ok: true };

@@ -4,6 +4,7 @@ mod added_node;
 mod administrator;
 mod advice;
 mod advised_votes;
+mod arbiter_routes;
 mod back_to_c;
 mod bad_links;
 mod changed_arbiters;
@@ -121,6 +122,7 @@ pub fn all() -> Vec<Scenario> {
     let groups = [
         forecast::scenarios(),
         replayed::scenarios(),
+        arbiter_routes::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),
         first_vote::scenarios(),
