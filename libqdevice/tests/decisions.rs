@@ -28,16 +28,19 @@ use std::path::Path;
 fn decision_tables() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/data/decisions");
     let mut cases = 0;
+    let mut wrong = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|extension| extension == "txt") {
-            cases += run_table(&path);
+            cases += run_table(&path, &mut wrong);
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(cases > 40, "only {cases} cases found");
 }
 
-fn run_table(path: &Path) -> usize {
+/// Returns the number of cases. Adds each line with another result to `wrong`.
+fn run_table(path: &Path, wrong: &mut Vec<String>) -> usize {
     let name = path.file_stem().unwrap().to_str().unwrap();
     let key = name.split('-').next().unwrap();
     let algorithm = Algorithm::ALL
@@ -67,7 +70,11 @@ fn run_table(path: &Path) -> usize {
                 Some((rest, _)) if !expected.contains("; by ") => rest,
                 Some(_) | None => &happened,
             };
-            assert_eq!(happened, expected, "{name}.txt line {number}: {line}");
+            if happened != expected {
+                wrong.push(format!(
+                    "{name}.txt line {number}: {line}\n  but: {happened}"
+                ));
+            }
         }
     }
     cases
@@ -270,13 +277,17 @@ impl Table {
         if let Some(ring) = ring {
             self.nodes.get_mut(&number(id)).unwrap().ring = ring;
         }
+        let (quorate, heuristics) = match (heuristics, kind) {
+            (["quorate", rest @ ..], _) => (Some(Quorate::Yes), rest),
+            (_, NodeListKind::Quorum) => (Some(Quorate::No), heuristics),
+            _ => (None, heuristics),
+        };
         let (lease, heuristics) = match heuristics {
             ["kept", rest @ ..] => (Some(LeaseUpdate::Kept), rest),
             ["cannot-use", rest @ ..] => (Some(LeaseUpdate::CannotUse), rest),
             _ => (None, heuristics),
         };
         let (nodes, heuristics) = (NodeList::of_ids(ids), heuristics_of(heuristics));
-        let quorate = Some(Quorate::Yes);
         self.send(id, |seq| {
             let kind = Some(kind);
             Message::NodeList(NodeListReport {
@@ -288,6 +299,7 @@ impl Table {
                 heuristics,
                 lease,
                 about: AboutNode::default(),
+                ring_time: None,
             })
         })
     }

@@ -95,11 +95,10 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
             "No decision yet, because the reports of the nodes do not match: {}.",
             disagreement(names, &decision.inputs)
         ),
-        Finding::Nobody => {
-            "No partition can get the vote: each has less than half of the configured nodes, or too \
-             few of them are connected."
-                .to_owned()
-        }
+        Finding::Nobody => format!(
+            "No partition can get the vote: {}",
+            why_nobody(cluster, decision)
+        ),
         Finding::Partition { nodes, reason } => {
             let nodes: Vec<NodeId> = nodes.iter().copied().collect();
             let winner = format!(
@@ -114,6 +113,22 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
             };
             format!("{winner}{tie_breaker}.")
         }
+    }
+}
+
+/// Names the rule that has excluded every partition.
+fn why_nobody(cluster: &ClusterReport, decision: &Decision) -> &'static str {
+    let has_half = |input: &Input| {
+        let is_configured = input.configured > 0;
+        is_configured && input.membership.len() * 2 >= input.configured as usize
+    };
+    if cluster.awaits_nodes {
+        "a node that is not connected may still get it from the other server."
+    } else if cluster.algorithm == Algorithm::FfSplit && !decision.inputs.iter().any(has_half) {
+        "each has less than half of the configured nodes, or too few of them are connected."
+    } else {
+        "other nodes have reported another node list, and may be quorate by it. If those nodes are off and stay off, \
+         restart corosync-qnetd, which then forgets their list."
     }
 }
 

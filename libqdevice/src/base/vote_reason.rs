@@ -17,8 +17,8 @@ words! {
         Connected = "connected",
             "the scores are equal, and more of its nodes are connected to this server",
             "more connected nodes";
-        /// The partition with the vote had it before.
-        Active = "active", "the partitions are tied, and it already had the vote", "keeps the vote";
+        /// The partition with the vote serves already, or was chosen before.
+        Active = "active", "it serves already or was chosen before, and only better heuristics would move the vote", "keeps the vote";
         /// The partition with the vote has the node that the tie-breaker names.
         TieBreaker = "tie-breaker", "the partitions are tied, and it contains the tie-breaker node", "tie-breaker";
         /// No partition has the node that the tie-breaker names. The one with the lowest connected node id gets the vote.

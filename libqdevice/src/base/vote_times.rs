@@ -3,9 +3,9 @@
 //! - votequorum keeps a vote for `quorum.device.timeout` after the last poll, even if the daemon is killed.
 //! - A node withdraws its vote when the lease ends, after [`lease`].
 //! - The server waits for the vote of a node that it has lost: [`silent`], [`silent_c`] and [`killed`].
+//! - That node may need longer to lose its quorum: [`without_token`].
 //!
-//! All are multiples of the heartbeat that the node announces. The heartbeat follows from the timeout, so that the server
-//! needs no other number.
+//! All but the last are multiples of the heartbeat that the node announces, which follows from the timeout.
 
 use super::Millis;
 
@@ -100,6 +100,16 @@ pub fn killed(heartbeat: Millis) -> Millis {
 pub fn membership(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 4))
 }
+
+/// Returns how long votequorum may need to count a withdrawal in a ring of several nodes.
+///
+/// Without the token, it counts only in the next ring, which begins after `ring_time`. Includes a margin.
+pub fn without_token(ring_time: Millis) -> Millis {
+    millis(times(ring_time, 11) / 10).min(LONGEST_WITHOUT_TOKEN)
+}
+
+/// Limit of [`without_token`], so that a client cannot occupy the server for long. It covers a `token` of 80 s.
+pub const LONGEST_WITHOUT_TOKEN: Millis = Millis(200_000);
 
 /// Returns how long after an answered echo request a node sends the next one.
 ///

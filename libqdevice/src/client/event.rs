@@ -157,6 +157,8 @@ pub enum Action {
     /// Skip the message if a [`Cast`](Self::Cast) from the same call of the node failed.
     /// votequorum could then still count the vote.
     SendGoodbye(Message),
+    /// Send this message as [`SendGoodbye`](Self::SendGoodbye) does, but never skip it. It tells the server that the process ends.
+    SendLast(Message),
     /// Limit the size of messages on this connection, in bytes including the header.
     Limit {
         /// Largest message to receive.

@@ -78,10 +78,13 @@ impl Local {
 
     /// Whether this node needs all other nodes to become quorate, even with the vote. That must hold for the running
     /// votequorum, and for one that starts with the current corosync.conf.
+    ///
+    /// The node must also lose its old quorum while the server holds the vote back. With a dead daemon that takes `sync_timeout`.
     pub(super) fn waits_for_all(&self) -> bool {
         let running = self.membership.running;
         running.wait_for_all == WaitForAll::Yes
             && self.config.wait_for_all == WaitForAll::Yes
+            && u64::from(self.config.sync_timeout.0) <= 3 * u64::from(self.config.timeout.0)
             && self.votes.waits_for_every_node()
             && u64::from(running.expected_votes) >= self.votes.expected_at_start()
     }
@@ -120,6 +123,13 @@ impl Local {
     /// Whether the members need the vote of the device to be quorate.
     pub(super) fn needs_device(&self) -> bool {
         self.membership.needs_device(&self.votes)
+    }
+
+    /// Whether applications on this node rely on a quorum that may depend on the vote.
+    ///
+    /// They hear of a loss only from the quorum notification. votequorum sends none without the token, or while a ring forms.
+    pub(super) fn claims_quorum_by_vote(&self) -> bool {
+        self.membership.quorate == Quorate::Yes && (self.membership.forming || self.needs_device())
     }
 
     /// Whether all configured nodes are members, and have enough votes without the device.

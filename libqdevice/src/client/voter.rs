@@ -4,8 +4,9 @@
 //! `quorum.device.timeout` after a poll, even if this process is killed. So the voter
 //!
 //! - casts the vote only while the leases of a majority outlast that time,
-//! - withdraws it as soon as fewer than a majority of those leases are left, and
-//! - lets no server hear of a withdrawal before votequorum has accepted it.
+//! - withdraws it as soon as fewer than a majority of those leases are left,
+//! - lets no server hear of a withdrawal before votequorum has accepted it, and
+//! - confirms a NACK only when votequorum has also counted the withdrawal. Without the token, it does so in the next ring.
 //!
 //! Only a vote that an administrator has [forced](super::forced) needs no leases.
 //!
@@ -37,8 +38,14 @@ pub(super) struct Voter {
     /// Whether a ring has formed without the decision of the servers and without their grants. They may not know of its
     /// quorum, and so may not wait until this node has given it up.
     has_unannounced_quorum: bool,
-    /// Messages of [`Action::Confirm`] that wait for a poll.
+    /// When a forming ring stops holding back confirmations. `None` once the ring has formed.
+    ///
+    /// A member without a daemon keeps it from forming for `sync_timeout`. By then, the winner would have lost its quorum too.
+    hold_ends_at: Option<Time>,
+    /// Messages of [`Action::Confirm`] that wait for a poll, or for its count.
     held: Vec<(usize, Message)>,
+    /// `hold_ends_at`, while a confirmation waits for it.
+    release_at: Option<Time>,
     /// Messages of [`Action::Confirm`] in the last call. The driver skips them if the poll fails.
     released: Vec<(usize, Message)>,
 }
@@ -48,6 +55,8 @@ pub(super) struct Backers<'a> {
     pub(super) quorum: &'a Quorum,
     /// Backing of each server.
     pub(super) servers: &'a [Backing],
+    /// Whether each server supports leases.
+    pub(super) leasing: &'a [bool],
     /// Whether an administrator backs the vote. That needs no lease.
     pub(super) is_forced: bool,
 }
@@ -158,14 +167,16 @@ impl Voter {
         self.result == PollResult::Outdated
     }
 
-    pub(super) const fn next_deadline(&self) -> Option<Time> {
-        self.next_at
+    pub(super) fn next_deadline(&self) -> Option<Time> {
+        self.next_at.into_iter().chain(self.release_at).min()
     }
 
     /// Forgets the vote of the old ring. `local` has the new one.
     pub(super) fn on_membership(&mut self, now: Time, local: &Local) {
         self.result = PollResult::Outdated;
         self.cover.clear();
+        self.hold_ends_at
+            .get_or_insert(now.after(Millis(local.config.sync_timeout.0 / 3 * 2)));
         self.wait_ends_at = if self.last.is_none() {
             // corosync does not wait for a daemon that has never polled.
             None
@@ -204,6 +215,7 @@ impl Voter {
     /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(super) fn on_quorum(&mut self, now: Time) {
         self.repeat(now);
+        self.hold_ends_at = None;
         if let (PollResult::Outdated, Some(last)) = (self.result, &mut self.last) {
             // The ring has formed without a poll, so votequorum has given up the vote. It must not get it back.
             last.ballot = Ballot::Against;
@@ -272,7 +284,7 @@ impl Voter {
             "step 7: a majority of the grants covers the cast vote"
         );
         self.plan_next_poll(choice, backers, next_echo, turn);
-        self.release_confirmations(turn);
+        self.release_confirmations(backers, turn);
     }
 
     /// Applies the first rule that fits.
@@ -425,7 +437,7 @@ impl Voter {
     }
 
     /// Passes the confirmations to the driver, unless it is unknown which vote votequorum counts.
-    fn release_confirmations(&mut self, turn: &mut Turn<'_>) {
+    fn release_confirmations(&mut self, backers: &Backers<'_>, turn: &mut Turn<'_>) {
         turn.actions.retain(|(server, action)| {
             self.held
                 .retain(|(other, held)| other != server || !action.replaces(held));
@@ -436,9 +448,17 @@ impl Voter {
             false
         });
         self.released.clear();
+        let may_hold = self.hold_ends_at.is_none_or(|end| turn.now < end);
         if self.last.is_some() && self.result != PollResult::Failed {
-            self.released.append(&mut self.held);
+            let waits = |(server, message): &(usize, Message)| {
+                may_hold && awaits_count(*server, message, backers, turn.local)
+            };
+            (self.held, self.released) =
+                std::mem::take(&mut self.held).into_iter().partition(waits);
         }
+        self.release_at = self
+            .hold_ends_at
+            .filter(|_| may_hold && !self.held.is_empty());
         for (server, message) in &self.released {
             turn.of(*server).act(Action::Confirm(message.clone()));
         }
@@ -448,6 +468,16 @@ impl Voter {
     fn is_withdrawn(&self) -> bool {
         self.result == PollResult::Accepted && self.cast_at().is_none()
     }
+}
+
+/// Whether this message confirms a NACK, and would let another partition get the vote while this node is still quorate by it.
+///
+/// A C server gets its confirmation at once. It takes a late one for that of a later ACK, which it then never sends.
+fn awaits_count(server: usize, message: &Message, backers: &Backers<'_>, local: &Local) -> bool {
+    matches!(message, Message::VoteInfoReply(_))
+        && backers.leasing[server]
+        && local.claims_quorum_by_vote()
+        && !backers.wait_for_node()
 }
 
 /// Time for which a ring of all nodes waits for the servers. It is quorate without them.

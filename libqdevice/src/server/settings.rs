@@ -35,7 +35,7 @@ settings! {
         heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest heartbeat interval a client may request, in milliseconds.
         heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
-        /// Whether silent clients are disconnected.
+        /// Whether silent clients are disconnected. A node with a lease is disconnected in any case.
         dpd_enabled: bool = true;
         /// Number of heartbeat intervals after which a silent client is disconnected.
         dpd_interval_coefficient: Coefficient = Coefficient::from_thousandths(1500), 1..=1000;

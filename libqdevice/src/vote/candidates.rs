@@ -36,14 +36,27 @@ impl WinnerLists {
         }
     }
 
+    /// Stores the new lists of connected winners.
+    ///
+    /// A reload reaches the whole ring. So a changed list also replaces the same old list of disconnected members that it still
+    /// has. Otherwise their old list would block the vote after their qdevice has missed a proper change.
     fn copy_reported_lists(&mut self, view: View<'_>) {
-        for (node, list) in &mut self.0 {
+        for at in 0..self.0.len() {
+            let (node, old) = &self.0[at];
             let Some(member) = view.member(*node) else {
                 continue;
             };
             let reported = member.config.ids();
-            if !reported.is_empty() && !reported.iter().eq(list.iter()) {
-                *list = reported.iter().copied().collect();
+            // A node that has just connected reports its ring next.
+            if reported.is_empty() || member.membership.is_empty() || reported.iter().eq(old) {
+                continue;
+            }
+            let old = std::mem::replace(&mut self.0[at].1, reported.iter().copied().collect());
+            for (mate, list) in &mut self.0 {
+                let has_reloaded = member.membership.contains(*mate) && reported.contains(mate);
+                if has_reloaded && view.member(*mate).is_none() && *list == old {
+                    *list = reported.iter().copied().collect();
+                }
             }
         }
     }

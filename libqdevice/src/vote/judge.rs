@@ -4,7 +4,6 @@ use super::merge::ExpectedMerge;
 use super::verdict::{ReportFault, Verdict, VoteState};
 use super::{Announcement, Member, Members, View, Votes, test_algorithm};
 use crate::base::{Algorithm, NodeId, TieBreaker, Time, Trigger, Vote};
-use std::collections::BTreeSet;
 
 /// Server half of a decision algorithm, with the vote state of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -103,11 +102,9 @@ impl Judge {
         if !self.votes.round.reclaim(now, node, member) {
             return;
         }
+        self.votes.active.clone_from(member.membership.ids());
         if let Rules::LastMan(last_man) = &mut self.rules {
-            self.votes.active.insert(node);
-            last_man.establish([node]);
-        } else {
-            self.votes.active.clone_from(member.membership.ids());
+            last_man.establish(node);
         }
     }
 
@@ -144,9 +141,7 @@ impl Judge {
         seq: u32,
         stored: &Members,
     ) -> Vec<Announcement> {
-        let announcements = self.votes.round.confirm(now, node, seq, stored);
-        self.record_winners(&announcements);
-        announcements
+        self.votes.round.confirm(now, node, seq, stored)
     }
 
     /// Removes expired votes of disconnected nodes. Returns the votes that can be sent now.
@@ -157,23 +152,7 @@ impl Judge {
         if let Rules::LastMan(last_man) = &mut self.rules {
             last_man.forget_absent(&mut self.votes, now, |id| stored.contains_key(&id));
         }
-        self.record_winners(&announcements);
         announcements
-    }
-
-    /// If an ACK is among the votes, records the winning partition as active.
-    fn record_winners(&mut self, announcements: &[Announcement]) {
-        let acks = announcements.iter().filter(|sent| sent.vote == Vote::Ack);
-        let winners: BTreeSet<NodeId> = acks.map(|ack| ack.to).collect();
-        if winners.is_empty() {
-            return;
-        }
-        if let Rules::LastMan(last_man) = &mut self.rules {
-            last_man.establish(winners.iter().copied());
-            self.votes.active = winners;
-        } else if let Some(pending_winner) = self.votes.round.pending_winner() {
-            self.votes.active.clone_from(&pending_winner.nodes);
-        }
     }
 
     /// Removes a disconnected node without a new decision.

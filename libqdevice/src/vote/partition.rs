@@ -21,11 +21,14 @@ pub struct Partition<'a> {
 }
 
 impl Partition<'_> {
+    /// Score of a node whose heuristics pass.
+    pub(super) const PASS: usize = 2;
+
     /// Returns the sum of the heuristics results of all connected members. A pass counts 2, no
     /// result 1, a failure 0.
     pub fn score(&self, view: View<'_>) -> usize {
         let worth = |id: &NodeId| match view.member(*id).map(|member| member.heuristics) {
-            Some(Heuristics::Pass) => 2,
+            Some(Heuristics::Pass) => Self::PASS,
             Some(Heuristics::Undefined) => 1,
             Some(Heuristics::Fail) | None => 0,
         };

@@ -1,6 +1,7 @@
 use super::handover::{
     BlockingGrant, Departure, Grant, Known, OutstandingGrant, PendingWinner, Recovery, Until,
 };
+use super::last_server::LastServer;
 use super::progress::{Announcement, NodeProgress, Outcome, Step};
 use super::{Member, Members, Partition, View};
 use crate::base::{NodeId, RingId, Time, Vote};
@@ -29,18 +30,6 @@ pub struct Round {
     recovery: Option<Box<Recovery>>,
     /// Server that arbitrated the cluster before.
     last_server: LastServer,
-}
-
-/// Server that arbitrated a cluster before, as its nodes report it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-enum LastServer {
-    /// No node has reported one.
-    #[default]
-    Unknown,
-    /// This server.
-    This,
-    /// Another server, which may still run. Not all nodes have connected to this one yet.
-    Other,
 }
 
 impl Round {
@@ -84,33 +73,26 @@ impl Round {
 
     /// Handles a node's report that its last server was this one.
     pub const fn note_same_server(&mut self) {
-        self.last_server = LastServer::This;
+        self.last_server.note_same();
     }
 
-    /// Handles a node's report that its last server was another one. Only the first report of a cluster counts.
+    /// Handles a node's report that its last server was another one.
     ///
     /// Returns true if the vote is withheld from now on: see [`awaits_nodes`](Self::awaits_nodes).
     pub fn note_other_server(&mut self) -> bool {
-        let is_first = self.last_server == LastServer::Unknown;
-        if is_first {
-            self.last_server = LastServer::Other;
-        }
-        is_first
+        self.last_server.note_other()
     }
 
     /// Whether no partition may have the vote, because a node may still get it from another server.
     ///
     /// This ends when all configured nodes are connected to this server at the same time.
     pub fn awaits_nodes(&self) -> bool {
-        self.last_server == LastServer::Other
+        self.last_server.is_other()
     }
 
     /// Ends the wait of [`awaits_nodes`](Self::awaits_nodes) if all configured nodes have arrived from the other server.
     pub(super) fn note_arrivals(&mut self, view: View<'_>) {
-        let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
-        if self.awaits_nodes() && configured.all(|&id| view.has_membership(id)) {
-            self.last_server = LastServer::This;
-        }
+        self.last_server.note_arrivals(view);
     }
 
     /// Accepts the vote that a reconnected node has kept. Returns false if the vote is not valid.
@@ -206,6 +188,7 @@ impl Round {
         winner: Option<&Partition<'_>>,
     ) -> Vec<Announcement> {
         self.cancel();
+        self.note_ended_rings(view);
         self.drop_expired_grants(now);
         if let Some(recovery) = &self.recovery {
             recovery.add_unknown_grants(view, &mut self.outstanding_grants);
@@ -223,6 +206,23 @@ impl Round {
             self.nodes.entry(id).or_default().step = Step::Pending(outcome);
         }
         self.announce_next(now, |id| view.member(id))
+    }
+
+    /// Shortens the wait for a disconnected node if another holder of the same vote has reported a newer ring.
+    ///
+    /// That holder has stayed connected, so it has not rebooted. The ring has ended for all its members by now.
+    fn note_ended_rings(&mut self, view: View<'_>) {
+        for (node, member) in view.members() {
+            let held = self.nodes.get(&node).and_then(|node| node.grant.as_ref());
+            let Some(grant) = held.filter(|grant| grant.ring.seq < member.ring.seq) else {
+                continue;
+            };
+            for outstanding in self.outstanding_grants.values_mut() {
+                if outstanding.grant == *grant {
+                    outstanding.until = outstanding.until.moved.into();
+                }
+            }
+        }
     }
 
     /// Cancels the round because the membership is changing. Later confirmations are ignored.
@@ -338,6 +338,20 @@ impl Round {
         self.outstanding_grants
             .get(&node)
             .is_some_and(|grant| grant.until.apart > now)
+    }
+
+    /// Whether `node` may have a vote from an earlier server process.
+    pub(super) fn has_unknown_grant(&self, node: NodeId) -> bool {
+        self.outstanding_grants
+            .get(&node)
+            .is_some_and(OutstandingGrant::is_unknown)
+    }
+
+    /// Whether a node may still cast a vote of an earlier connection in this ring.
+    pub(super) fn is_outstanding_in(&self, ring: RingId) -> bool {
+        self.outstanding_grants
+            .values()
+            .any(|outstanding| !outstanding.is_unknown() && outstanding.grant.ring == ring)
     }
 
     /// Returns the votes that disconnected nodes may still cast.

@@ -94,7 +94,7 @@ impl Verdict {
 /// Vote state of a cluster. Kept while all its nodes are disconnected, and across a restart of the server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct VoteState {
-    /// Nodes of the partition that last got the vote.
+    /// Nodes of the partition that was chosen last.
     pub active: BTreeSet<NodeId>,
     /// Votes that disconnected nodes may still cast.
     pub outstanding_grants: BTreeMap<NodeId, OutstandingGrant>,

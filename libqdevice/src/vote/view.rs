@@ -56,8 +56,8 @@ pub struct Member {
     pub heuristics: Heuristics,
     /// Whether the node has said that its partition cannot become quorate, even with the vote. A C node never does.
     pub cannot_use_vote: bool,
-    /// Latest quorum state.
-    pub quorate: Diagnostic<Quorate>,
+    /// Quorum state that the node last told its applications. `None` until reported.
+    pub quorate: Option<Quorate>,
 }
 
 /// Connected nodes of a cluster. Boxed, because a `BTreeMap` allocates room for eleven values.

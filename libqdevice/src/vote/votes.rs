@@ -1,6 +1,8 @@
 use super::candidates::WinnerLists;
 use super::merge::ExpectedMerge;
-use super::{Announcement, Finding, Partition, Round, Verdict, View, VoteState, partitions};
+use super::{
+    Announcement, Finding, Partition, Round, Serving, Verdict, View, VoteState, partitions,
+};
 use crate::base::{NodeId, TieBreaker, Time, Vote};
 use std::collections::BTreeSet;
 
@@ -8,7 +10,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Votes {
     pub(super) tie_breaker: TieBreaker,
-    /// Nodes of the partition that last got the vote; empty if none did.
+    /// Nodes of the partition that was chosen last, even if it still waits for the vote. Empty if there is none.
     ///
     /// With lms, a disconnected node is removed when it can no longer cast the vote.
     pub(super) active: BTreeSet<NodeId>,
@@ -51,6 +53,10 @@ impl Votes {
             }
         }
         partitions(view)
+    }
+
+    pub(super) const fn serving<'s>(&'s self, view: View<'s>) -> Serving<'s> {
+        Serving::new(view, &self.round, &self.active)
     }
 
     /// Makes no decision, because the nodes disagree. Nodes that have the vote keep it.

@@ -70,6 +70,8 @@ numbered! {
         OnAllNodes = 4;
         /// The client's partition cannot become quorate, even with the vote. Sent in membership and quorum lists.
         CannotUse = 5;
+        /// The client's process ends, and its vote may still count. Sent in a set option message.
+        Ending = 6;
     }
 }
 

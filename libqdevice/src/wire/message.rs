@@ -301,13 +301,16 @@ content! {
         pub ring: Option<RingId> = RingId,
         /// Only in lists of configured nodes.
         pub about: AboutNode = ConfigVersion,
-        /// Whether the partition is quorate; required in quorum lists.
+        /// Whether the partition is quorate; required in quorum lists. A membership list has it for a server that supports leases.
         pub quorate: Option<Quorate> = Quorate,
         pub nodes: NodeList = NodeInfo,
         /// Heuristics result; only in membership lists. Not sent if `Undefined`.
         pub heuristics: Heuristics = Heuristics,
         /// Tells the server about the vote of an earlier connection. Sent only if client and server both support the option.
         pub lease: Option<LeaseUpdate> = Lease,
+        /// Time that corosync needs for a new ring after it has lost the token. Only in membership and quorum lists, for a
+        /// server that supports leases.
+        pub ring_time: Option<Millis> = RingTime,
     }
 }
 

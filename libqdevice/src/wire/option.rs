@@ -59,10 +59,11 @@ options! {
     TakeOver = 0x8003: ();
     ServerRun = 0x8004: u64;
     NodeName = 0x8005: (NodeId, NodeName);
+    RingTime = 0x8006: Millis;
 }
 
 impl OptType {
-    /// Returns the options that a program lists as supported. Those that come with [`MsgType::Relay`], and
+    /// Returns the options that a program lists as supported. Those that come with [`MsgType::Relay`] or with leases, and
     /// names, are not listed.
     pub fn offered() -> impl Iterator<Item = Self> {
         Self::upstream().chain([Self::Lease, Self::ServerId])

@@ -307,6 +307,7 @@ impl<C: Corosync> Hub<'_, C> {
                     self.links.to(server).send_last(&message).await;
                 }
             }
+            Action::SendLast(message) => self.links.to(server).send_last(&message).await,
             Action::Limit { receive, send } => self.links.to(server).limit(receive, send),
             Action::Disconnect => {
                 discard_link_events(failures, server);

@@ -387,7 +387,7 @@ impl Connection {
                 (self.phase, self.stream) = (Phase::Connecting, Deframer::new(32_768));
             }
             Action::StartTls => self.phase = Phase::Handshake,
-            Action::Send(message) | Action::Confirm(message) => {
+            Action::Send(message) | Action::Confirm(message) | Action::SendLast(message) => {
                 let is_open = self.phase != Phase::Closed;
                 assert!(is_open, "message without a connection: {message:?}");
                 match message {

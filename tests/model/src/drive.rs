@@ -194,7 +194,7 @@ impl State {
             match action {
                 Action::Connect => self.connect(node, server)?,
                 Action::Confirm(_) if refused => {}
-                Action::Send(message) | Action::Confirm(message) => {
+                Action::Send(message) | Action::Confirm(message) | Action::SendLast(message) => {
                     if let Some(link) = &mut self.nodes[node].paths[server].link {
                         link.up.push_back(Item::Message(message));
                     }

@@ -14,6 +14,8 @@ use votequorum::Conf;
 const FOR_GOOD: u64 = u64::MAX;
 /// Time within which new nodes agree on their arbiter, in milliseconds.
 const FIRST_AGREEMENT: u64 = 10_000;
+/// `token` and `consensus` together, in milliseconds: by default, as crmsh sets them, and as guides for clouds do.
+const RING_TIMES: [u64; 4] = [6_600, 11_000, 22_000, 66_000];
 
 impl Plan {
     /// Returns the plan of a seed with random settings, programs and faults, nodes that boot while they are cut off, and
@@ -55,6 +57,9 @@ impl Plan {
             for _ in 0..=script.rng.below(2) {
                 script.add_isolation(begin, end);
             }
+        }
+        if script.rng.chance(25) {
+            script.add_second_fault(end);
         }
         script.spare_new_arbiter();
         let Script {
@@ -224,11 +229,18 @@ impl Script {
             return;
         }
         self.plan.tie_breaker = TieBreaker::Lowest;
+        let begin = self.at;
         self.step(1_000, FaultKind::EndDevice(node));
         self.add(self.at + 500, FOR_GOOD, FaultKind::Uninstall(node));
         self.at += 500;
         self.step(FOR_GOOD, FaultKind::Edit(Key::RemoveNode(node)));
         self.reload();
+        if self.rng.chance(40) {
+            // The qdevice of another node misses all of that, and its node is switched off later.
+            let other = self.rng.index(node);
+            self.step(FOR_GOOD, FaultKind::Crash(other));
+            self.add(begin, self.at + 1 - begin, FaultKind::EndDevice(other));
+        }
     }
 
     /// Adds the device to a cluster that has decided in another way.
@@ -385,6 +397,44 @@ impl Script {
         self.plan.faults_end = self.plan.faults_end.max(cut_at + length);
         let split_length = cut_at - split_at + length + self.rng.below(20_000);
         self.add(split_at, split_length, FaultKind::Partition(parts));
+    }
+
+    /// Adds a split into halves after the procedure, with a token timeout of real clusters. Then a node reboots, or the nodes of
+    /// one half lose one another.
+    fn add_second_fault(&mut self, end: u64) {
+        self.plan.token = RING_TIMES[self.rng.index(RING_TIMES.len())];
+        let nodes = self.plan.nodes;
+        let halves: Vec<u8> = (0..nodes).map(|node| u8::from(node * 2 >= nodes)).collect();
+        let split_at = end + self.plan.token + self.rng.between(5_000, 15_000);
+        let fault_at = if self.rng.chance(30) {
+            split_at
+        } else {
+            split_at + self.plan.token + self.rng.below(20_000)
+        };
+        let length = self.plan.token + self.rng.between(20_000, 60_000);
+        self.plan.faults_end = self.plan.faults_end.max(fault_at + length);
+        self.add(
+            split_at,
+            fault_at + length - split_at,
+            FaultKind::Partition(halves.clone()),
+        );
+        let node = self.rng.index(nodes);
+        match self.rng.below(3) {
+            0 => {
+                let off = self.rng.between(3_000, 15_000);
+                self.add(fault_at, off, FaultKind::Crash(node));
+            }
+            1 => self.add(fault_at, length, FaultKind::Crash(node)),
+            _ => {
+                let (up, down) = (true, true);
+                let mut parts = halves.clone();
+                parts[node] = 2;
+                self.add(fault_at + 1, length - 1, FaultKind::Partition(parts));
+                for node in (0..nodes).filter(|other| halves[*other] == halves[node]) {
+                    self.add(fault_at, length, FaultKind::Cut { node, up, down });
+                }
+            }
+        }
     }
 
     /// Returns the part of each node in a split. Part 1 is usually the smaller one.

@@ -43,6 +43,9 @@ impl World {
         let node_state = &mut self.nodes[node];
         node_state.restart_correction(self.now);
         node_state.device.incarnation += 1;
+        node_state.device.forming_since = None;
+        node_state.device.has_missed_claim =
+            node_state.is_claiming() && !node_state.votequorum.is_quorate();
         if node_state.device.left_vote.take().is_none() {
             node_state.device.watches.clear();
         }

@@ -38,8 +38,6 @@ pub enum Difference {
     CNodeKeepsVote,
     /// A node withdraws its vote when the device is removed from corosync.conf.
     RemovedDevice,
-    /// A C node wins the vote, and cannot say that it waits for all nodes.
-    CNodeWaitsForAll,
     /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it has no use for it.
     Newcomer,
     /// The round trip is longer than 0.4 times `quorum.device.timeout`, or has jumped to nearly that.
@@ -56,7 +54,7 @@ pub enum Difference {
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 15] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -66,7 +64,6 @@ impl Difference {
         Self::LeaseEnded,
         Self::CNodeKeepsVote,
         Self::RemovedDevice,
-        Self::CNodeWaitsForAll,
         Self::Newcomer,
         Self::SlowLink,
         Self::RestartedServer,
@@ -88,7 +85,6 @@ impl Difference {
             Self::LeaseEnded => "V8",
             Self::CNodeKeepsVote => "Q30",
             Self::RemovedDevice => "D61",
-            Self::CNodeWaitsForAll => "V9",
             Self::Newcomer => "Q28",
             Self::SlowLink => "N93",
             Self::RestartedServer => "H4",
@@ -142,11 +138,6 @@ impl World {
         {
             return Some(Difference::RemovedDevice);
         }
-        let has_useless_vote =
-            |node: &Node| node.runs() && node.casts() && node.votequorum.waits_for_all();
-        if self.nodes[..self.plan.c_nodes].iter().any(has_useless_vote) {
-            return Some(Difference::CNodeWaitsForAll);
-        }
         let holds_useless_vote =
             |members: &Vec<usize>| self.nodes[members[0]].casts() && !self.could_serve(members);
         if self.plan.algorithm == Algorithm::Lms
@@ -189,6 +180,7 @@ impl World {
     /// Records a quorum notification, and the first difference that has kept the node from being quorate.
     pub(crate) fn note_quorum(&mut self, node: usize, quorate: bool) {
         let was_quorate = std::mem::replace(&mut self.nodes[node].claims_quorum, quorate);
+        self.nodes[node].device.has_missed_claim = false;
         if was_quorate && !quorate {
             self.nodes[node].lost_quorum_at = self.now;
         }

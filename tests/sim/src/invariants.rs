@@ -18,6 +18,12 @@ pub enum Rule {
     OnePartition,
     /// No node claims quorum in a forming ring while another partition serves. Where a limit allows it, the claim has a bound.
     FormingClaim,
+    /// No node that has lost the token is still quorate while another partition serves.
+    ClaimWithoutToken,
+    /// A node confirms a NACK only when its applications have heard that it has lost the quorum that the vote gave it.
+    CountedWithdrawal,
+    /// Without heuristics, the server does not take the vote from the only partition that is quorate.
+    ServingKeepsVote,
     /// The server sends ACK only after all NACKs of the round are confirmed.
     LosersFirst,
     /// A node casts the vote only for a ring for which the server sent ACK. With several servers, it

@@ -56,17 +56,15 @@ limits! {
     LongTimeout = "long-timeout";
     /// A new ring waits for a qdevice that cannot poll.
     DeadDaemon = "dead-daemon";
-    /// A new ring waits for the server after the connection was reset or closed.
-    EndedConnection = "ended-connection";
     /// A new ring waits for the server, while the other nodes are quorate without the vote.
     MajorityWithoutArbiter = "majority-without-arbiter";
     /// corosync has not yet told applications of a withdrawn vote.
     LateNotification = "late-notification";
     /// A delayed message of corosync restores an old vote.
     RestoredVote = "restored-vote";
-    /// The vote moves to a partition that waits for all nodes, before the server has heard that.
+    /// Of several servers, one chooses a partition that another has refused, before it has heard that it now waits for all nodes.
     LateReport = "late-report";
-    /// A server with `dpd_enabled=off` waits for a node whose connection has ended unnoticed.
+    /// A server with `dpd_enabled=off` waits for a C node whose connection has ended unnoticed.
     NoDeadPeerDetection = "no-dead-peer-detection";
 }
 

@@ -6,7 +6,7 @@ use crate::flaw::Flaw;
 use crate::limit::Limit;
 use crate::plan::FaultKind::{
     Crash, Cut, Edit, ExpectVotes, KillDevice, KillServer, List, Partition, Pause, Reload,
-    ReplaceServers, Reset, ResetForServer, Suspend,
+    ReplaceServers, ResetForServer, Suspend,
 };
 use crate::plan::{Fault, FaultKind, Plan};
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, Test, TwoNodeLms};
@@ -189,6 +189,7 @@ impl Limit {
             Self::KeptVote => Plan {
                 wait_for_all: true,
                 sync_timeout: 90_000,
+                c_nodes: 2,
                 ..two(
                     Lms,
                     [(FIRST - 500, 60_000, KillDevice(0)), split, cut(later, 1)],
@@ -199,10 +200,6 @@ impl Limit {
                 ..two(FfSplit, [split, (later, EVER, KillDevice(0))])
             },
             Self::DeadDaemon => two(FfSplit, [(FIRST - 500, EVER, KillDevice(0)), split]),
-            Self::EndedConnection => two(
-                FfSplit,
-                [(FIRST - 100, 1, Reset(0)), cut(FIRST - 50, 0), split],
-            ),
             Self::MajorityWithoutArbiter => world(
                 FfSplit,
                 4,
@@ -214,14 +211,20 @@ impl Limit {
                     (LATER, EVER, Partition(vec![0, 1, 1, 1])),
                 ],
             ),
-            Self::LateNotification => world(
-                Lms,
-                4,
-                [
-                    (FIRST - 500, 20_000, KillDevice(0)),
-                    (FIRST, EVER, Partition(vec![0, 0, 1, 1])),
-                ],
-            ),
+            // Node 1 dies while the ring of its half waits for the end of the leases.
+            Self::LateNotification => Plan {
+                token: 6_600,
+                ..world(
+                    FfSplit,
+                    4,
+                    [
+                        (FIRST, EVER, Partition(vec![0, 0, 1, 1])),
+                        cut(FIRST, 0),
+                        cut(FIRST, 1),
+                        (FIRST + 9_000, EVER, Crash(0)),
+                    ],
+                )
+            },
             Self::RestoredVote => two(
                 FfSplit,
                 [
@@ -231,17 +234,24 @@ impl Limit {
             ),
             Self::NoDeadPeerDetection => Plan {
                 server_settings: "dpd_enabled=off".into(),
-                ..two(FfSplit, [(FIRST, EVER, Crash(1))])
+                c_nodes: 1,
+                ..two(FfSplit, [(FIRST, EVER, Crash(0))])
             },
+            // The second server does not hear node 2, and so prefers node 1.
             Self::LateReport => Plan {
                 wait_for_all: true,
-                latency: (200, 250),
+                servers: 2,
+                latency: (1, 250),
                 ..world(
                     Lms,
                     3,
                     [
-                        (FIRST, EVER, Partition(vec![0, 1, 0])),
-                        (FIRST + 1_500 + shift / 10, EVER, FaultKind::EndDevice(0)),
+                        (
+                            FIRST,
+                            EVER,
+                            FaultKind::Only(vec![1], Box::new(cut(FIRST, 1).2)),
+                        ),
+                        (LATER + 20_000, EVER, Partition(vec![1, 0, 0])),
                     ],
                 )
             },

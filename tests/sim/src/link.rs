@@ -54,6 +54,10 @@ pub(crate) struct Pipe {
 
 /// TCP connection between a node and a server.
 #[derive(Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts about a connection"
+)]
 pub(crate) struct Link {
     pub(crate) node: usize,
     /// Index of the connection on the node.
@@ -71,6 +75,8 @@ pub(crate) struct Link {
     /// Whether the connection is broken without a notification, because a firewall has forgotten
     /// it.
     pub(crate) vanished: bool,
+    /// Whether the server has last heard on this connection that the node is quorate.
+    pub(crate) has_reported_quorum: bool,
 }
 
 impl Pipe {
@@ -123,6 +129,7 @@ impl Link {
             client_open: true,
             server_open: true,
             vanished: false,
+            has_reported_quorum: false,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Finds nodes that claim quorum beside another partition, and the limits that allow it.
 
+use crate::arbiter::Arbiter;
 use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
 use crate::limit::Limit;
 use crate::node::{Claim, Node};
@@ -12,6 +13,8 @@ use libqdevice::base::Algorithm;
 const NOTIFICATION_TIME: u64 = 150;
 /// Time within which a message of a server arrives on a slow connection, in milliseconds.
 const LONGEST_DELAY: u64 = 5_000;
+/// Time by which a new ring may begin later than [`Plan::token`](crate::Plan::token), in milliseconds.
+const RING_JITTER: u64 = 360;
 /// Highest `quorum.device.timeout` that the longest heartbeat covers, in milliseconds.
 const LONGEST_TIMEOUT: u64 = 150_000;
 
@@ -52,6 +55,10 @@ impl World {
                     .max_by_key(|&&rival| self.nodes[rival].casts());
                 if let Some(&rival) = rival {
                     self.check_claim(node, rival, length)?;
+                }
+            } else if self.nodes[node].is_quorate() {
+                for rival in rivals {
+                    self.check_claim_without_token(node, rival)?;
                 }
             }
         }
@@ -105,7 +112,11 @@ impl World {
         }
         let of_pair = self.limit_of_pair(node, rival);
         let limit = of_pair.unwrap_or_else(|| self.limit_of_claim(node, rival));
-        let bound = self.longest_claim(node, limit);
+        let bound = if limit == Limit::LateNotification && self.was_asked(node, rival) {
+            0
+        } else {
+            self.longest_claim(node, limit)
+        };
         if claim.allowance != Some((limit, bound)) {
             claim.allowance = Some((limit, bound));
             claim.earlier_length = claim.length;
@@ -128,6 +139,51 @@ impl World {
         Ok(())
     }
 
+    /// Returns whether the server has had to wait for the confirmation of our node, before it gave the vote to the rival.
+    fn was_asked(&self, index: usize, rival: usize) -> bool {
+        let (node, rival) = (&self.nodes[index], &self.nodes[rival]);
+        self.has_one_own_server()
+            && !self.is_c_node(index)
+            && !self.is_stuck(index)
+            && self.heard_servers(node) > 0
+            && rival.casts()
+            && node.device.admitted_at + self.longest_round_trip() < rival.device.first_ack.1
+    }
+
+    /// Checks a node that has lost the token, and so is still quorate beside a partition that serves.
+    fn check_claim_without_token(&mut self, node: usize, rival: usize) -> Checked {
+        let limit = match self.limit_of_pair(node, rival) {
+            Some(Limit::LateNotification) | None => self.limit_without_token(node, rival),
+            Some(limit) => Some(limit),
+        };
+        if let Some(limit) = limit {
+            self.limits.insert(limit);
+            return Ok(());
+        }
+        let (node, rival) = (node + 1, rival + 1);
+        let how = format!("node {node} is quorate without the token while node {rival} serves");
+        broken(Rule::ClaimWithoutToken, how)
+    }
+
+    /// Returns the limit by which the servers have not waited until a node without the token has formed a new ring.
+    fn limit_without_token(&self, index: usize, rival: usize) -> Option<Limit> {
+        let node = &self.nodes[index];
+        let own = node.votequorum.members();
+        let is_delayed = self.now > node.token_at + self.plan.token + RING_JITTER;
+        let has_member_left = self.nodes[rival]
+            .votequorum
+            .members()
+            .iter()
+            .any(|id| own.contains(id));
+        let has_forgotten = |arbiter: &Arbiter| arbiter.started_at > node.device.admitted_at;
+        let is_uncounted = self.is_c_node(index)
+            || !self.nodes[rival].casts()
+            || has_member_left
+            || self.arbiters.iter().any(has_forgotten)
+            || is_delayed && self.heard_servers(node) == 0;
+        is_uncounted.then_some(Limit::LateNotification)
+    }
+
     /// Returns the limit that covers the claim of a forming node beside one that serves.
     fn limit_of_claim(&self, index: usize, other: usize) -> Limit {
         let node = &self.nodes[index];
@@ -140,12 +196,17 @@ impl World {
             || self.has_missed_suspend(index)
         {
             Limit::Suspend
-        } else if !node.device_runs() || node.busy > 0 || !node.device.has_cast || has_missed_poll {
+        } else if !node.device_runs()
+            || node.busy > 0
+            || !node.device.has_cast
+            || node.device.has_missed_claim
+            || has_missed_poll
+        {
             Limit::DeadDaemon
         } else if !node.votequorum.awaits_poll() {
             Limit::LateNotification
-        } else if node.ended_link.is_some() {
-            Limit::EndedConnection
+        } else if node.ended_link.is_some() && self.is_c_node(index) {
+            Limit::CNodeReset
         } else if self.is_c_node(index) && (!node.device.is_connected() || self.keeps_like_c(index))
         {
             Limit::CNodeWithoutArbiter
@@ -173,9 +234,7 @@ impl World {
             Limit::LateNotification if self.nodes[node].casts() => 0,
             // The node has withdrawn its vote without the token, and now waits for the decision on its new ring.
             Limit::LateNotification => of_lease,
-            Limit::EndedConnection | Limit::MajorityWithoutArbiter if !self.is_c_node(node) => {
-                of_lease
-            }
+            Limit::MajorityWithoutArbiter if !self.is_c_node(node) => of_lease,
             _ => of_votequorum,
         };
         // Clocks may be 1 % slow.
@@ -240,7 +299,8 @@ impl World {
         let node = &self.nodes[index];
         let conf = node.votequorum.conf();
         // The other nodes can then keep their quorum for longer than the server waits for this one.
-        let outlasts_wait = self.plan.sync_timeout > 3 * self.plan.timeout
+        let outlasts_wait = self.is_c_node(index)
+            && self.plan.sync_timeout > 3 * self.plan.timeout
             && self.heard_servers(node) * 2 <= node.list.len();
         if node.paused_in == Some(node.votequorum.ring()) {
             Some(Limit::PausedMachine)

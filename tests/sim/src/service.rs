@@ -49,12 +49,40 @@ impl World {
         // A node that expects too few votes ends its wait with the vote alone.
         let is_useless = |other: &&Node| {
             other.votequorum.waits_for_all()
-                // The NACK may have been under way for long.
-                && other.lost_quorum_at <= refused_at + self.longest_round_trip()
+                // The NACK may have been under way for long. It was not useless if it was sent before the loss.
+                && other.lost_quorum_at <= refused_at
                 && !other.votequorum.is_syncing()
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
         let members: Vec<usize> = self.nodes[node].members().collect();
+        let is_usable = own.is_quorate() && self.may_have_vote(&members);
+        let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
+        if !self.reports_useless_votes()
+            || !serves
+            || others.is_empty()
+            || !others.iter().all(is_useless)
+        {
+            return;
+        }
+        // A single server hears of the loss with the confirmation of its own NACK.
+        let is_unreported = |other: &&Node| {
+            self.plan.all_servers() > 1
+                && refused_at < other.lost_quorum_at + self.longest_round_trip()
+        };
+        let limit = if self.have_read_different_votes() || self.has_unreported_list() {
+            Some(Limit::DifferentVotes)
+        } else {
+            others
+                .iter()
+                .any(is_unreported)
+                .then_some(Limit::LateReport)
+        };
+        self.useless_handover = Some((self.now, limit));
+    }
+
+    /// Returns whether the algorithm may choose a partition, and the vote would make it quorate.
+    pub(crate) fn may_have_vote(&self, members: &[usize]) -> bool {
+        let own = &self.nodes[members[0]].votequorum;
         // With `master_wins`, a partition can be quorate with too few votes. Its nodes say that they have no use for the vote.
         let has_enough_votes = own.info(own.id()).is_some_and(|info| {
             let of_members: u32 = own
@@ -67,31 +95,7 @@ impl World {
         // ffsplit gives the vote to no minority, even if that expects too few votes.
         let may_win = self.plan.algorithm != Algorithm::FfSplit
             || members.len() * 2 >= own.conf().nodes.len();
-        let is_usable = may_win
-            && has_enough_votes
-            && own.is_quorate()
-            && !self.must_withhold(&members)
-            && self.could_serve(&members);
-        let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
-        if !self.reports_useless_votes()
-            || !serves
-            || others.is_empty()
-            || !others.iter().all(is_useless)
-        {
-            return;
-        }
-        let is_unreported = |other: &&Node| {
-            refused_at < other.lost_quorum_at + self.longest_round_trip()
-                || self.has_dead_link(other)
-        };
-        let limit = if self.have_read_different_votes() || self.has_unreported_list() {
-            Some(Limit::DifferentVotes)
-        } else if others.iter().any(is_unreported) {
-            Some(Limit::LateReport)
-        } else {
-            None
-        };
-        self.useless_handover = Some((self.now, limit));
+        may_win && has_enough_votes && !self.must_withhold(members) && self.could_serve(members)
     }
 
     /// Returns whether all nodes can tell their servers that they have no use for the vote. That needs leases on both sides.
@@ -173,9 +177,14 @@ impl World {
         }
     }
 
-    /// Returns whether a server without dead peer detection still has a connection that has ended or is silent.
+    /// Returns whether a server without dead peer detection still has a connection without a lease that has ended or is silent.
     fn has_undetected_peer(&self) -> bool {
-        self.nodes.iter().any(|node| self.has_dead_link(node))
+        let without_lease = if self.plan.has_c_handover() {
+            &self.nodes[..]
+        } else {
+            &self.nodes[..self.plan.c_nodes]
+        };
+        without_lease.iter().any(|node| self.has_dead_link(node))
             && !server_settings(&self.plan).dpd_enabled
     }
 

@@ -20,7 +20,9 @@ impl Plan {
         let scaled = RECOVERY_TIME * self.longest_timeout().max(TIMEOUT) / TIMEOUT;
         let one_server = scaled
             .max(self.sync_timeout + 3 * TIMEOUT)
-            .max(self.longest_wait_for_dead_node() + TIMEOUT);
+            .max(self.longest_wait_for_dead_node() + TIMEOUT)
+            // A new ring takes this long, and the server waits as long again for a ring that has fallen silent.
+            + 2 * self.token;
         if self.servers + self.spare_servers == 1 {
             one_server
         } else {
@@ -33,8 +35,9 @@ impl Plan {
         let detection = if server_settings(self).dpd_enabled {
             self.time_to_detect_dead_node(self.timeout)
         } else {
-            // Only a retransmission shows the server that the node has rebooted.
+            // Only a retransmission shows the server that a node without a lease has rebooted.
             self.backoff
+                .max(vote_times::silent(self.heartbeat(self.timeout)).0.into())
         };
         detection + u64::from(vote_times::membership(self.heartbeat(self.timeout)).0)
     }

@@ -75,14 +75,16 @@ fn detects_lost_vote_that_c_has() {
 }
 
 #[test]
-fn rebooted_c_node_takes_vote_that_it_cannot_use() {
+fn rebooted_c_node_leaves_vote_to_survivor() {
     let faults = [
         (8_500, 5_000, FaultKind::Crash(0)),
         (8_500, FOR_EVER, FaultKind::Partition(vec![0, 1])),
     ];
     let mut plan = world(Lms, 2, &faults);
     (plan.c_nodes, plan.wait_for_all) = (1, true);
-    assert_shows(&plan, Difference::CNodeWaitsForAll);
+    for number in 0..20 {
+        assert_eq!(judge(&plan.variant(number), Flaw::None).end.quorate, [2]);
+    }
 }
 
 /// Node 1 resumes just before the C server gives up node 2, which has the vote.

@@ -232,12 +232,17 @@ fn server_crashes_and_vote_holder_is_cut_off() {
 }
 
 /// votequorum keeps the vote of the killed qdevice, and the server reads from its state file how long.
+///
+/// Node 1 is a C node, because only its vote has two different times.
 #[test]
 fn server_restarts_after_holder_is_killed() {
     only_breaks_with(Flaw::ExchangedTimes, (30_000..32_000).step_by(200), |at| {
         let kill = (at, 60_000, FaultKind::KillDevice(0));
         let restart = (at + 500, 200, FaultKind::RestartServer);
-        split(Algorithm::FfSplit, vec![kill, restart])
+        Plan {
+            c_nodes: 1,
+            ..split(Algorithm::FfSplit, vec![kill, restart])
+        }
     });
 }
 
@@ -260,16 +265,22 @@ fn server_restarts_with_too_many_clusters() {
 }
 
 /// The new qdevice on node 1 finds the vote of the killed one, but the server now prefers node 2.
+///
+/// Even a withdrawal that gets lost does no harm, because the node confirms the NACK only when it has lost its quorum.
 #[test]
 fn killed_qdevice_leaves_vote() {
-    only_breaks_with(Flaw::OldVoteAtStart, (36_000..42_000).step_by(100), |at| {
+    for at in (36_000..42_000).step_by(200) {
         let kill = (at, 6_000, FaultKind::KillDevice(0));
         let mut plan = split(Algorithm::FfSplit, vec![(9_000, 31_000, cut(1)), kill]);
         plan.tie_breaker = TieBreaker::Highest;
         plan.keep_active_partition = false;
         plan.faults.sort_by_key(|fault| fault.at);
-        plan
-    });
+        for flaw in [Flaw::None, Flaw::OldVoteAtStart] {
+            let outcome = simulate(&plan, flaw);
+            assert_eq!(outcome.violation, None, "{plan}");
+            assert_eq!(outcome.end.quorate, [2], "{plan}");
+        }
+    }
 }
 
 /// Node 2 reconnects to the server while the token is lost, so votequorum restores its vote in the new ring.

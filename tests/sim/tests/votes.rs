@@ -160,16 +160,22 @@ fn lost_server_costs_vote_when_lease_ends() {
     }
 }
 
+/// No partition serves by then, so the one that connects first is chosen.
 #[test]
 fn returning_server_gives_vote_to_one_partition() {
-    for (algorithm, parts, winners) in [
-        (FfSplit, vec![0, 0, 1, 1], &[1, 2][..]),
-        (Lms, vec![0, 1], &[1]),
-        (TwoNodeLms, vec![0, 1], &[1]),
+    for (algorithm, parts, halves) in [
+        (FfSplit, vec![0, 0, 1, 1], [vec![1, 2], vec![3, 4]]),
+        (Lms, vec![0, 1], [vec![1], vec![2]]),
+        (TwoNodeLms, vec![0, 1], [vec![1], vec![2]]),
     ] {
         let nodes = parts.len();
         let faults = [(20, 20, KillServer), (22, LONG, Partition(parts))];
-        expect_voters(algorithm, nodes, &faults, &[(38, &[]), (60, winners)]);
+        for seed in 0..3 {
+            let log = log(seed, algorithm, nodes, &faults);
+            assert_eq!(voters_at(&log, 38_000), BTreeSet::new());
+            let voters: Vec<usize> = voters_at(&log, 60_000).into_iter().collect();
+            assert!(halves.contains(&voters), "{algorithm:?}: {voters:?}");
+        }
     }
 }
 
@@ -216,13 +222,14 @@ fn last_node_keeps_vote_after_others_fail() {
     expect_voters(Lms, 4, &faults.concat(), &voters);
 }
 
+/// Nodes 1 and 2 are as many as nodes 4 and 5 and have the lowest id, but they do not serve.
 #[test]
 fn larger_partition_has_vote_until_the_merge() {
     let faults = [
         (10, 10, Partition(vec![0, 0, 1, 1, 1])),
         (20, 10, Partition(vec![0, 0, 1, 2, 2])),
     ];
-    let voters: [(u64, &[usize]); 3] = [(18, &[3, 4, 5]), (29, &[1, 2]), (40, &[1, 2, 3, 4, 5])];
+    let voters: [(u64, &[usize]); 3] = [(18, &[3, 4, 5]), (29, &[4, 5]), (40, &[1, 2, 3, 4, 5])];
     expect_voters(Lms, 5, &faults, &voters);
 }
 

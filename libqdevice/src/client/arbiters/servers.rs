@@ -117,6 +117,13 @@ impl Servers {
         self.iter().map(|link| link.backing(local)).collect()
     }
 
+    /// Returns for each server whether it is connected and supports leases.
+    pub(in crate::client) fn leasing(&self) -> Vec<bool> {
+        self.iter()
+            .map(|link| link.session().is_some_and(|session| session.server().lease))
+            .collect()
+    }
+
     /// Returns the link that stands for an arbiter of a set. `None` if its name leads to another server.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let named = self.iter().position(|link| link.host() == arbiter.host)?;

@@ -5,6 +5,7 @@ mod command;
 mod fault;
 mod heuristics;
 mod logging;
+mod net_keys;
 mod node_list;
 mod settings;
 mod start_keys;
@@ -14,6 +15,9 @@ pub use command::split_command;
 pub use fault::ConfigFault;
 pub use heuristics::{HeuristicsPlan, PollTimeouts};
 pub use logging::debug_enabled;
+use net_keys::{
+    addresses, connect_timeout, keep_active_partition, port, strategy, tie_breaker, tls,
+};
 pub(super) use node_list::same_nodes;
 pub use node_list::{node_addresses, node_names, unresolved_names};
 pub use settings::{MasterWins, QdeviceSettings};
@@ -21,10 +25,9 @@ pub use start_keys::StartKeys;
 
 use super::notice::Notice;
 use crate::base::{
-    AboutNode, Algorithm, ClusterName, ConfiguredVotes, KeepActivePartition, Millis, NodeId,
-    NodeList, NodeNames, TieBreaker, TlsSupport, vote_times,
+    AboutNode, ClusterName, ConfiguredVotes, KeepActivePartition, Millis, NodeId, NodeList,
+    NodeNames, TieBreaker, TlsSupport, vote_times,
 };
-use crate::settings::{bool_word, number};
 use crate::vote::{Strategy, WaitForAll};
 use heuristics::in_range;
 use node_list::{configured_nodes, node_votes};
@@ -39,6 +42,8 @@ pub struct ClientConfig {
     pub timeout: Millis,
     /// How long votequorum keeps a vote without a poll while it forms a membership: `quorum.device.sync_timeout`.
     pub sync_timeout: Millis,
+    /// Time from the loss of the token to a new ring: `totem.token` and `totem.consensus` together.
+    pub ring_time: Millis,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
     /// `quorum.expected_votes`, if a starting corosync uses it.
@@ -105,6 +110,8 @@ pub struct ClusterConfig {
     pub about: AboutNode,
     /// Poll timeouts, or the reason why they are invalid.
     pub timeouts: Result<PollTimeouts, ConfigFault>,
+    /// See [`ClientConfig::ring_time`].
+    pub ring_time: Millis,
     /// Heartbeat interval derived from `timeouts`.
     pub heartbeat: Millis,
     /// Heartbeat interval while the cluster is quorate without the device, unless `heartbeat` is shorter.
@@ -160,6 +167,7 @@ impl ClientConfig {
             node: NodeId(node),
             timeout: timeouts.normal,
             sync_timeout: timeouts.sync,
+            ring_time: ring_time(cmap),
             tls: tls(cmap)?,
             host,
             has_several_servers: servers > 1,
@@ -206,6 +214,7 @@ impl ClientConfig {
         self.device_votes = new.device_votes;
         self.expected_votes = new.expected_votes;
         self.wait_for_all = new.wait_for_all;
+        self.ring_time = new.ring_time;
         // The server learns them with the next connection.
         self.names.update(&new.names);
         if let Ok(timeouts) = new.timeouts {
@@ -295,6 +304,7 @@ impl ClusterConfig {
             wait_for_all: wait_for_all(cmap),
             about: about_node(cmap),
             timeouts,
+            ring_time: ring_time(cmap),
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
             short_heartbeat: short_heartbeat(cmap, PollTimeouts { normal, sync }, settings),
             heuristics,
@@ -361,11 +371,7 @@ fn short_heartbeat(
     if !settings.net_adaptive_heartbeat {
         return None;
     }
-    let totem = |name| {
-        cmap.u32(&format!("runtime.config.totem.{name}"))
-            .unwrap_or(0)
-    };
-    let ring = totem("token").saturating_add(totem("consensus"));
+    let ring = ring_time(cmap).0;
     let automatic = vote_times::heartbeat_within(Millis(ring.saturating_add(timeouts.sync.0)));
     let longest = settings
         .net_adaptive_heartbeat_interval
@@ -374,41 +380,10 @@ fn short_heartbeat(
     Some(short.max(settings.net_heartbeat_interval_min))
 }
 
-fn tls(cmap: &CmapSnapshot) -> Result<TlsSupport, ConfigFault> {
-    const KEY: &str = "quorum.device.net.tls";
-    let Some(text) = cmap.text(KEY) else {
-        return Ok(TlsSupport::Supported);
-    };
-    match bool_word(&text) {
-        Some(true) => Ok(TlsSupport::Supported),
-        Some(false) => Ok(TlsSupport::Unsupported),
-        None if text.eq_ignore_ascii_case("required") => Ok(TlsSupport::Required),
-        None => Err(ConfigFault::NotValid(KEY)),
-    }
-}
-
-fn port(cmap: &CmapSnapshot) -> Result<u16, ConfigFault> {
-    let Some(text) = cmap.text("quorum.device.net.port") else {
-        return Ok(DEFAULT_PORT);
-    };
-    number(&text, 10)
-        .and_then(|port| u16::try_from(port).ok())
-        .filter(|port| *port != 0)
-        .ok_or(ConfigFault::BadPort)
-}
-
-fn strategy(cmap: &CmapSnapshot, settings: &QdeviceSettings) -> Result<Strategy, ConfigFault> {
-    let algorithm = match cmap.text("quorum.device.net.algorithm") {
-        None => Algorithm::FfSplit,
-        Some(key) => Algorithm::ALL
-            .into_iter()
-            .find(|algorithm| algorithm.word() == key)
-            .ok_or_else(|| ConfigFault::UnknownAlgorithm(key.into_owned()))?,
-    };
-    if algorithm == Algorithm::Test && !settings.net_test_algorithm_enabled {
-        return Err(ConfigFault::TestAlgorithmNotEnabled);
-    }
-    Ok(Strategy::of(algorithm))
+fn ring_time(cmap: &CmapSnapshot) -> Millis {
+    let token = cmap.u32("runtime.config.totem.token").unwrap_or(0);
+    let consensus = cmap.u32("runtime.config.totem.consensus").unwrap_or(0);
+    Millis(token.saturating_add(consensus))
 }
 
 /// Reads `quorum.expected_votes`. With `expected_votes_tracking`, corosync ignores the key.
@@ -427,78 +402,15 @@ fn wait_for_all(cmap: &CmapSnapshot) -> WaitForAll {
     }
 }
 
-fn tie_breaker(cmap: &CmapSnapshot) -> Result<TieBreaker, ConfigFault> {
-    match cmap.text("quorum.device.net.tie_breaker").as_deref() {
-        None | Some("lowest") => Ok(TieBreaker::Lowest),
-        Some("highest") => Ok(TieBreaker::Highest),
-        Some(text) => number(text, 10)
-            .and_then(|id| u32::try_from(id).ok())
-            .filter(|id| *id != 0)
-            .map(|id| TieBreaker::Node(NodeId(id)))
-            .ok_or(ConfigFault::BadTieBreaker),
-    }
-}
-
-fn connect_timeout(
-    cmap: &CmapSnapshot,
-    settings: &QdeviceSettings,
-) -> Result<Option<Millis>, ConfigFault> {
-    let (min, max) = (
-        settings.net_min_connect_timeout,
-        settings.net_max_connect_timeout,
-    );
-    cmap.text("quorum.device.net.connect_timeout")
-        .map(|text| {
-            let fault = ConfigFault::OutOfRange {
-                key: "connect_timeout",
-                min,
-                max,
-            };
-            in_range(&text, min, max).ok_or(fault)
-        })
-        .transpose()
-}
-
-/// Reads `force_ip_version`: a number, or a word beside `more_hosts`.
-///
-/// A daemon that does not know `more_hosts` would cast the vote of `host` alone, while another partition has the vote of the
-/// other servers. Such a daemon does not start with a word here, so the word is required.
-fn addresses(cmap: &CmapSnapshot) -> Result<AddressFamily, ConfigFault> {
-    let text = cmap.text("quorum.device.net.force_ip_version");
-    if more_hosts(cmap).is_some() {
-        return match text.as_deref() {
-            Some("any") => Ok(AddressFamily::Any),
-            Some("ipv4") => Ok(AddressFamily::V4),
-            Some("ipv6") => Ok(AddressFamily::V6),
-            Some(_) | None => Err(ConfigFault::NoIpVersionWord),
-        };
-    }
-    match text.map_or(Some(0), |text| number(&text, 10)) {
-        Some(0) => Ok(AddressFamily::Any),
-        Some(4) => Ok(AddressFamily::V4),
-        Some(6) => Ok(AddressFamily::V6),
-        Some(_) | None => Err(ConfigFault::BadIpVersion),
-    }
-}
-
-fn keep_active_partition(cmap: &CmapSnapshot) -> Result<KeepActivePartition, ConfigFault> {
-    const KEY: &str = "quorum.device.net.keep_active_partition_tie_breaker";
-    match cmap.text(KEY).map_or(Some(true), |text| bool_word(&text)) {
-        Some(true) => Ok(KeepActivePartition::Enabled),
-        Some(false) => Ok(KeepActivePartition::Disabled),
-        None => Err(ConfigFault::NotValid(KEY)),
-    }
-}
-
 const MODEL: &str = "quorum.device.model";
 const DEVICE_VOTES: &str = "quorum.device.votes";
 const HOST: &str = "quorum.device.net.host";
-const DEFAULT_PORT: u16 = 5403;
 const MIN_TIMEOUT: Millis = Millis(4);
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::base::Algorithm;
     use crate::report::HeuristicsMode;
 
     /// Returns the keys of node 1 in the two-node cluster `demo`, with these changes. `None` removes a key.

@@ -323,8 +323,8 @@ impl ServerLink {
         self.report(turn, Session::report_quorum);
     }
 
-    /// Tells the server that the partition now has a use for the vote, or no longer has one. A C server does not ask that.
-    pub(super) fn report_use_of_vote(&mut self, turn: &mut Turn<'_>) {
+    /// Reports the quorum again, because the use of the vote or the time for a new ring has changed. A C server knows neither.
+    pub(super) fn repeat_quorum(&mut self, turn: &mut Turn<'_>) {
         let Some(session) = self.connection.session_mut() else {
             return;
         };
@@ -462,8 +462,18 @@ impl ServerLink {
     fn end_session(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
         let lease = self.honoured_lease();
         self.grant.on_disconnect(next, lease, why, turn);
+        if matches!(next, Next::Exit { .. }) {
+            // The goodbye is skipped if corosync has already gone.
+            self.announce_end(turn);
+        }
         if let (Vote::Nack, Some(session)) = (self.grant.vote(), self.connection.session_mut()) {
             session.send_goodbye(turn);
+        }
+    }
+
+    pub(super) fn announce_end(&mut self, turn: &mut Turn<'_>) {
+        if let Some(session) = self.connection.session_mut() {
+            session.announce_end(turn);
         }
     }
 

@@ -319,6 +319,17 @@ impl Session {
         }
     }
 
+    /// Tells the server that the process ends, so that it does not suspect a firewall when the connection closes.
+    pub(super) fn announce_end(&mut self, turn: &mut Turn<'_>) {
+        if self.server.lease {
+            let options = Options {
+                lease: Some(LeaseUpdate::Ending),
+                ..self.options()
+            };
+            turn.act(Action::SendLast(Message::SetOption(options)));
+        }
+    }
+
     fn options(&mut self) -> Options {
         Options {
             seq: Some(self.seq.next()),
@@ -370,12 +381,18 @@ impl Session {
         let membership = &turn.local.membership;
         (self.reported, self.heuristics) = (membership.ring(), heuristics);
         let nodes = membership.nodes.ids().collect();
-        turn.send(Message::NodeList(NodeListReport {
+        let mut report = NodeListReport {
             heuristics,
             // The report has room for one statement. A vote that the partition cannot use is not worth keeping.
             lease: self.use_of_vote(turn.local).or(lease),
             ..NodeListReport::membership(self.seq.next(), self.reported, nodes)
-        }));
+        };
+        if self.server.lease {
+            // The server decides on this report, and must know by then whether the node serves.
+            report.quorate = Some(membership.quorate);
+            report.ring_time = Some(turn.local.config.ring_time);
+        }
+        turn.send(Message::NodeList(report));
     }
 
     /// Reports the same membership again, so that the server repeats its decision.
@@ -406,6 +423,7 @@ impl Session {
         turn.send(Message::NodeList(NodeListReport {
             quorate: Some(membership.quorate),
             lease,
+            ring_time: self.server.lease.then_some(turn.local.config.ring_time),
             ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
         }));
     }

@@ -41,7 +41,7 @@ impl Node {
                 self.local.membership.has_ended_wait = !is_waiting;
                 if self.local.can_use_vote() != could_use_vote {
                     let turn = &mut Turn::new(now, &self.local, actions);
-                    self.servers.each(turn, ServerLink::report_use_of_vote);
+                    self.servers.each(turn, ServerLink::repeat_quorum);
                 }
             }
             Corosync::ExpectedVotes { votes, facts } => {
@@ -152,6 +152,7 @@ impl Node {
             votes?;
         }
         let commands = config.heuristics.commands.clone();
+        let has_new_ring_time = config.ring_time != new.ring_time;
         let restart_needed = self.observer.restart_needed(config, &new.start_keys);
         let notices = config.reload(new).into_iter().chain(restart_needed);
         actions.extend(notices.map(|notice| (0, Action::Tell(notice))));
@@ -160,6 +161,9 @@ impl Node {
         let turn = &mut Turn::new(now, &self.local, actions);
         self.servers
             .each(turn, |link, turn| link.on_reload(nodes, turn));
+        if has_new_ring_time {
+            self.servers.each(turn, ServerLink::repeat_quorum);
+        }
         if withheld_vote != self.local.withholds_vote() {
             self.servers.each(turn, ServerLink::on_withholding_changed);
         }

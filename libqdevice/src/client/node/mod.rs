@@ -210,7 +210,9 @@ impl Node {
                 Event::Restart => {
                     let leave = |at| LeftVote::of(&node.servers, &node.quorum(), at, turn);
                     let left = node.voter.cast_at().and_then(leave);
-                    turn.act(Action::LeaveVote(left.ok_or(Reason::ShutdownRequested)?));
+                    let left = left.ok_or(Reason::ShutdownRequested)?;
+                    node.servers.each(turn, ServerLink::announce_end);
+                    turn.act(Action::LeaveVote(left));
                 }
                 Event::Shutdown => return Err(Reason::ShutdownRequested),
                 Event::Link(_) => {}
@@ -306,6 +308,7 @@ impl Node {
         let backers = Backers {
             quorum: &quorum,
             servers: &self.servers.backings(turn.local),
+            leasing: &self.servers.leasing(),
             is_forced: self.forced.is_cast(),
         };
         self.voter.settle(&backers, self.next_echo(), turn);

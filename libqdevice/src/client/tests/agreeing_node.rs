@@ -103,6 +103,7 @@ impl Node {
                 | Action::CancelWaitForAll
                 | Action::Confirm(_)
                 | Action::SendGoodbye(_)
+                | Action::SendLast(_)
                 | Action::Limit { .. }
                 | Action::Disconnect
                 | Action::RunHeuristics { .. }

@@ -158,7 +158,12 @@ fn goodbye_follows_withdrawal_of_vote() {
         bench.actions(),
         [
             withdrawal.clone(),
-            goodbye(7),
+            Action::SendLast(Message::SetOption(Options {
+                seq: Some(7),
+                lease: Some(LeaseUpdate::Ending),
+                ..Options::default()
+            })),
+            goodbye(8),
             Action::Disconnect,
             Action::Exit { ok: true }
         ]
@@ -178,7 +183,9 @@ fn goodbye_follows_withdrawal_of_vote() {
 fn server_without_leases_gets_no_goodbye() {
     let mut bench = Bench::voting();
     bench.handle(Event::Shutdown);
-    assert!(!bench.actions().contains(&goodbye(7)));
+    let is_farewell =
+        |action: &Action| matches!(action, Action::SendGoodbye(_) | Action::SendLast(_));
+    assert!(!bench.actions().iter().any(is_farewell));
 }
 
 #[test]

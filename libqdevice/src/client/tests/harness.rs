@@ -49,6 +49,7 @@ pub(in crate::client) fn cluster_config() -> ClusterConfig {
             normal: config.timeout,
             sync: config.sync_timeout,
         }),
+        ring_time: config.ring_time,
         heartbeat: config.heartbeat,
         short_heartbeat: config.short_heartbeat,
         heuristics: Ok(config.heuristics),

@@ -3,6 +3,7 @@
 mod agreeing_node;
 mod agreement;
 mod casting;
+mod counted_withdrawal;
 mod disconnect;
 mod forced;
 mod group;

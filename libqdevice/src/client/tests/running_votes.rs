@@ -133,6 +133,17 @@ fn vote_without_lease_needs_proof_of_every_node() {
     }
 }
 
+/// The other node could then keep its old quorum for longer than the server holds the vote back.
+#[test]
+fn long_sync_timeout_is_no_proof() {
+    for (sync_timeout, is_kept) in [(30_000, true), (30_001, false)] {
+        let mut bench = voting_with_lms(Some(3));
+        bench.config_mut().sync_timeout = Millis(sync_timeout);
+        bench.hear_waits_for_all(WaitForAll::Yes);
+        assert_eq!(keeps_vote(&mut bench), is_kept);
+    }
+}
+
 /// A node that starts alone expects two votes, and has them with the device.
 #[test]
 fn wait_for_all_without_the_device_is_no_proof() {

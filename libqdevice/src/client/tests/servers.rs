@@ -198,7 +198,7 @@ fn restarted(hosts: [&str; 3]) -> Node {
     }
     let mut out = Vec::new();
     servers.handle(Time::from_millis(1_200), Event::Restart, &mut out);
-    let [(_, Action::LeaveVote(left))] = &out[..] else {
+    let [.., (_, Action::SendLast(_)), (_, Action::LeaveVote(left))] = &out[..] else {
         panic!("{out:?}");
     };
     node_with_servers(hosts, LeftVote::from_text(left.to_text().as_bytes()).ok())

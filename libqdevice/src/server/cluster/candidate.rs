@@ -29,10 +29,14 @@ impl Candidate<'_> {
         } else {
             vote_times::running_c(self.heartbeat)
         };
+        let longest = config.settings.heartbeat_interval_max;
+        let with_lease = vote_times::silent(longest)
+            .0
+            .saturating_add(vote_times::LONGEST_WITHOUT_TOKEN.0);
         VoteTimes {
             algorithm: self.algorithm,
             of_cluster,
-            of_any_client: vote_times::silent_c(config.settings.heartbeat_interval_max),
+            of_any_client: vote_times::silent_c(longest).max(Millis(with_lease)),
         }
     }
 }

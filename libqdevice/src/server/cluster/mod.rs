@@ -209,7 +209,7 @@ impl Cluster {
         turn: &mut Turn<'_>,
     ) -> Option<Departure> {
         let client = self.client(node)?;
-        let ring = self.members.get(&node)?.ring;
+        let Member { ring, quorate, .. } = **self.members.get(&node)?;
         let session = self.sessions.remove(&node)?;
         self.relay.remove(node, turn);
         let change = session.shown.votes.current.map(|vote| VoteChange {
@@ -226,7 +226,9 @@ impl Cluster {
             is_last: self.sessions.is_empty(),
         });
         Some(if turn.config.waits_for_lost_nodes() {
-            session.vote_expiry.departure(turn.now, end, contact)
+            session
+                .vote_expiry
+                .departure(turn.now, end, contact, quorate)
         } else {
             Departure::Withdrawn
         })

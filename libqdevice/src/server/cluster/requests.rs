@@ -1,7 +1,9 @@
 //! Requests and reports of admitted clients. [C: qnetd-client-msg-received.c]
 
 use super::{Cluster, MAX_NODES};
-use crate::base::{Change, Heuristics, Millis, NodeId, RingId, Time, Trigger, Vote, vote_times};
+use crate::base::{
+    Change, Heuristics, Millis, NodeId, Quorate, RingId, Time, Trigger, Vote, vote_times,
+};
 use crate::server::outstanding_votes::OutstandingVotes;
 use crate::server::turn::Turn;
 use crate::server::{Notice, Refusal};
@@ -72,10 +74,8 @@ impl Cluster {
         {
             member.keep_active_partition = keep;
         }
-        if let (Some(LeaseUpdate::Goodbye), Some(session)) =
-            (options.lease, self.sessions.get_mut(&node))
-        {
-            session.vote_expiry.on_goodbye();
+        if let Some(session) = self.sessions.get_mut(&node) {
+            session.vote_expiry.on_statement(options.lease);
         }
     }
 
@@ -106,6 +106,7 @@ impl Cluster {
                 member.ring = report.ring.ok_or(missing("ring id number set"))?;
                 member.membership = report.nodes.into();
                 member.heuristics = report.heuristics;
+                member.quorate = report.quorate.or(member.quorate);
                 member.cannot_use_vote = cannot_use_vote;
                 if report.lease == Some(LeaseUpdate::Kept) && member.membership.contains(node) {
                     self.judge.reclaim(turn.now, node, &member);
@@ -113,13 +114,15 @@ impl Cluster {
                 Trigger::Membership
             }
             NodeListKind::Quorum => {
-                *member.quorate = report.quorate.ok_or(missing("quorate set"))?;
+                member.quorate = Some(report.quorate.ok_or(missing("quorate set"))?);
                 member.cannot_use_vote = cannot_use_vote;
                 Trigger::Quorum
             }
         };
+        let ring_size = member.membership.ids().len();
         let (vote, ring) = self.judge_report(node, trigger, member, turn)?;
         if let Some(session) = self.sessions.get_mut(&node) {
+            session.vote_expiry.on_ring(ring_size, report.ring_time);
             match kind {
                 NodeListKind::InitialConfig | NodeListKind::ChangedConfig => {}
                 NodeListKind::Membership => session.shown.membership_heuristics = report.heuristics,
@@ -306,8 +309,8 @@ impl Cluster {
                 new: new.heuristics,
             },
             quorate: Change {
-                old: *old.quorate,
-                new: *new.quorate,
+                old: old.quorate.unwrap_or(Quorate::No),
+                new: new.quorate.unwrap_or(Quorate::No),
             },
             has_news,
             about: (*new.about).clone(),

@@ -1,7 +1,7 @@
 //! How long a disconnected client may still cast its vote.
 
 use super::candidate::{Candidate, lists_option};
-use crate::base::{Algorithm, Change, Millis, Time, vote_times};
+use crate::base::{Algorithm, Change, Millis, Quorate, Time, vote_times};
 use crate::vote::{Departure, Until};
 use crate::wire::{LeaseUpdate, OptType};
 
@@ -13,10 +13,23 @@ pub(super) struct VoteExpiry {
     first_heartbeat: Millis,
     /// Whether the client keeps its vote without a server, as long as its partition is quorate.
     keeps_vote: bool,
-    /// Whether the client has announced that it withdrew its vote and disconnects.
-    has_said_goodbye: bool,
+    /// Statement of the client about the end of its connection.
+    farewell: Farewell,
     /// Expiry of a vote that was cast under a longer heartbeat. votequorum keeps it for the timeout of that time.
     earlier: Option<Time>,
+    /// Time that the client's corosync needs for a new ring. `None` for C nodes, and for releases that announce no end.
+    ring_time: Option<Millis>,
+    /// Whether the client's ring has other nodes. A single node always has the token.
+    shares_token: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+enum Farewell {
+    None,
+    /// [`LeaseUpdate::Ending`]
+    Ending,
+    /// [`LeaseUpdate::Goodbye`]
+    Goodbye,
 }
 
 /// Behaviour of a client that has the vote and loses the server.
@@ -74,8 +87,10 @@ impl VoteExpiry {
             client,
             first_heartbeat: candidate.heartbeat,
             keeps_vote: false,
-            has_said_goodbye: false,
+            farewell: Farewell::None,
             earlier: None,
+            ring_time: None,
+            shares_token: false,
         }
     }
 
@@ -88,8 +103,27 @@ impl VoteExpiry {
         self.keeps_vote = lease == Some(LeaseUpdate::Kept);
     }
 
-    pub(super) const fn on_goodbye(&mut self) {
-        self.has_said_goodbye = true;
+    /// Records the number of nodes in the client's ring, and its time for a new one.
+    pub(super) fn on_ring(&mut self, size: usize, ring_time: Option<Millis>) {
+        self.shares_token = size > 1;
+        self.ring_time = ring_time.or(self.ring_time);
+    }
+
+    /// Returns how long the client may stay quorate after its vote has ended, because its corosync has lost the token.
+    fn without_token(self) -> Millis {
+        match self.ring_time {
+            Some(ring_time) if self.shares_token => vote_times::without_token(ring_time),
+            Some(_) | None => Millis(0),
+        }
+    }
+
+    /// Records what the client says in a set option message.
+    pub(super) fn on_statement(&mut self, statement: Option<LeaseUpdate>) {
+        if statement == Some(LeaseUpdate::Goodbye) {
+            self.farewell = Farewell::Goodbye;
+        } else if statement == Some(LeaseUpdate::Ending) {
+            self.farewell = self.farewell.max(Farewell::Ending);
+        }
     }
 
     /// Records a new heartbeat. A shorter one does not shorten a vote that is already cast.
@@ -108,10 +142,23 @@ impl VoteExpiry {
         }
     }
 
-    /// Returns the state of the vote of a client that disconnects at `now`.
-    pub(super) fn departure(self, now: Time, end: ConnectionEnd, contact: Contact) -> Departure {
-        if self.has_said_goodbye {
-            return Departure::Withdrawn;
+    /// Returns the state of the vote of a client that disconnects at `now`, and has last reported `quorate`.
+    pub(super) fn departure(
+        self,
+        now: Time,
+        end: ConnectionEnd,
+        contact: Contact,
+        quorate: Option<Quorate>,
+    ) -> Departure {
+        if self.farewell == Farewell::Goodbye {
+            // The client does not wait until votequorum has counted its withdrawal.
+            if quorate != Some(Quorate::Yes) || self.without_token() == Millis(0) {
+                return Departure::Withdrawn;
+            }
+            return Departure::Until(Until {
+                moved: now,
+                apart: now.after(self.without_token()),
+            });
         }
         Departure::Until(match self.client {
             Client::Leased | Client::C => self.until(now, end, contact),
@@ -126,7 +173,7 @@ impl VoteExpiry {
     ///
     /// `None` if the client has withdrawn it.
     pub(super) fn latest(self, now: Time, contact: Contact) -> Option<Until> {
-        if self.has_said_goodbye {
+        if self.farewell == Farewell::Goodbye {
             return None;
         }
         let heartbeat = contact.heartbeat.max(self.first_heartbeat);
@@ -138,7 +185,9 @@ impl VoteExpiry {
         let broken = self.until(now, ConnectionEnd::Broken, contact);
         Some(Until {
             moved: broken.moved,
-            apart: broken.apart.max(now.after(silent)),
+            apart: broken
+                .apart
+                .max(now.after(silent).after(self.without_token())),
         })
     }
 
@@ -146,19 +195,28 @@ impl VoteExpiry {
     fn until(self, now: Time, end: ConnectionEnd, contact: Contact) -> Until {
         let leased = contact.after(vote_times::silent);
         let killed = now.after(vote_times::killed(self.first_heartbeat));
+        // A firewall may close a connection, too. So a client that would announce its end is not believed without it.
+        let end = match self.farewell {
+            Farewell::Ending | Farewell::Goodbye => ConnectionEnd::Closed,
+            Farewell::None if self.ring_time.is_some() => ConnectionEnd::Broken,
+            Farewell::None => end,
+        };
         let mut until = match (end, self.is_leased()) {
-            // Usually the process has ended. Otherwise the client keeps the vote until its lease ends.
+            // The process has ended. If its corosync has left the ring, the other members must not wait.
             (ConnectionEnd::Closed, true) => Until {
                 moved: now,
-                apart: killed.max(leased),
+                apart: killed.max(leased).after(self.without_token()),
             },
             // The node is dead, or someone has stopped the client, which sends no goodbye.
             (ConnectionEnd::Closed, false) => Until {
                 moved: now,
                 apart: killed,
             },
-            // By default, this time has just passed: dead peer detection waits as long.
-            (ConnectionEnd::Broken, true) => leased.into(),
+            // After a timeout, the lease has just ended: dead peer detection waits as long.
+            (ConnectionEnd::Broken, true) => Until {
+                moved: leased,
+                apart: leased.after(self.without_token()),
+            },
             // votequorum ignores a vote from before the last membership, even if the daemon was killed.
             (ConnectionEnd::Broken, false) => Until {
                 moved: contact.after(vote_times::running_c),
@@ -172,22 +230,17 @@ impl VoteExpiry {
         if let Some(earlier) = self.earlier {
             until.apart = until.apart.max(earlier);
         }
-        self.assert_outlasts_vote(now, end, contact, until);
+        self.assert_outlasts_vote(now, contact, until);
         until
     }
 
     /// Asserts steps 2 and 4 of the argument in ARCHITECTURE.md.
-    fn assert_outlasts_vote(self, now: Time, end: ConnectionEnd, contact: Contact, until: Until) {
+    fn assert_outlasts_vote(self, now: Time, contact: Contact, until: Until) {
         // The last answered message was sent before it arrived. Very short heartbeats leave no margin.
         let lease_end = contact.after(vote_times::lease);
-        let waits_for_lease = |time: Time| !self.is_leased() || time.after(Millis(1)) >= lease_end;
         debug_assert!(
-            waits_for_lease(until.apart),
+            !self.is_leased() || until.apart.after(Millis(1)) >= lease_end,
             "the server waits longer than a lease lasts"
-        );
-        debug_assert!(
-            end == ConnectionEnd::Closed || waits_for_lease(until.moved),
-            "only a node that has closed its connection counts as dead"
         );
         // The other nodes lose their quorum after `sync_timeout`, by default 3 timeouts or 3.75 heartbeats.
         let sync_timeout = u64::from(self.first_heartbeat.0) * 15 / 4;

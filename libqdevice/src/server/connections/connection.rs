@@ -14,6 +14,8 @@ pub(in crate::server) struct Connection {
     contact: Contact,
     /// Whether the server has probed the connection after the client's last message.
     is_probed: bool,
+    /// Whether client and server have agreed on leases.
+    has_lease: bool,
     tls: Tls,
     stage: Stage,
     /// Start of the connection.
@@ -41,6 +43,7 @@ impl Connection {
                 last_heard: now,
             },
             is_probed: false,
+            has_lease: false,
             tls: Tls::Plain,
             stage: Stage::New,
             since: Diagnostic::new(now),
@@ -154,6 +157,14 @@ impl Connection {
 
     pub(super) const fn replace_heartbeat(&mut self, heartbeat: Millis) -> Millis {
         std::mem::replace(&mut self.contact.heartbeat, heartbeat)
+    }
+
+    pub(super) const fn has_lease(&self) -> bool {
+        self.has_lease
+    }
+
+    pub(super) const fn on_lease(&mut self) {
+        self.has_lease = true;
     }
 
     pub(in crate::server) const fn is_probed(&self) -> bool {

@@ -1,4 +1,5 @@
-use crate::base::{Deadlines, Millis, Time};
+use super::Connection;
+use crate::base::{Deadlines, Millis, Time, vote_times};
 use crate::server::{PeerId, QnetdSettings};
 use crate::settings::Coefficient;
 
@@ -35,17 +36,25 @@ impl DeadPeerDetection {
         (timeout <= MAX_TIMEOUT).then_some(timeout)
     }
 
-    /// Returns the timeout of a client with this heartbeat, at most [`MAX_TIMEOUT`].
-    pub(super) fn capped_timeout(&self, heartbeat: Millis) -> Millis {
-        self.timeout(heartbeat).unwrap_or(MAX_TIMEOUT)
+    /// Returns when a silent client is given up, and its timeout. `None` if it never is.
+    ///
+    /// A node with a lease is given up even if dead peer detection is off: it has left the connection when its lease has ended.
+    pub(super) fn end_of(&self, connection: &Connection) -> Option<(Time, Millis)> {
+        let contact = connection.contact();
+        let timeout = match self.coefficient {
+            Some(_) => self.timeout(contact.heartbeat).unwrap_or(MAX_TIMEOUT),
+            None if connection.has_lease() => vote_times::silent(contact.heartbeat),
+            None => return None,
+        };
+        Some((contact.last_heard.after(timeout), timeout))
     }
 
-    /// Sets when to check whether a client is silent.
+    /// Schedules the check whether a client is silent.
     ///
     /// A message does not change this time: the check then finds a later end of the timeout, and another one follows.
-    pub(super) fn check_at(&mut self, at: Time, peer: PeerId) {
-        if self.coefficient.is_some() {
-            self.deadlines.set(peer, at);
+    pub(super) fn watch(&mut self, peer: PeerId, connection: &Connection) {
+        if let Some((end, _)) = self.end_of(connection) {
+            self.deadlines.set(peer, end);
         }
     }
 
@@ -74,6 +83,10 @@ mod tests {
         DeadPeerDetection::new(&all)
     }
 
+    fn connection(heartbeat: u32) -> Connection {
+        Connection::new(Time::default(), "192.0.2.1:1".into(), Millis(heartbeat))
+    }
+
     #[test]
     fn timeout_is_1_5_heartbeats_rounded_down() {
         assert_eq!(
@@ -90,13 +103,14 @@ mod tests {
         );
         assert_eq!(dead_peer_detection("").timeout(Millis(12_000_001)), None);
         let extreme = dead_peer_detection("dpd_interval_coefficient=1000");
-        assert_eq!(extreme.capped_timeout(Millis(120_000)), Millis(18_000_000));
+        let (_, timeout) = extreme.end_of(&connection(120_000)).unwrap();
+        assert_eq!(timeout, Millis(18_000_000));
     }
 
     #[test]
     fn disabled_detection_accepts_any_heartbeat() {
         let mut off = dead_peer_detection("dpd_enabled=off");
-        off.check_at(Time::default(), PeerId(1));
+        off.watch(PeerId(1), &connection(8_000));
         assert_eq!(off.next(), None);
         assert!(off.timeout(Millis(u32::MAX)).is_some());
     }

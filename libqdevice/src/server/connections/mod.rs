@@ -56,10 +56,8 @@ impl Connections {
     pub(super) fn open(&mut self, id: PeerId, address: &str, turn: &mut Turn<'_>) {
         let address: Arc<str> = address.into();
         let connection = Connection::new(turn.now, Arc::clone(&address), FIRST_HEARTBEAT);
+        self.dead_peer_detection.watch(id, &connection);
         self.by_id.insert(id, Box::new(connection));
-        let timeout = self.dead_peer_detection.capped_timeout(FIRST_HEARTBEAT);
-        self.dead_peer_detection
-            .check_at(turn.now.after(timeout), id);
         turn.tell(Notice::Connected { address });
     }
 
@@ -97,13 +95,21 @@ impl Connections {
         heartbeat: Millis,
         turn: &Turn<'_>,
     ) -> Result<Option<Millis>, Refusal> {
-        let timeout = self.timeout_for(heartbeat, &turn.config.settings)?;
+        self.timeout_for(heartbeat, &turn.config.settings)?;
         let Some(connection) = self.by_id.get_mut(&id) else {
             return Ok(None);
         };
-        self.dead_peer_detection
-            .check_at(turn.now.after(timeout), id);
-        Ok(Some(connection.replace_heartbeat(heartbeat)))
+        let old = connection.replace_heartbeat(heartbeat);
+        self.dead_peer_detection.watch(id, connection);
+        Ok(Some(old))
+    }
+
+    /// Records that an admitted client withdraws its vote when its lease ends.
+    pub(super) fn on_lease(&mut self, id: PeerId) {
+        if let Some(connection) = self.by_id.get_mut(&id) {
+            connection.on_lease();
+            self.dead_peer_detection.watch(id, connection);
+        }
     }
 
     /// Returns when to call [`pop_silent`](Self::pop_silent).
@@ -114,15 +120,13 @@ impl Connections {
     /// Returns a client that has been silent for too long, and its timeout.
     pub(super) fn pop_silent(&mut self, now: Time) -> Option<(PeerId, Millis)> {
         while let Some(id) = self.dead_peer_detection.pop_due(now) {
-            let Some(contact) = self.get(id).map(Connection::contact) else {
+            let Some(connection) = self.by_id.get(&id) else {
                 continue;
             };
-            let timeout = self.dead_peer_detection.capped_timeout(contact.heartbeat);
-            let end = contact.last_heard.after(timeout);
-            if end <= now {
-                return Some((id, timeout));
+            match self.dead_peer_detection.end_of(connection) {
+                Some((end, timeout)) if end <= now => return Some((id, timeout)),
+                Some(_) | None => self.dead_peer_detection.watch(id, connection),
             }
-            self.dead_peer_detection.check_at(end, id);
         }
         None
     }

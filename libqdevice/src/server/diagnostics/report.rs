@@ -238,7 +238,7 @@ impl Server {
                 membership: shown.membership_heuristics,
                 regular: shown.regular_heuristics,
             },
-            quorate: Some(*member.quorate == Quorate::Yes),
+            quorate: Some(member.quorate == Some(Quorate::Yes)),
             vote: shown.votes.any,
             ruling: shown.votes.ruling,
             current_vote: shown.votes.current,

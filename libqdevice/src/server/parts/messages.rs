@@ -3,12 +3,14 @@
 use super::Parts;
 use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
-use crate::server::cluster::{ConnectionEnd, Request};
+use crate::server::cluster::{ConnectionEnd, Request, lists_option};
 use crate::server::clusters::ClusterId;
 use crate::server::refusal::Fault;
 use crate::server::turn::Turn;
 use crate::server::{Cause, Notice, PeerId, Refusal};
-use crate::wire::{Init, Malformed, Message, MsgType, Options, Relay, ReplyErrorCode, ServerError};
+use crate::wire::{
+    Init, Malformed, Message, MsgType, OptType, Options, Relay, ReplyErrorCode, ServerError,
+};
 
 impl Parts {
     pub(super) fn on_received(
@@ -179,6 +181,9 @@ impl Parts {
             .admit(&name, &candidate, &mut self.outstanding_votes, turn)?;
         if let Some(connection) = self.connections.get_mut(id) {
             connection.on_admitted(cluster, node);
+        }
+        if turn.config.waits_for_lost_nodes() && lists_option(request, OptType::Lease) {
+            self.connections.on_lease(id);
         }
         if let Some(client) = self.client(id) {
             self.admission

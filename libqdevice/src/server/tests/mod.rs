@@ -9,6 +9,7 @@ mod relay;
 mod requests;
 mod returning_node;
 mod vote_expiry;
+mod without_token;
 
 use super::fixture::{
     Bench, announced, config, confirmation, error, error_of, goodbye, identity_of, init, leased,

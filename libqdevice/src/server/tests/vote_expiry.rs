@@ -142,6 +142,7 @@ fn same_ring_does_not_wait() {
     assert_eq!(announced(&bench.handle(GONE)), ACK_2);
 }
 
+/// Neither a C node nor a node of an earlier release announces its end.
 #[test]
 fn survivor_does_not_wait_for_dead_node() {
     for first in [init(1), leased(1)] {
@@ -150,6 +151,14 @@ fn survivor_does_not_wait_for_dead_node() {
         let out = bench.send(2, membership(RingId::new(2, 12), &[2]));
         assert_eq!(announced(&out), ACK_2);
     }
+}
+
+#[test]
+fn lease_ends_without_dead_peer_detection() {
+    let mut bench = split("dpd_enabled=off", leased(1));
+    assert_eq!(advance(&mut bench, 11_999), []);
+    assert_eq!(advance(&mut bench, 1), ACK_2);
+    assert_eq!(advance(&mut split("dpd_enabled=off", init(1)), 600_000), []);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 use crate::base::{NodeId, TieBreaker, VoteReason};
-use crate::vote::{Partition, View};
+use crate::vote::candidates::Choice;
+use crate::vote::{Partition, Serving, View};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
@@ -48,17 +49,52 @@ pub(super) struct Rules<'a> {
     pub(super) active: Option<&'a BTreeSet<NodeId>>,
 }
 
-/// Chooses the partition with the highest rank.
+impl Rules<'_> {
+    /// Whether a partition has the node that the tie-breaker names.
+    fn prefers(self, partition: &Partition<'_>) -> bool {
+        let preferred = match &self.tie_breaker {
+            TieBreaker::Lowest => self.nodes.first(),
+            TieBreaker::Highest => self.nodes.last(),
+            TieBreaker::Node(id) => Some(id),
+        };
+        preferred.is_some_and(|node| partition.ids.contains(node))
+    }
+}
+
+/// Chooses among the partitions with at least half of the nodes.
+///
+/// A majority displaces a half that serves. The tie-breaker does so only if `keep_active_partition_tie_breaker` is off.
 ///
 /// The members of the view must agree on the membership.
 pub(super) fn choose<'a, 'v>(
     partitions: &'a [Partition<'v>],
     view: View<'_>,
     rules: Rules<'_>,
-) -> Option<(&'a Partition<'v>, VoteReason)> {
+    serving: Serving<'_>,
+) -> Choice<'a, 'v> {
+    let large: Vec<&Partition<'v>> = partitions
+        .iter()
+        .filter(|partition| rank(partition, view, rules).is_some())
+        .collect();
+    serving.choose(
+        &large,
+        |partition| match rank(partition, view, rules) {
+            Some(Rank::Majority { .. }) => true,
+            Some(Rank::Half(half)) => half.preferred && rules.active.is_none(),
+            None => false,
+        },
+        |competing| highest_ranked(competing, view, rules),
+    )
+}
+
+fn highest_ranked<'a, 'v>(
+    partitions: &[&'a Partition<'v>],
+    view: View<'_>,
+    rules: Rules<'_>,
+) -> Choice<'a, 'v> {
     let mut ranks: Vec<_> = partitions
         .iter()
-        .filter_map(|part| Some((rank(part, view, rules)?, part)))
+        .filter_map(|&part| Some((rank(part, view, rules)?, part)))
         .collect();
     ranks.sort_by_key(|&(rank, _)| Reverse(rank));
     let &(best, winner) = ranks.first()?;
@@ -71,12 +107,9 @@ pub(super) fn choose<'a, 'v>(
 /// `None` if it has less than half of the nodes.
 fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<Rank> {
     let config = rules.nodes;
-    let (&lowest, &highest) = (config.first()?, config.last()?);
-    let preferred = match rules.tie_breaker {
-        TieBreaker::Lowest => lowest,
-        TieBreaker::Highest => highest,
-        TieBreaker::Node(id) => id,
-    };
+    if config.is_empty() {
+        return None;
+    }
     let present = partition.ids.intersection(config).count();
     match (present * 2).cmp(&config.len()) {
         Ordering::Less => None,
@@ -91,7 +124,7 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
                 score: partition.score(view),
                 connected: connected.len(),
                 active: active.is_some(),
-                preferred: partition.ids.contains(&preferred),
+                preferred: rules.prefers(partition),
                 lowest: Reverse(*active.or(connected.first())?),
             }))
         }

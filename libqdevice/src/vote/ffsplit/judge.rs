@@ -66,10 +66,7 @@ impl Votes {
         match self.choose_ffsplit(&partitions, configuration, view) {
             Some((winner, reason)) => {
                 let announce = self.round.start(now, view, Some(&winner));
-                // While the winners wait for a disconnected node, its partition stays the active one.
-                if self.round.blocking_grant(now).is_none() {
-                    self.active.clone_from(winner.ids);
-                }
+                self.active.clone_from(winner.ids);
                 self.verdict(now, view, announce, Finding::won_by(&winner, reason))
             }
             // The other nodes may still load the newest list.
@@ -102,7 +99,7 @@ impl Votes {
             active: keeps_active_partition(view).then_some(&self.active),
         };
         self.winner_lists.choose(partitions, view, |candidates| {
-            choose(candidates, view, rules)
+            choose(candidates, view, rules, self.serving(view))
         })
     }
 }

@@ -24,6 +24,8 @@ pub(in crate::vote) struct LastMan {
     established: BTreeSet<NodeId>,
     /// Whether the nodes agreed on the membership at the last decision.
     settled: bool,
+    /// Whether the last decision had to wait for the first quorum report of a node.
+    awaits_quorum: bool,
 }
 
 impl LastMan {
@@ -33,6 +35,7 @@ impl LastMan {
             scope,
             established: votes.active.clone(),
             settled: false,
+            awaits_quorum: false,
         }
     }
 
@@ -61,6 +64,10 @@ impl LastMan {
                 }
                 Ok(Verdict::only(Vote::NoChange))
             }
+            Trigger::Quorum if self.awaits_quorum => Ok(Verdict {
+                reply: Vote::NoChange,
+                ..self.decide(votes, now, view)
+            }),
             // These do not affect the decision.
             Trigger::Quorum
             | Trigger::Confirmed
@@ -76,9 +83,9 @@ impl LastMan {
         }
     }
 
-    /// Records reconnected nodes that have kept their vote, or nodes that get the vote.
-    pub(in crate::vote) fn establish(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.established.extend(nodes);
+    /// Records a reconnected node that has kept its vote.
+    pub(in crate::vote) fn establish(&mut self, node: NodeId) {
+        self.established.insert(node);
     }
 
     /// Removes disconnected nodes that can no longer cast the vote. They are newcomers when they return.
@@ -148,16 +155,13 @@ impl LastMan {
             return votes.verdict(now, view, announce, Finding::Nobody);
         };
         let announce = votes.round.start_among_reported(now, view, Some(&winner));
-        // While the winners wait for a disconnected node, its partition stays the active one.
-        if votes.round.blocking_grant(now).is_none() {
-            self.record_decision(votes, &partitions, &winner);
-        }
+        self.record_decision(votes, &partitions, &winner);
         votes.verdict(now, view, announce, Finding::won_by(&winner, reason))
     }
 
     /// Returns the partitions to choose from. The list is empty while the decision has to wait.
     fn formed_partitions<'v>(
-        &self,
+        &mut self,
         votes: &mut Votes,
         now: Time,
         view: View<'v>,
@@ -165,6 +169,18 @@ impl LastMan {
         let Some(mut partitions) = votes.settled_partitions(now, view) else {
             return Vec::new();
         };
+        // A C node may have kept its vote while the server restarted. Only its next report says whether it serves.
+        let may_serve = |node: &NodeId| {
+            votes.round.has_unknown_grant(*node)
+                && view.member(*node).is_some_and(|one| one.quorate.is_none())
+        };
+        self.awaits_quorum = partitions
+            .iter()
+            .flat_map(|one| &one.connected)
+            .any(may_serve);
+        if self.awaits_quorum {
+            return Vec::new();
+        }
         if self.scope == Scope::AnySize {
             // corosync has not formed a ring with the sequence number 0 yet. [C: qnetd-algo-utils.c]
             partitions.retain(|partition| partition.ring.seq != 0);
@@ -185,7 +201,7 @@ impl LastMan {
         }
         let (history, tie_breaker) = (self.history(votes), votes.tie_breaker);
         votes.winner_lists.choose(partitions, view, |candidates| {
-            choose(candidates, view, history, tie_breaker)
+            choose(candidates, view, history, tie_breaker, votes.serving(view))
         })
     }
 

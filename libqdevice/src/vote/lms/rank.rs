@@ -1,5 +1,6 @@
 use crate::base::{NodeId, TieBreaker, VoteReason};
-use crate::vote::{Partition, View};
+use crate::vote::candidates::Choice;
+use crate::vote::{Partition, Serving, View};
 use std::collections::BTreeSet;
 
 /// Rank of a partition; the highest gets the vote.
@@ -19,7 +20,7 @@ struct Rank {
 /// Earlier decisions about the connected nodes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct History<'a> {
-    /// Nodes of the partition that has the vote.
+    /// Nodes of the partition that was chosen last.
     pub(super) active: &'a BTreeSet<NodeId>,
     /// Nodes that took part in a decision since they connected.
     pub(super) established: &'a BTreeSet<NodeId>,
@@ -36,7 +37,7 @@ impl History<'_> {
     }
 }
 
-/// Chooses the partition with the highest rank. If several have this rank, the tie-breaker decides.
+/// Chooses a partition. Neither its size nor the tie-breaker lets it displace one that serves.
 ///
 /// `None` if there are no partitions.
 pub(super) fn choose<'a, 'v>(
@@ -44,20 +45,34 @@ pub(super) fn choose<'a, 'v>(
     view: View<'_>,
     history: History<'_>,
     tie_breaker: TieBreaker,
-) -> Option<(&'a Partition<'v>, VoteReason)> {
+    serving: Serving<'_>,
+) -> Choice<'a, 'v> {
     let rank = |partition: &Partition<'v>| Rank {
         eligible: !history.excludes(partition, partitions),
         score: partition.score(view),
         connected: partition.connected.len(),
     };
-    let best = partitions.iter().map(rank).max()?;
-    let tied: Vec<&Partition<'v>> = partitions
-        .iter()
-        .filter(|partition| rank(partition) == best)
-        .collect();
+    let all: Vec<&Partition<'v>> = partitions.iter().collect();
+    serving.choose(
+        &all,
+        |_| false,
+        |competing| highest_ranked(competing, rank, tie_breaker),
+    )
+}
+
+/// Returns the partition with the highest rank. If several have this rank, the tie-breaker decides.
+fn highest_ranked<'a, 'v>(
+    partitions: &[&'a Partition<'v>],
+    rank: impl Fn(&Partition<'v>) -> Rank,
+    tie_breaker: TieBreaker,
+) -> Choice<'a, 'v> {
+    let best = partitions.iter().copied().map(&rank).max()?;
+    let mut tied = partitions.to_vec();
+    tied.retain(|partition| rank(partition) == best);
     if let [only] = tied[..] {
         let second = partitions
             .iter()
+            .copied()
             .map(rank)
             .filter(|other| *other != best)
             .max();
@@ -68,10 +83,7 @@ pub(super) fn choose<'a, 'v>(
 
 /// Chooses the partition with the node that the tie-breaker names. If no partition has that node, chooses the one
 /// with the lowest connected node.
-fn break_tie<'a, 'v>(
-    tied: &[&'a Partition<'v>],
-    tie_breaker: TieBreaker,
-) -> Option<(&'a Partition<'v>, VoteReason)> {
+fn break_tie<'a, 'v>(tied: &[&'a Partition<'v>], tie_breaker: TieBreaker) -> Choice<'a, 'v> {
     let lowest = || {
         tied.iter()
             .min_by_key(|partition| partition.connected.first())

@@ -166,17 +166,21 @@ fn node_list() -> impl Strategy<Value = NodeListReport> {
         vec(node(), 0..6),
         heuristics(),
         lease(),
+        of(any::<u32>().prop_map(Millis)),
     )
         .prop_map(
-            |((seq, kind, ring), about, quorate, nodes, heuristics, lease)| NodeListReport {
-                seq,
-                kind,
-                ring,
-                about,
-                quorate,
-                nodes: NodeList(nodes),
-                heuristics,
-                lease,
+            |((seq, kind, ring), about, quorate, nodes, heuristics, lease, ring_time)| {
+                NodeListReport {
+                    seq,
+                    kind,
+                    ring,
+                    about,
+                    quorate,
+                    nodes: NodeList(nodes),
+                    heuristics,
+                    lease,
+                    ring_time,
+                }
             },
         )
 }

@@ -151,12 +151,14 @@ const RELOAD: &str = "config.reload_in_progress";
 const WAIT_STATUS: &str = "runtime.votequorum.wait_for_all_status";
 
 /// Tracked keys, with the name used in error messages.
-const FOLLOWED: [(&str, Track, &str); 6] = [
+const FOLLOWED: [(&str, Track, &str); 8] = [
     (TOTEM_RELOAD, Track::Key, "totemconfig_reload_in_progress"),
     (RELOAD, Track::Key, "reload_in_progress"),
     ("nodelist.", Track::Prefix, "nodelist"),
     ("logging.", Track::Prefix, "logging"),
     ("quorum.device.", Track::Prefix, "quorum.device"),
+    ("runtime.config.totem.token", Track::Key, "token"),
+    ("runtime.config.totem.consensus", Track::Key, "consensus"),
     (WAIT_STATUS, Track::Key, "wait_for_all_status"),
 ];
 

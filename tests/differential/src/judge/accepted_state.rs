@@ -47,6 +47,8 @@ pub struct Member {
     pub membership: Vec<u32>,
     /// Last heuristics result: 1 pass, -1 fail, 0 none.
     pub heuristics: i32,
+    /// Whether the node has last reported that it is quorate.
+    pub is_quorate: bool,
 }
 
 /// Tie-breaker between equal partitions.
@@ -219,6 +221,7 @@ impl Member {
             ring: frame.value(13)?.into(),
             membership: Vec::new(),
             heuristics: 0,
+            is_quorate: false,
         })
     }
 
@@ -244,6 +247,9 @@ impl Member {
     fn report(&mut self, frame: &Frame) -> Option<ClusterEvent> {
         let before = Box::new(self.clone());
         let ids = || frame.values(17).filter_map(node_id).collect::<Vec<u32>>();
+        if let (10, Some(2 | 3), Some(quorate)) = (frame.kind, frame.number(18), frame.number(20)) {
+            self.is_quorate = quorate == 1;
+        }
         let trigger = match (frame.kind, frame.number(18)) {
             (10, Some(kind @ (0 | 1))) => {
                 self.config = ids();

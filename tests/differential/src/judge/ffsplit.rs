@@ -4,6 +4,7 @@
 //! decision. [C: qnetd-algo-ffsplit.c]
 
 use super::accepted_state::{Member, Tie};
+use super::serving::Serving;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
@@ -48,16 +49,19 @@ pub(super) enum Quirk {
     /// Nothing is decided while the nodes have different lists of configured nodes. [Q66 in
     /// tests/differences.md]
     DifferentLists,
+    /// Connections or the tie-breaker take the vote from the partition that serves. [V13 in tests/differences.md]
+    RanksAnew,
 }
 
 impl Quirk {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::OldHeuristics,
         Self::LeaverCounts,
         Self::RawSizes,
         Self::Unconfigured,
         Self::LastMajority,
         Self::DifferentLists,
+        Self::RanksAnew,
     ];
 
     /// Returns the number of this difference in `tests/differences.md`.
@@ -69,6 +73,7 @@ impl Quirk {
             Self::Unconfigured => "Q60",
             Self::LastMajority => "Q61",
             Self::DifferentLists => "Q66",
+            Self::RanksAnew => "V13",
         }
     }
 }
@@ -88,14 +93,39 @@ impl ClusterState {
         if !self.is_settled() {
             return Outcome::Unsettled;
         }
-        let mut best: Option<&Member> = None;
-        for candidate in &self.members {
+        let mut candidates: Vec<&Member> = self.members.iter().collect();
+        let best = if quirks.contains(&Quirk::RanksAnew) {
+            self.best_of(&candidates, quirks)
+        } else {
+            candidates.retain(|candidate| self.is_better(candidate, None, quirks));
+            let serving = Serving {
+                members: &self.members,
+                active: &self.active,
+            };
+            serving.winner(
+                &candidates,
+                |candidate| self.may_displace(candidate, quirks),
+                |some| self.best_of(some, quirks),
+            )
+        };
+        let winners = best.map(|best| best.membership.iter().copied().collect());
+        Outcome::Winners(winners.unwrap_or_default())
+    }
+
+    fn best_of<'a>(&self, candidates: &[&'a Member], quirks: &[Quirk]) -> Option<&'a Member> {
+        let mut best = None;
+        for &candidate in candidates {
             if self.is_better(candidate, best, quirks) {
                 best = Some(candidate);
             }
         }
-        let winners = best.map(|best| best.membership.iter().copied().collect());
-        Outcome::Winners(winners.unwrap_or_default())
+        best
+    }
+
+    /// Whether a node's partition is a majority, or has the tie-breaker's node while that decides every tie.
+    fn may_displace(&self, one: &Member, quirks: &[Quirk]) -> bool {
+        let is_preferred = preferred(one).is_some_and(|node| one.membership.contains(&node));
+        share(one, quirks) == Ordering::Greater || is_preferred && !self.keeps_active(quirks)
     }
 
     fn is_configured_alike(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use super::accepted_state::{Member, Tie};
 use super::ffsplit::Outcome;
+use super::serving::Serving;
 use std::collections::BTreeSet;
 
 /// State of a cluster between decisions.
@@ -32,13 +33,38 @@ impl LmsRules {
             .iter()
             .filter(|p| !self.keeps_out(p, &parts))
             .collect();
-        let Some(winner) = best(&allowed, members) else {
+        let Some(winner) = self.winner(&parts, members) else {
             return Outcome::Unsettled;
         };
+        self.established
+            .extend(winner.nodes.iter().map(|member| member.node));
         self.active = winner.nodes.iter().map(|member| member.node).collect();
         let working = allowed.iter().flat_map(|part| &part.nodes);
         self.established.extend(working.map(|member| member.node));
         Outcome::Winners(winner.nodes.iter().map(|member| member.node).collect())
+    }
+
+    fn winner<'a, 'm>(&self, parts: &'a [Part<'m>], members: &'m [Member]) -> Option<&'a Part<'m>> {
+        let part_of = |node: &Member| parts.iter().find(|part| part.ids.contains(&node.node));
+        let first_nodes: Vec<&Member> = parts.iter().map(|part| part.nodes[0]).collect();
+        let serving = Serving {
+            members,
+            active: &self.active,
+        };
+        let node = serving.winner(
+            &first_nodes,
+            |_| false,
+            |nodes| {
+                let mut some: Vec<&Part<'_>> =
+                    nodes.iter().filter_map(|node| part_of(node)).collect();
+                if !some.iter().all(|part| self.keeps_out(part, parts)) {
+                    some.retain(|part| !self.keeps_out(part, parts));
+                }
+                let winner = best(&some, members)?.nodes[0].node;
+                nodes.iter().copied().find(|node| node.node == winner)
+            },
+        )?;
+        part_of(node)
     }
 
     /// Removes a disconnected node. It counts as new after a reconnect.

@@ -8,6 +8,7 @@ mod guard;
 mod last_man;
 mod lms_expected_votes;
 mod named;
+mod serving;
 mod votes;
 
 pub use accepted_state::{AcceptedState, ClusterEvent, ConnectionState, Member, Tie, Trigger};

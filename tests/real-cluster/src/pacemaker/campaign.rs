@@ -211,10 +211,11 @@ fn options(side: Side, settings: &[String]) -> Vec<&str> {
     settings.flat_map(|setting| ["-S", setting]).collect()
 }
 
-/// Prints a line for each case. Returns false if one is clearly worse than with the C programs.
+/// Prints a line for each case. Returns false if one is clearly worse than with the C programs, or if our survivor of a
+/// reboot has lost its quorum.
 fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
     println!(
-        "{:<32} runs stopped active-fenced passive-fenced active-inquorate  seconds without service, and without quorum: median (worst)",
+        "{:<32} runs stopped active-fenced passive-fenced      lost-quorum  seconds without service, and without quorum: median (worst)",
         "outage"
     );
     let mut is_good = true;
@@ -224,9 +225,18 @@ fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
             ..case
         });
         let is_worse = control.is_some_and(|control| is_clearly_worse(ours, control));
-        let mark = if is_worse { "  WORSE THAN C" } else { "" };
+        let has_lost_survivor = case.fault == Fault::Reboot
+            && case.pairing.qnetd == Side::Ours
+            && ours.iter().any(|effect| effect.inquorate.is_some());
+        let mark = if is_worse {
+            "  WORSE THAN C"
+        } else if has_lost_survivor {
+            "  THE SURVIVOR HAS LOST ITS QUORUM"
+        } else {
+            ""
+        };
         println!("{}{mark}", row(case, ours));
-        is_good &= !is_worse;
+        is_good &= !is_worse && !has_lost_survivor;
     }
     is_good
 }

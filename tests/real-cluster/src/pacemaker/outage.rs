@@ -48,7 +48,7 @@ pub struct Outage<'a> {
 pub struct Effect {
     /// Time without service; `None` if it never stopped.
     pub down: Option<Duration>,
-    /// Time for which the active node was without quorum; `None` if it never lost it.
+    /// Time for which the active node, or the survivor of a reboot, was without quorum; `None` if it never lost it.
     pub inquorate: Option<Duration>,
     /// Whether the active node was fenced.
     pub active_fenced: bool,
@@ -99,7 +99,12 @@ impl Outage<'_> {
             service.settle(STABLE)?;
         }
         service.pause_until(Moment::now() + self.delay)?;
-        let logged = service.cluster().node(self.active)?.corosync_log()?.len();
+        let watched = if self.fault == Fault::Reboot {
+            self.passive()
+        } else {
+            self.active
+        };
+        let logged = service.cluster().node(watched)?.corosync_log()?.len();
         let began = Moment::now();
         service.cluster().note(format!("{self:?}"));
         let error = self.cause(&mut service)?;
@@ -112,12 +117,12 @@ impl Outage<'_> {
             gaps.truncate(1);
         }
         // The log has even the shortest loss of quorum, and Pacemaker reacts to it.
-        let log = service.cluster().node(self.active)?.corosync_log()?;
+        let log = service.cluster().node(watched)?.corosync_log()?;
         let was_inquorate = log[logged..].contains("within the non-primary component");
         Ok(Effect {
             down: (!gaps.is_empty()).then(|| gaps.iter().sum()),
             inquorate: was_inquorate
-                .then(|| time_without_quorum(service.cluster(), self.active, began)),
+                .then(|| time_without_quorum(service.cluster(), watched, began)),
             active_fenced: service.fenced().contains(&self.active),
             passive_fenced: service.fenced().contains(&self.passive()),
             error,

@@ -41,6 +41,7 @@ mod restart;
 mod returning;
 mod samples;
 mod service;
+mod serving;
 mod several_arbiters;
 mod shared_keys;
 mod signals;
@@ -122,6 +123,7 @@ pub fn all() -> Vec<Scenario> {
     let groups = [
         forecast::scenarios(),
         replayed::scenarios(),
+        serving::scenarios(),
         arbiter_routes::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),

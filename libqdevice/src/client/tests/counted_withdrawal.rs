@@ -1,0 +1,84 @@
+//! When a node confirms a NACK.
+
+use super::harness::{
+    Bench, OTHER_RING, config, confirmation, init_reply, init_reply_without, vote_info,
+};
+use crate::base::{Quorate, RingId, Vote};
+use crate::client::Action;
+use crate::wire::{InitReply, Message, OptType};
+
+const NEXT_RING: RingId = RingId::new(1, 100);
+
+fn server_with_leases() -> InitReply {
+    InitReply {
+        supported_options: Some(OptType::offered().map(OptType::number).collect()),
+        ..init_reply(2)
+    }
+}
+
+/// Returns a node that is quorate only by the vote of this server.
+fn serving(server: InitReply) -> Bench {
+    let mut bench = Bench::init_sent(config());
+    bench.receive(Message::InitReply(server));
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
+    bench.quorum(Quorate::Yes);
+    bench.actions();
+    bench
+}
+
+fn confirms(bench: &mut Bench, seq: u32) -> bool {
+    let confirmation = Action::Confirm(confirmation(seq));
+    bench.actions().contains(&confirmation)
+}
+
+/// Without the token, no quorum notification follows the poll.
+#[test]
+fn nack_is_confirmed_after_loss_of_quorum() {
+    let mut bench = serving(server_with_leases());
+    bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
+    assert_eq!(bench.last_poll(), Some((bench.time(), false)));
+    bench.wait_with_server(60_000);
+    assert!(!confirms(&mut bench, 2));
+    bench.quorum(Quorate::No);
+    assert!(confirms(&mut bench, 2));
+}
+
+/// The ring has all nodes, but claims the quorum of the old one until it has formed.
+#[test]
+fn forming_ring_confirms_when_it_has_formed() {
+    let mut bench = serving(server_with_leases());
+    bench.membership(NEXT_RING, &[1, 2]);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    assert!(!confirms(&mut bench, 2));
+    bench.quorum(Quorate::Yes);
+    assert!(confirms(&mut bench, 2));
+}
+
+#[test]
+fn later_ack_replaces_held_confirmation() {
+    let mut bench = serving(server_with_leases());
+    bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
+    bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
+    bench.quorum(Quorate::No);
+    assert!(!confirms(&mut bench, 2));
+}
+
+#[test]
+fn c_server_gets_confirmation_at_once() {
+    let mut bench = serving(init_reply_without(OptType::Lease, 2));
+    bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
+    assert!(confirms(&mut bench, 2));
+}
+
+/// A member without a daemon keeps the ring from forming. The winner waits for the vote no longer than `sync_timeout`.
+#[test]
+fn stuck_ring_confirms_before_sync_timeout() {
+    let mut bench = serving(server_with_leases());
+    bench.membership(NEXT_RING, &[1, 2]);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    bench.wait_with_server(19_999);
+    assert!(!confirms(&mut bench, 2));
+    bench.wait_with_server(1);
+    assert!(confirms(&mut bench, 2));
+}

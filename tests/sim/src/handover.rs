@@ -1,0 +1,90 @@
+//! Checks the two messages with which a partition loses the vote: the server's NACK, and the node's confirmation.
+
+use crate::invariants::{Checked, Rule, broken};
+use crate::link::Link;
+use crate::node::Node;
+use crate::world::World;
+use libqdevice::base::{Algorithm, RingId};
+
+impl World {
+    /// Checks [`Rule::ServingKeepsVote`] when the server sends a NACK for `ring` on a connection.
+    pub(crate) fn check_refusal(&self, link: &Link, ring: RingId) -> Checked {
+        let node = &self.nodes[link.node];
+        let members: Vec<usize> = node.members().collect();
+        let is_outside = |index: usize| !members.contains(&index);
+        // A node that has died is quorate for the server until it times out.
+        let has_rival = (0..self.nodes.len())
+            .any(|other| is_outside(other) && self.nodes[other].claims_quorum)
+            || self.links.values().any(|other| {
+                is_outside(other.node) && other.server_open && other.has_reported_quorum
+            });
+        let serves = node.runs()
+            && node.claims_quorum
+            && link.has_reported_quorum
+            && node.votequorum.ring() == ring
+            && self.has_token(link.node)
+            && self.may_have_vote(&members);
+        if !serves || has_rival || self.may_move_vote() {
+            return Ok(());
+        }
+        let how = format!(
+            "NACK for node {}, although only its partition is quorate",
+            node.id
+        );
+        broken(Rule::ServingKeepsVote, how)
+    }
+
+    /// Returns whether a rule of the administrator, or a doubt about the configuration, lets the server move the vote.
+    fn may_move_vote(&self) -> bool {
+        let follows_tie_breaker =
+            self.plan.algorithm == Algorithm::FfSplit && !self.plan.keep_active_partition;
+        self.plan.heuristics
+            || follows_tie_breaker
+            || !self.has_one_own_server()
+            || self.have_read_different_lists()
+            || self.have_read_different_votes()
+            || self.has_unreported_list()
+    }
+
+    /// Checks [`Rule::CountedWithdrawal`] when our qdevice confirms a NACK.
+    pub(crate) fn check_confirmation(&self, index: usize) -> Checked {
+        let node = &self.nodes[index];
+        let has_nack = node
+            .device
+            .watches
+            .values()
+            .any(|watch| watch.has_nack(node.votequorum.ring()));
+        // The qdevice cannot know of a notification that is still under way, or that came before its start.
+        let is_informed = node.notified_at < self.now && !node.device.has_missed_claim;
+        let claims_by_vote =
+            node.claims_quorum && (node.votequorum.is_syncing() || needs_vote(node));
+        let must_wait = self.has_one_own_server() && !self.is_stuck(index);
+        if !must_wait || !has_nack || !is_informed || !claims_by_vote {
+            return Ok(());
+        }
+        let how = format!("node {} confirms a NACK while it claims quorum", node.id);
+        broken(Rule::CountedWithdrawal, how)
+    }
+
+    /// Returns whether a node's ring has failed to form for two thirds of `sync_timeout`. Clocks may be 1 % fast.
+    pub(crate) fn is_stuck(&self, index: usize) -> bool {
+        let since = self.nodes[index].device.forming_since;
+        since.is_some_and(|since| self.now >= since + self.plan.sync_timeout * 65 / 100)
+    }
+
+    pub(crate) fn has_one_own_server(&self) -> bool {
+        self.plan.all_servers() == 1 && !self.plan.has_c_handover()
+    }
+}
+
+/// Returns whether the members of a node's ring have too few votes without the device.
+fn needs_vote(node: &Node) -> bool {
+    let votequorum = &node.votequorum;
+    let members = votequorum.members().iter();
+    let votes: u32 = members
+        .filter_map(|id| Some(votequorum.info(*id)?.node_votes))
+        .sum();
+    votequorum
+        .info(node.id)
+        .is_some_and(|info| votes < info.quorum)
+}
