@@ -2,7 +2,7 @@
 
 use crate::command_line::{self, Invocation, Task};
 use crate::setup::arbiters::ArbitersCommand;
-use crate::setup::join::JoinOptions;
+use crate::setup::commands::JoinOptions;
 use clap::Subcommand;
 use libqdevice::ipc;
 use std::ffi::OsString;

@@ -13,10 +13,12 @@ mod outcome;
 mod quorum;
 mod reports;
 mod setup;
+mod site;
 mod status;
 mod table;
 mod take_over;
 mod wait;
+mod watchdog;
 
 pub use command_line::options;
 pub use quorum::Votequorum;
@@ -57,9 +59,9 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Watch => reports::watch(context),
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Wait { seconds } => wait::run(votequorum, Duration::from_secs(seconds), format),
-        Command::Join(options) => setup::join::run(context, votequorum, &options),
+        Command::Join(options) => setup::commands::join(context, votequorum, &options),
         Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),
-        Command::Remove(options) => setup::remove::run(context, votequorum, options),
+        Command::Remove(options) => setup::commands::remove(context, votequorum, options),
         Command::TakeOver(options) => take_over::run(context, options),
         Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),

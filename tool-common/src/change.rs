@@ -57,11 +57,16 @@ impl Change {
         self.options.dry_run
     }
 
+    /// Whether [`Self::confirm`] waits for an answer, during which the system may change.
+    pub const fn asks(&self) -> bool {
+        !self.options.yes && !self.options.dry_run
+    }
+
     /// Describes a danger in whole sentences, and asks whether to continue. Call it before the first step.
     ///
     /// Does not ask with `--yes` or `--dry-run`. Fails if there is no terminal to ask on.
     pub fn confirm(&mut self, danger: &str) -> anyhow::Result<()> {
-        if self.options.yes || self.options.dry_run {
+        if !self.asks() {
             self.note(danger);
             return Ok(());
         }
@@ -100,6 +105,14 @@ impl Change {
     pub fn note(&mut self, text: &str) {
         self.show(text);
         self.notes.push(text.to_owned());
+    }
+
+    /// Says on a terminal what the command is waiting for. The report leaves it out.
+    pub fn wait_for(&self, what: &str) {
+        if self.format == Format::Text && io::stderr().is_terminal() {
+            // As in `show`.
+            let _ = writeln!(io::stderr(), "{:<7}{what}", "wait");
+        }
     }
 
     /// Adds a value for programs to the object `details` of the JSON report. The text does not show it.

@@ -9,6 +9,19 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+/// When a service starts, compared with another one that it needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// Whenever the other service does.
+    Together,
+    /// At boot, but not when an administrator starts the other service.
+    AtBoot,
+    /// Only when an administrator starts it.
+    ByHand,
+    /// Both start only by hand, and init scripts cannot tie one to the other.
+    BothByHand,
+}
+
 /// A service, by its name.
 #[derive(Debug, Clone, Copy)]
 pub struct Service(pub &'static str);
@@ -21,6 +34,51 @@ impl Service {
             run("service", &[self.0, "status"])?
         };
         Ok(output.status.success())
+    }
+
+    /// Whether the service runs, or is between two attempts to start.
+    pub fn is_started(self) -> Result<bool> {
+        let is_starting = has_systemd()
+            && run("systemctl", &["is-active", self.0])?
+                .stdout
+                .trim_ascii()
+                == b"activating";
+        Ok(is_starting || self.is_active()?)
+    }
+
+    /// Finds out when the service starts, compared with another one.
+    pub fn start_beside(self, other: Self) -> Result<Start> {
+        if !has_systemd() {
+            return Ok(match (self.is_enabled()?, other.is_enabled()?) {
+                (true, _) => Start::Together,
+                (false, true) => Start::ByHand,
+                (false, false) => Start::BothByHand,
+            });
+        }
+        let wanted = output_of("systemctl", &["show", "--property=Wants", other.0])?;
+        let mut units = wanted.trim().split(['=', ' ']);
+        Ok(if units.any(|unit| unit == self.unit()) {
+            Start::Together
+        } else if self.is_enabled()? {
+            Start::AtBoot
+        } else {
+            Start::ByHand
+        })
+    }
+
+    /// Lets the service start whenever another one does. Unlike `enable`, this never makes the other one start at boot.
+    pub fn enable_beside(self, other: Self, change: &mut Change) -> Result<()> {
+        change.step(&format!("Enable {}", self.0), || {
+            if !has_systemd() {
+                return self.set_at_boot("enable");
+            }
+            output_of("systemctl", &["add-wants", &other.unit(), &self.unit()]).map(drop)
+        })?;
+        Ok(())
+    }
+
+    fn unit(self) -> String {
+        format!("{}.service", self.0)
     }
 
     /// Whether the service starts at boot.
@@ -53,13 +111,7 @@ impl Service {
     }
 
     pub fn stop(self, change: &mut Change) -> Result<()> {
-        // A unit between two attempts to start is not active, but will be.
-        let is_starting = has_systemd()
-            && run("systemctl", &["is-active", self.0])?
-                .stdout
-                .trim_ascii()
-                == b"activating";
-        if is_starting || self.is_active()? {
+        if self.is_started()? {
             change.step(&format!("Stop {}", self.0), || self.control("stop"))?;
         }
         Ok(())

@@ -61,9 +61,10 @@ impl CorosyncConf {
         }
         let votes = self.votes();
         let (of_nodes, of_device) = (votes.node_votes(), votes.device_votes());
+        // The administrator may expect further votes. They stay, unless they would keep all nodes together from quorum.
+        let keeps_more = |expected| (of_nodes + 1..of_nodes * 2).contains(&expected);
         match self.number(EXPECTED).map(u64::from) {
-            // The administrator expects further votes, which stay.
-            Some(expected) if expected > of_nodes + of_device => {
+            Some(expected) if keeps_more(expected.saturating_sub(of_device)) => {
                 self.apply(&Remedy::Set(EXPECTED, (expected - of_device).to_string()));
             }
             Some(expected) if expected > of_nodes => self.remove(EXPECTED),
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn removal_takes_the_device_out_of_expected_votes() {
-        for (expected, left) in [(2, Some(2)), (3, None), (5, Some(4))] {
+        for (expected, left) in [(2, Some(2)), (3, None), (4, Some(3)), (5, None)] {
             let mut conf = cluster(2, &format!("  expected_votes: {expected}\n{DEVICE}"));
             conf.remove_device();
             assert_eq!(conf.number(EXPECTED), left);

@@ -156,6 +156,46 @@ impl CorosyncConf {
         found
     }
 
+    /// Returns a conflict because of which corosync does not start with the device in this file.
+    pub fn conflict_at_start(&self) -> Option<Conflict> {
+        let prevents_start = |conflict: &Conflict| match conflict.problem {
+            Problem::Excluded(_)
+            | Problem::TieBreaker
+            | Problem::VotesBesideExpected
+            | Problem::VotesOfUnevenNodes
+            | Problem::ExpectedTooLow { .. } => self.has_device(),
+            Problem::Provider
+            | Problem::VotesWithFfSplit
+            | Problem::NodeVotesWithFfSplit
+            | Problem::VotesWithLms { .. }
+            | Problem::TwoQuorate { .. }
+            | Problem::TooManyVotes(_) => false,
+        };
+        self.conflicts().into_iter().find(prevents_start)
+    }
+
+    /// Whether nodes with these votes are quorate after all nodes have loaded this file. Ignores `wait_for_all` and ties.
+    pub fn is_quorate(&self, node_votes: u64, has_device_vote: bool) -> bool {
+        let votes = self.votes();
+        if self.is_set(TWO_NODE) && votes.node_count() <= 2 {
+            return node_votes > 0;
+        }
+        let (device, at_start) = match self.number(EXPECTED) {
+            _ if self.has_device() => (votes.device_votes(), votes.expected_at_start()),
+            Some(expected @ 1..) => (0, expected.into()),
+            Some(0) | None => (0, votes.node_votes()),
+        };
+        let cast = if has_device_vote { device } else { 0 };
+        node_votes + cast > at_start.max(node_votes + device) / 2
+    }
+
+    /// Whether the device can make a partition quorate whose other nodes are a majority.
+    ///
+    /// Those would be quorate too as soon as their files have no device.
+    pub fn lets_minority_win(&self) -> bool {
+        self.has_device() && self.algorithm() != Algorithm::FfSplit && self.votes().node_votes() > 2
+    }
+
     /// Whether a key has a number other than 0.
     pub fn is_set(&self, key: &str) -> bool {
         self.number(key).is_some_and(|number| number != 0)

@@ -41,7 +41,7 @@ fn nodes_that_may_fail(nodes: usize, device_votes: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::cmap_of;
+    use crate::site::cmap_of;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
 

@@ -123,7 +123,7 @@ fn fault(path: &Path) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::cmap_of;
+    use crate::site::cmap_of;
     use libqdevice::corosync_conf::CorosyncConf;
     use libqdevice::report::checks;
 

@@ -1,4 +1,3 @@
-use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, START_DEVICE};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::Code;
@@ -57,17 +56,6 @@ const PROXMOX: &str = "\
   nano /etc/pve/corosync.conf.new   # also add 1 to config_version
   mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
 
-/// Converts `corosync.conf` to the cmap keys that `corosync-qdevice` reads.
-///
-/// The real cmap may be unavailable, or older than the file.
-pub(crate) fn cmap_of(conf: &CorosyncConf) -> CmapSnapshot {
-    let mut cmap = CmapSnapshot::from(conf);
-    // The checks do not depend on which node this is.
-    let node = cmap.u32("nodelist.node.0.nodeid").unwrap_or(1);
-    cmap.set("runtime.votequorum.this_node_id", CmapValue::U32(node));
-    cmap
-}
-
 /// Finds lines that corosync does not accept. `tested` is its own opinion.
 pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) -> Option<Finding> {
     let reason = match (conf.fault(), tested) {
@@ -115,6 +103,7 @@ pub(crate) fn check_conflicts(conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::site::cmap_of;
     use libqdevice::client::{ClientConfig, QdeviceSettings};
 
     #[test]

@@ -3,8 +3,7 @@
 use libqdevice::base::NodeId;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::fs;
 use std::process::Command;
 use tool_common::doctor::no_permission;
 
@@ -44,33 +43,6 @@ pub(super) fn without_answer(process: Process, why: &str) -> Finding {
         ),
         Process::Closed => no_permission("corosync"),
     }
-}
-
-/// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.
-pub(super) fn log(file: Option<&str>) -> String {
-    let mut text = file.and_then(|file| end_of(file).ok()).unwrap_or_default();
-    // journald does not find the unit of a process that has already ended.
-    let options = [
-        "--identifier=corosync",
-        "--lines=300",
-        "--output=cat",
-        "--quiet",
-    ];
-    if let Ok(journal) = Command::new("journalctl").args(options).output() {
-        text.extend(journal.stdout);
-    }
-    String::from_utf8_lossy(&text).into_owned()
-}
-
-fn end_of(path: &str) -> io::Result<Vec<u8>> {
-    const LENGTH: u64 = 64 * 1024;
-    let mut file = File::open(path)?;
-    file.seek(SeekFrom::Start(
-        file.metadata()?.len().saturating_sub(LENGTH),
-    ))?;
-    let mut bytes = Vec::new();
-    file.take(LENGTH).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// Finds that corosync has exited because of the `config_version` that its file still has.

@@ -3,9 +3,10 @@
 //! ```text
 //! situation     reads corosync.conf, votequorum and the daemon
 //! places        names the files and programs that the checks use
-//! conf          checks corosync.conf and converts it to cmap keys for the daemon's own parser
+//! conf          checks corosync.conf
 //! corosync      finds out why corosync does not run
-//! timing        compares the timeouts with each other and with the SBD watchdog
+//! timing        compares the timeouts with each other
+//! sbd           finds an sbd that would reset a healthy node
 //! combinations  finds clusters that a quorum device harms
 //! commands      checks the heuristics commands
 //! quorum        finds dangerous states of votequorum, and explains a missing quorum if the daemon cannot
@@ -29,17 +30,18 @@ mod quorum;
 mod reach;
 pub(crate) mod redundancy;
 mod running;
+mod sbd;
 mod site;
 mod situation;
 #[cfg(test)]
 mod tests;
 mod timing;
 
-pub(crate) use conf::cmap_of;
-pub(crate) use places::{CONF, Places};
+pub(crate) use places::Places;
 pub(crate) use site::site;
 pub(crate) use situation::{DAEMON, Situation};
 
+use crate::site::cmap_of;
 use conf::Edit;
 use libqdevice::base::{NodeNames, Protection};
 use libqdevice::client::{self, ClientConfig, ConfigFault, QdeviceSettings};
@@ -47,7 +49,6 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf;
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::{Code, DeviceReport, QuorumView, judge};
-use std::fs;
 use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::cli::Format;
@@ -209,7 +210,7 @@ fn check_configuration(
         );
         findings.insert(0, Finding::ok(text));
     }
-    findings.extend(watchdog(places, &config));
+    findings.extend(sbd::check(places, conf, &config));
     let last_run = situation.heuristics.as_ref();
     findings.extend(commands::check(&config, settings, last_run, edit));
     findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
@@ -289,21 +290,12 @@ pub(super) fn risky_settings(places: &Places) -> Vec<Finding> {
     let Ok(bytes) = corosync_conf::read(&places.conf) else {
         return Vec::new();
     };
-    let cmap = cmap_of(&CorosyncConf::parse(&bytes));
-    let Ok(config) = ClientConfig::from_cmap(&cmap, &QdeviceSettings::default()) else {
+    let conf = CorosyncConf::parse(&bytes);
+    let Ok(config) = ClientConfig::from_cmap(&cmap_of(&conf), &QdeviceSettings::default()) else {
         return Vec::new();
     };
-    let watchdog = watchdog(places, &config).filter(|finding| finding.severity != Severity::Ok);
-    let combination = combinations::check(&config);
-    combination.into_iter().chain(watchdog).collect()
-}
-
-/// Compares the watchdog of SBD with the time for which corosync waits for the device. `None` without SBD.
-pub(super) fn watchdog(places: &Places, config: &ClientConfig) -> Option<Finding> {
-    if !places.sbd_active.iter().any(|place| place.exists()) {
-        return None;
-    }
-    let mut files = places.sbd.iter();
-    let (file, text) = files.find_map(|file| Some((file, fs::read_to_string(file).ok()?)))?;
-    Some(timing::check_watchdog(&text, file, config.sync_timeout))
+    let mut findings = Vec::from_iter(combinations::check(&config));
+    findings.extend(sbd::check(places, &conf, &config));
+    findings.retain(|finding| finding.severity != Severity::Ok);
+    findings
 }

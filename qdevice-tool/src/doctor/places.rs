@@ -2,13 +2,11 @@
 
 use super::conf::Edit;
 use super::corosync;
+use crate::site::{CONF, SHARED_CONF, SbdFiles, corosync_log};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::corosync_conf::{self, TestResult};
 use std::path::PathBuf;
-
-/// Path of the corosync configuration.
-pub(crate) const CONF: &str = "/etc/corosync/corosync.conf";
 
 /// Files and programs of this node. Tests use others.
 #[derive(Debug)]
@@ -16,10 +14,7 @@ pub(crate) struct Places {
     pub(super) conf: PathBuf,
     /// File that all nodes share on Proxmox.
     pub(super) proxmox: PathBuf,
-    /// Paths of the SBD configuration, first on Debian and then on other distributions.
-    pub(super) sbd: [PathBuf; 2],
-    /// Files that show that SBD is active. One of them is sufficient.
-    pub(super) sbd_active: [PathBuf; 2],
+    pub(super) sbd: SbdFiles,
     /// File that exists while the daemon waits for the other nodes to join.
     pub(super) joining: PathBuf,
     pub(super) certificate_program: PathBuf,
@@ -37,17 +32,13 @@ impl Default for Places {
     fn default() -> Self {
         Self {
             conf: CONF.into(),
-            proxmox: "/etc/pve/corosync.conf".into(),
-            sbd: ["/etc/default/sbd".into(), "/etc/sysconfig/sbd".into()],
-            sbd_active: [
-                "/run/sbd.pid".into(),
-                "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
-            ],
+            proxmox: SHARED_CONF.into(),
+            sbd: SbdFiles::default(),
             certificate_program: "corosync-qdevice-net-certutil".into(),
             corosync_test: corosync_conf::test,
             joining: JOINING_FILE.into(),
             corosync_process: corosync::process,
-            corosync_log: corosync::log,
+            corosync_log,
             last_version: corosync::last_version,
         }
     }

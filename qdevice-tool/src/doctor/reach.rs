@@ -1,17 +1,15 @@
 use super::conf::Edit;
-use libqdevice::base::{Millis, TlsSupport, shell_word};
+use crate::site::{Addresses, RESOLVE_TIMEOUT, resolve};
+use libqdevice::base::{TlsSupport, shell_word};
 use libqdevice::certs::host_text;
 use libqdevice::client::{AddressFamily, ClientConfig, CmapSnapshot};
-use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::panic::resume_unwind;
 use std::path::Path;
-use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 use tool_common::doctor::check_certificates;
@@ -60,37 +58,6 @@ fn at_once<T: Sync, R: Send>(items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R
             .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
             .collect()
     })
-}
-
-/// Results of the look-ups. Names without a reply in time are missing.
-pub(super) type Addresses = BTreeMap<String, io::Result<Vec<IpAddr>>>;
-
-/// Resolves all names at the same time.
-pub(super) fn resolve(names: BTreeSet<String>) -> Addresses {
-    let (sender, replies) = mpsc::channel();
-    let mut missing = names.len();
-    for name in names {
-        let sender = sender.clone();
-        // Not a scoped thread: a look-up cannot be cancelled.
-        thread::spawn(move || {
-            let found = (name.as_str(), 0)
-                .to_socket_addrs()
-                .map(|found| found.map(|address| address.ip()).collect());
-            // After a timeout nobody receives it.
-            let _ = sender.send((name, found));
-        });
-    }
-    let end = clock::now().after(RESOLVE_TIMEOUT);
-    let mut addresses = Addresses::new();
-    while missing > 0 {
-        let left = Duration::from_millis(end.since(clock::now()));
-        let Ok((name, found)) = replies.recv_timeout(left) else {
-            break;
-        };
-        addresses.insert(name, found);
-        missing -= 1;
-    }
-    addresses
 }
 
 /// Connects to all addresses of a server.
@@ -287,12 +254,10 @@ const MOVE: &str = "Then run corosync-qdevice-tool arbiters set HOST... on every
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time limit for all look-ups. Each may ask several name servers several times.
-const RESOLVE_TIMEOUT: Millis = Millis(10_000);
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
     use std::fs;
     use std::net::UdpSocket;
     use std::process::Command;

@@ -75,8 +75,8 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::cmap_of;
     use crate::fixture;
+    use crate::site::cmap_of;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
 

@@ -1,8 +1,8 @@
 //! Facts about the machines that the forecast needs, and that the daemon does not know.
 
-use super::conf::cmap_of;
 use super::places::Places;
-use super::reach::resolve;
+use crate::site::cmap_of;
+use crate::site::resolve;
 use libqdevice::base::NodeId;
 use libqdevice::client::{ClientConfig, CmapSnapshot, QdeviceSettings, node_addresses};
 use libqdevice::corosync_conf::CorosyncConf;

@@ -1,8 +1,8 @@
 //! The state of this node as corosync.conf, votequorum and the daemon show it. `status` and `doctor` both begin with it.
 
-use super::conf::cmap_of;
 use super::places::Places;
 use super::{corosync, quorum};
+use crate::site::cmap_of;
 use libqdevice::base::{NodeId, NodeNames, NodeState};
 use libqdevice::client;
 use libqdevice::corosync_conf::CorosyncConf;

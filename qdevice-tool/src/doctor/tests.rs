@@ -1,11 +1,13 @@
 //! Runs all checks with files in a temporary directory.
 
 use super::*;
+use crate::site::SbdFiles;
 use libqdevice::base::NodeId;
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::text;
 use libqdevice::report::{Heading, Moment};
 use serde_json::{from_value, json};
+use std::fs;
 use std::net::TcpListener;
 use test_support::refusing::RefusingPort;
 
@@ -39,8 +41,11 @@ impl Node {
         Places {
             conf: place("conf"),
             proxmox: place("pve"),
-            sbd: [place("sbd"), place("sbd2")],
-            sbd_active: [place("sbd"), place("sbd.pid")],
+            sbd: SbdFiles {
+                conf: [place("sbd"), place("sbd2")],
+                pid: place("sbd.pid"),
+                link: place("sbd.service"),
+            },
             certificate_program: place("certutil"),
             joining: place("joining"),
             corosync_test: |_| TestResult::Accepted,
@@ -48,6 +53,12 @@ impl Node {
             corosync_log: |_| String::new(),
             last_version: |_| None,
         }
+    }
+
+    /// Lets sbd start with corosync, with this configuration.
+    fn enable_sbd(&self, text: &str) {
+        fs::write(self.0.path().join("sbd"), text).unwrap();
+        std::os::unix::fs::symlink("unit", self.0.path().join("sbd.service")).unwrap();
     }
 
     /// Returns the report as JSON.
@@ -187,8 +198,8 @@ fn forecast_warns_about_watchdog() {
     let node = Node::new(&conf());
     let risky = || text(&risky_settings(&node.places()), "Fix");
     assert_eq!(risky(), "");
-    fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5").unwrap();
-    assert!(risky().contains("a node may be reset while it waits for the quorum device"));
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
+    assert!(risky().contains("SBD resets this node although nothing has failed"));
 }
 
 #[test]
@@ -341,6 +352,6 @@ fn device_votes_must_suit_algorithm() {
 fn checks_watchdog_only_if_sbd_is_active() {
     let node = Node::new(&conf());
     assert!(!node.examined().0.contains("SBD"));
-    fs::write(node.0.path().join("sbd"), "SBD_WATCHDOG_TIMEOUT=5\n").unwrap();
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=30s\n");
     assert!(node.examined().0.contains("set SBD_WATCHDOG_TIMEOUT=35 in"));
 }

@@ -1,11 +1,9 @@
 use super::conf::Edit;
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::{ClientConfig, HeuristicsMode};
-use libqdevice::corosync_conf::RESTART_CLUSTER;
 use libqdevice::report::Code;
 use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
-use std::path::Path;
 use tool_common::words;
 
 /// Compares the timeouts with each other.
@@ -102,78 +100,14 @@ pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> 
     ))
 }
 
-/// Checks that the watchdog does not reset the node while corosync waits for the device.
-///
-/// Diskless SBD lets the watchdog expire if corosync does not respond. [sbd(8), ClusterLabs/sbd#76]
-pub(crate) fn check_watchdog(text: &str, file: &Path, sync_timeout: Millis) -> Finding {
-    if value_of(text, "SBD_DEVICE").is_some_and(|device| !device.is_empty()) {
-        return Finding::ok(
-            "SBD uses a disk, so its watchdog does not depend on the quorum device",
-        );
-    }
-    let watchdog = value_of(text, "SBD_WATCHDOG_TIMEOUT");
-    let seconds = match &watchdog {
-        None => SBD_DEFAULT,
-        Some(text) => match text.parse::<u64>() {
-            Ok(seconds) => seconds,
-            Err(_) => {
-                return Finding::error(
-                    Code::Watchdog,
-                    format!(
-                        "{}: SBD_WATCHDOG_TIMEOUT is \"{}\"",
-                        file.display(),
-                        text.escape_debug()
-                    ),
-                    format!("set it to a number of seconds on every node, then {RESTART_CLUSTER}"),
-                );
-            }
-        },
-    };
-    let sync = u64::from(sync_timeout.0);
-    if seconds.saturating_mul(1000) > sync {
-        return Finding::ok(format!(
-            "The SBD watchdog timeout ({seconds} s) is longer than quorum.device.sync_timeout ({sync} ms)"
-        ));
-    }
-    Finding::warning(
-        Code::Watchdog,
-        format!(
-            "The SBD watchdog timeout ({seconds} s) is not longer than quorum.device.sync_timeout ({sync} ms): \
-             a node may be reset while it waits for the quorum device"
-        ),
-        format!(
-            "set SBD_WATCHDOG_TIMEOUT={} in {} and stonith-watchdog-timeout to twice that on every node, then \
-             {RESTART_CLUSTER}. Or \
-             reduce sync_timeout in corosync.conf, and timeout to half of it; shorter network stalls then cost the vote",
-            sync.div_ceil(1000) + MARGIN,
-            file.display()
-        ),
-    )
-}
-
-/// Returns the value of a variable in a systemd `EnvironmentFile`.
-fn value_of(text: &str, name: &str) -> Option<String> {
-    let mut values = text.lines().filter_map(|line| {
-        let (found, value) = line.trim().split_once('=')?;
-        (found.trim() == name).then(|| value.trim().trim_matches(['"', '\'']).to_owned())
-    });
-    values.next_back()
-}
-
-/// Default watchdog timeout of SBD, in seconds.
-const SBD_DEFAULT: u64 = 5;
-
-/// Safety margin that the SBD and Pacemaker documentation recommends, in seconds.
-const MARGIN: u64 = 5;
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::conf::cmap_of;
+    use crate::site::cmap_of;
     use libqdevice::base::NodeId;
     use libqdevice::client::QdeviceSettings;
     use libqdevice::corosync_conf::CorosyncConf;
-    use libqdevice::report::checks::{Severity, text, worst};
+    use libqdevice::report::checks::text;
 
     /// Returns the findings for a configuration whose device section begins with this text.
     fn findings(section: &str) -> String {
@@ -216,21 +150,5 @@ mod tests {
         assert!(warns(10_000, &[2]));
         assert!(!warns(20_000, &[2]));
         assert!(!warns(5_000, &[]));
-    }
-
-    #[test]
-    fn watchdog_must_exceed_sync_timeout() {
-        let severity = |text: &str| {
-            let finding = check_watchdog(text, Path::new("/etc/default/sbd"), Millis(30_000));
-            worst(&[finding])
-        };
-        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=5"), Severity::Warning);
-        assert_eq!(severity("#SBD_WATCHDOG_TIMEOUT=60"), Severity::Warning);
-        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=\"35\""), Severity::Ok);
-        assert_eq!(
-            severity("SBD_DEVICE=/dev/sdb\nSBD_WATCHDOG_TIMEOUT=5"),
-            Severity::Ok
-        );
-        assert_eq!(severity("SBD_WATCHDOG_TIMEOUT=soon"), Severity::Error);
     }
 }

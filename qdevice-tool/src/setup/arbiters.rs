@@ -1,22 +1,19 @@
 //! The command `arbiters`: shows and changes the arbiters of the cluster.
 
-use super::conf_file::ConfFile;
-use super::node::{Daemon, Node, arbiters_of};
-use super::port;
-use super::result::{self, TakeOverOption};
+use super::commands::TakeOverOption;
+use super::procedure;
+use super::wish::{SetArbiters, Wish};
 use crate::quorum::Votequorum;
 use crate::reports;
 use anyhow::{Result, bail, ensure};
-use corosync_net_certutil::ServerFault;
 use libqdevice::base::Vote;
 use libqdevice::certs::{host_text, parse_host};
-use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::clock;
 use libqdevice::report::{BackingServer, DeviceReport, Heading};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::str::FromStr;
-use tool_common::change::{self, Change, ChangeOptions};
+use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::{Context, Format};
 use tool_common::tool::{Exit, print, print_json};
 
@@ -68,47 +65,17 @@ pub(crate) fn run(
         None => list(context),
         Some(ArbitersCommand::Set(options)) => {
             change::run(context, "arbiters set", options.change, |change| {
-                let daemon = Daemon::find(context)?;
-                match Node::look(&daemon, votequorum)? {
-                    Some(node) if node.conf.has_device() => set(&node, change, &options),
-                    Some(_) | None => bail!(
-                        "This node has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and \
-                         here the line that it prints"
-                    ),
-                }
+                let (hosts, port) = hosts_and_port(&options.arbiters)?;
+                let take_over = options.take_over.take_over;
+                let wish = Wish::SetArbiters(SetArbiters {
+                    hosts,
+                    port,
+                    take_over,
+                });
+                procedure::run(context, votequorum, change, wish, None)
             })
         }
     }
-}
-
-fn set(node: &Node<'_>, change: &mut Change, options: &SetOptions) -> Result<()> {
-    let (hosts, port) = hosts_and_port(&options.arbiters)?;
-    let edit = |conf: &mut CorosyncConf| {
-        conf.set_arbiters(&hosts, port);
-        Ok(())
-    };
-    let mut planned = node.conf.clone();
-    edit(&mut planned)?;
-    ensure!(
-        node.corosync.is_some() || node.file == ConfFile::Own,
-        "/etc/pve is read-only, because corosync does not run. Fix: run systemctl start corosync"
-    );
-    node.check_cluster_name()?;
-    check_new_arbiters(node, &planned)?;
-    if planned != node.conf {
-        port::confirm_change(node, change, node.config(&planned)?.port)?;
-        node.daemon.confirm_restart(change)?;
-        confirm_dangers(node, change, &hosts)?;
-    }
-    let conf = node.file.change(change, &edit)?;
-    if node.corosync.is_none() {
-        change.detail("state", "stopped");
-        change.note("corosync does not run here. The node will use these arbiters when it starts.");
-        return Ok(());
-    }
-    node.reload(change, &conf)?;
-    node.run_daemon(change, &conf)?;
-    result::finish(node, change, options.take_over, &edit)
 }
 
 fn hosts_and_port(arbiters: &[Address]) -> Result<(Vec<String>, Option<u16>)> {
@@ -121,58 +88,6 @@ fn hosts_and_port(arbiters: &[Address]) -> Result<(Vec<String>, Option<u16>)> {
         "Name each arbiter only once"
     );
     Ok((hosts, ports.first().copied()))
-}
-
-/// Fails unless each new arbiter would admit this node. One that stays in the list may be down.
-fn check_new_arbiters(node: &Node<'_>, planned: &CorosyncConf) -> Result<()> {
-    let (old, new) = (node.config(&node.conf)?, node.config(planned)?);
-    let known = arbiters_of(&node.conf);
-    for host in arbiters_of(planned) {
-        if known.contains(&host) && old.port == new.port {
-            continue;
-        }
-        let Err(fault) = node.check_arbiter(&host, &new) else {
-            continue;
-        };
-        let fix = match fault {
-            ServerFault::Unreachable(_) | ServerFault::NoTls => {
-                "run corosync-qnetd-tool doctor there"
-            }
-            ServerFault::Rejected(_) | ServerFault::Certificates(_) => {
-                "restore a backup of the present arbiter there. To replace all arbiters by one with other keys, run \
-                 corosync-qnetd-tool token CLUSTER there, and on every node the line that it prints"
-            }
-        };
-        let arbiter = host_text(&host, new.port);
-        bail!("{arbiter} cannot be an arbiter of this node, because {fault}. Fix: {fix}");
-    }
-    Ok(())
-}
-
-/// Asks before a list that makes the cluster weaker, and before a change that the nodes cannot make together.
-fn confirm_dangers(node: &Node<'_>, change: &mut Change, hosts: &[String]) -> Result<()> {
-    // A daemon that does not run has no vote to lose, and keeps its agreement in a file.
-    if let Ok(report) = node.daemon.report() {
-        ensure!(
-            hosts.len() == 1 || report.other_programs.is_empty(),
-            "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
-            node.phrase(&report.other_programs)
-        );
-        let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-        if report.agreement.is_none() && is_connected {
-            change.confirm(
-                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, or the \
-                 nodes have not all met yet. Until every node has run this command, a split can give two quorate halves. To \
-                 prevent that, stop the present arbiter first.",
-            )?;
-        }
-    }
-    if hosts.len() == 2 {
-        change.confirm(
-            "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three.",
-        )?;
-    }
-    Ok(())
 }
 
 /// Output of `arbiters --json`.

@@ -1,29 +1,40 @@
 //! The commands that change the quorum device of a cluster: `join`, `arbiters set` and `remove`.
 //!
 //! The administrator runs each of them on every node, at any pace. So each command leaves its node in a state that is safe
-//! beside nodes that have not run it yet, also if the network splits or a node reboots. It finds out what is left to do from
-//! the node's present state, and can therefore be repeated.
+//! beside nodes that have not run it yet, also if the network splits or a node reboots. All follow one procedure:
+//!
+//! 1. Look at the [site](crate::site), and ask the arbiters.
+//! 2. Plan the steps that are still missing. So a command can be repeated, also after an interruption.
+//! 3. Judge the state after each step. Refuse or ask if it is worse than the present one. A dry run ends here.
+//! 4. Apply the steps, and look again.
 //!
 //! ```text
-//! join, arbiters, remove   the commands
-//! result                   waits for the vote, or finds out which nodes are missing
-//! port                     guards a change of the port, on which the nodes cannot agree
-//! node                     this node as a whole: its file, its corosync and its daemon
-//! fencing                  asks Pacemaker whether the nodes can switch each other off
-//! conf_file, pmxcfs        change corosync.conf, also that of Proxmox VE
-//! corosync                 asks and reloads the running corosync
+//! commands, arbiters   the command lines
+//! procedure            the four stages
+//! result               waits for the vote, or finds out which nodes are missing
+//! apply                performs a step
+//! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
+//! answers              asks the arbiters
+//! ───────────────────── pure from here down
+//! judge                finds the harm that a plan would do
+//! plan                 from site and wish to steps
+//! step, wish           what a command does, and what the administrator wants
 //! ```
 
+mod answers;
+mod apply;
 pub(crate) mod arbiters;
+pub(crate) mod commands;
 mod conf_file;
-mod corosync;
-mod fencing;
-pub(crate) mod join;
-mod node;
+mod judge;
+mod plan;
 mod pmxcfs;
-mod port;
-pub(crate) mod remove;
+mod procedure;
 mod result;
 mod retry;
+mod step;
+#[cfg(test)]
+mod tests;
+mod wish;
 
 pub(crate) use result::status_unless_joining;

@@ -4,31 +4,11 @@
 //! node copies it to /etc/corosync, unless its own copy has a higher `config_version`. [`PVE::Corosync`, `atomic_write_conf`]
 
 use super::retry::retry;
-use anyhow::{Context as _, Result, bail};
+use crate::site::SHARED_CONF;
+use anyhow::{Context as _, Result};
 use std::fs::{self, File, FileTimes};
 use std::io::{self, ErrorKind};
-use std::path::Path;
 use std::time::{Duration, SystemTime};
-
-pub(super) const SHARED_CONF: &str = "/etc/pve/corosync.conf";
-
-/// Whether this node belongs to a cluster of Proxmox VE. Fails if pmxcfs is installed, but not mounted.
-pub(super) fn has_shared_conf() -> Result<bool> {
-    let exists = |path: &str| {
-        let found = Path::new(path).try_exists();
-        found.with_context(|| format!("Cannot read {path}"))
-    };
-    if exists(SHARED_CONF)? {
-        return Ok(true);
-    }
-    if exists("/var/lib/pve-cluster/config.db")? && !exists("/etc/pve/.version")? {
-        bail!(
-            "/etc/pve is not mounted, so Proxmox VE would overwrite a change of corosync.conf. Fix: run systemctl start \
-             pve-cluster"
-        );
-    }
-    Ok(false)
-}
 
 /// The cluster-wide lock that `pvecm` takes to change the file. Dropping it releases the lock. [`PVE::Cluster`, `cfs_lock_file`]
 #[derive(Debug)]

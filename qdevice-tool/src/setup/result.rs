@@ -1,10 +1,11 @@
-//! The end of `join` and `arbiters set`: the vote, or the nodes that must follow.
+//! The end of a command: the vote, or the nodes that must follow.
 
-use super::conf_file::{ConfFile, Edit};
-use super::node::{Node, QDEVICE};
 use super::retry::retry;
+use super::step::Goal;
+use crate::quorum::Votequorum;
 use crate::reports;
-use anyhow::{Result, anyhow, bail};
+use crate::site::{ConfFile, Node, Site, arbiters_of, not_joined};
+use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
@@ -12,24 +13,15 @@ use libqdevice::ipc::Command;
 use libqdevice::report::{
     AwaitedFor, BackingServer, DeviceReport, QuorumView, check_take_over, judge,
 };
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::change::Change;
 use tool_common::words::{sentence, verb};
 
-/// The administrator's word that a lost arbiter serves nobody.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct TakeOverOption {
-    /// Do not wait for nodes that are down. The earlier arbiter must be off
-    #[arg(long)]
-    take_over: bool,
-}
-
-/// State of the cluster after a command.
+/// State of the cluster after `join` or `arbiters set`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     /// Every node of the partition has the vote of the arbiters in corosync.conf.
     Voting,
     /// No node votes, because these nodes do not have the device yet.
@@ -44,59 +36,7 @@ enum State {
     NeedsTakeOver(Vec<NodeId>),
 }
 
-/// Waits for the result of a command, and reports it. `edit` is the command's change of corosync.conf.
-pub(super) fn finish(
-    node: &Node<'_>,
-    change: &mut Change,
-    option: TakeOverOption,
-    edit: Edit<'_>,
-) -> Result<()> {
-    if change.is_dry_run() {
-        return Ok(());
-    }
-    let mut state = wait_until_steady(node)?;
-    if let (true, State::JoiningWithout(absent)) = (option.take_over, &state) {
-        stop_joining(node, change, absent)?;
-        state = wait_until_steady(node)?;
-    }
-    if option.take_over && matches!(state, State::NeedsTakeOver(_)) {
-        let action = "Count the new arbiters without the nodes that are down";
-        state = change.step(action, || take_over(node))?.unwrap_or(state);
-    }
-    let mut now = Node::look(node.daemon, node.votequorum)?
-        .ok_or_else(|| anyhow!("Another program has replaced corosync.conf"))?;
-    if node.file == ConfFile::CopyOfShared {
-        share_change(&now, change, edit)?;
-        edit(&mut now.conf)?;
-    }
-    report(&now, change, &state)?;
-    let has_changed_port = node
-        .daemon
-        .report()
-        .is_ok_and(|report| has_new_port(node, &report));
-    if has_changed_port && state == State::Voting {
-        change.note(
-            "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every node \
-             where you have not done so.",
-        );
-    }
-    Ok(())
-}
-
-/// Lets the daemon vote although these nodes have not joined, on the administrator's word that they are off.
-fn stop_joining(node: &Node<'_>, change: &mut Change, absent: &[NodeId]) -> Result<()> {
-    change.confirm(&format!(
-        "{} must be switched off, and must not start corosync before you have run join there. A node without the device \
-         can be quorate beside this one, which causes split brain.",
-        sentence(&node.phrase(absent))
-    ))?;
-    change.step("Stop holding the vote back", || {
-        Ok(fs::remove_file(JOINING_FILE)?)
-    })?;
-    QDEVICE.restart(change)
-}
-
-/// Returns the status of the daemon. One that waits for nodes to join has no socket, so the error then names the way out.
+/// Returns the status of the daemon. One of an earlier release has no socket while it waits for nodes to join.
 pub(crate) fn status_unless_joining(daemon: Source<'_>) -> Result<DeviceReport> {
     match reports::status(daemon) {
         Err(Failed::Connect(_)) if Path::new(JOINING_FILE).exists() => bail!(
@@ -107,98 +47,104 @@ pub(crate) fn status_unless_joining(daemon: Source<'_>) -> Result<DeviceReport> 
     }
 }
 
-/// Repeats a change of the local copy in the shared file of Proxmox VE, if that has become writable.
-fn share_change(node: &Node<'_>, change: &mut Change, edit: Edit<'_>) -> Result<()> {
-    if node.file == ConfFile::CopyOfShared {
-        change.note(
-            "/etc/pve is read-only without quorum, so only the file of this node is up to date. Run this command again when \
-             the cluster is quorate. Otherwise Proxmox VE will restore the old file.",
-        );
-        return Ok(());
-    }
-    node.file.change(change, edit).map(drop)
+/// Watches votequorum and the daemon after the last step.
+#[derive(Debug)]
+pub(super) struct Wait<'a> {
+    /// The site before the first step.
+    before: &'a Site,
+    socket: PathBuf,
+    votequorum: Votequorum,
 }
 
-fn take_over(node: &Node<'_>) -> Result<State> {
-    let request = TextRequest::brief(Command::TakeOver);
-    node.daemon.source().text(&request)?;
-    retry(VOTE_TIME, || match state(node)? {
-        State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
-            "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
-        )),
-        other @ (State::Voting
-        | State::Joining(_)
-        | State::JoiningWithout(_)
-        | State::Behind(_)) => Ok(other),
-    })
-}
+impl<'a> Wait<'a> {
+    pub(super) const fn new(before: &'a Site, socket: PathBuf, votequorum: Votequorum) -> Self {
+        Self {
+            before,
+            socket,
+            votequorum,
+        }
+    }
 
-/// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
-fn wait_until_steady(node: &Node<'_>) -> Result<State> {
-    let mut last = None;
-    retry(VOTE_TIME, || {
-        let now = clock::now();
-        let earlier = last.take();
-        let state = state(node)?;
-        let since = match earlier {
-            Some((earlier, since)) if earlier == state => since,
-            Some(_) | None => now,
-        };
-        if state == State::Voting || Duration::from_millis(now.since(since)) >= STEADY_TIME {
-            return Ok(state);
-        }
-        last = Some((state, since));
-        bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
-    })
-}
-
-/// Returns the present state. The error says why the vote is missing, unless another node is the reason.
-fn state(node: &Node<'_>) -> Result<State> {
-    let view = node.votequorum.view().map_err(|why| anyhow!("{why}"))?;
-    if Path::new(JOINING_FILE).exists() && view.is_device_registered(view.node) {
-        let mut awaited = node.configured.clone();
-        awaited.retain(|other| !view.is_device_registered(*other));
-        if awaited.iter().any(|other| view.is_member(*other)) {
-            return Ok(State::Joining(awaited));
-        }
-        if !awaited.is_empty() {
-            return Ok(State::JoiningWithout(awaited));
-        }
-    }
-    let report = node.daemon.report().map_err(|fault| {
-        anyhow!(
-            "corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice"
-        )
-    })?;
-    let joining = report.joining.iter().flatten();
-    let missing = joining.filter(|one| one.reason == AwaitedFor::Connection);
-    let missing: Vec<NodeId> = missing.map(|one| one.node).collect();
-    if missing.iter().any(|other| view.is_member(*other)) {
-        return Ok(State::Joining(missing));
-    }
-    if !missing.is_empty() {
-        return Ok(State::JoiningWithout(missing));
-    }
-    match state_of_daemon(node, &view, &report) {
-        Some(state) => Ok(state),
-        None => bail!(
-            "The node is set up, but the cluster does not get the vote. {}",
-            match judge(&report, Some(&view)) {
-                health if health.is_ok() =>
-                    "Fix: run corosync-qdevice-tool doctor on the other nodes".to_owned(),
-                health => health.to_string(),
+    /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
+    pub(super) fn until_steady(&self) -> Result<State> {
+        let mut last = None;
+        retry(VOTE_TIME, || {
+            let now = clock::now();
+            let earlier = last.take();
+            let state = self.state()?;
+            let since = match earlier {
+                Some((earlier, since)) if earlier == state => since,
+                Some(_) | None => now,
+            };
+            if state == State::Voting || Duration::from_millis(now.since(since)) >= STEADY_TIME {
+                return Ok(state);
             }
-        ),
+            last = Some((state, since));
+            bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
+        })
     }
+
+    /// Lets the daemon count the new arbiters without the nodes that are down.
+    pub(super) fn take_over(&self, change: &mut Change) -> Result<State> {
+        change.wait_for("Until a vote of the earlier arbiters must have ended");
+        let action = "Count the new arbiters without the nodes that are down";
+        let state = change.step(action, || {
+            Source::at(&self.socket).text(&TextRequest::brief(Command::TakeOver))?;
+            retry(VOTE_TIME, || match self.state()? {
+                State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
+                    "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
+                )),
+                other @ (State::Voting
+                | State::Joining(_)
+                | State::JoiningWithout(_)
+                | State::Behind(_)) => Ok(other),
+            })
+        })?;
+        state.context("A dry run has no result")
+    }
+
+    /// Returns the present state. The error says why the vote is missing, unless another node is the reason.
+    fn state(&self) -> Result<State> {
+        let node = node_of(self.before)?;
+        let view = self.votequorum.view().map_err(|why| anyhow!("{why}"))?;
+        let report = reports::status(Source::at(&self.socket)).map_err(|fault| {
+            anyhow!("corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice")
+        })?;
+        let missing = not_joined(&report);
+        if missing.iter().any(|other| view.is_member(*other)) {
+            return Ok(State::Joining(missing));
+        }
+        if !missing.is_empty() {
+            return Ok(State::JoiningWithout(missing));
+        }
+        match state_of_daemon(node, &view, &report) {
+            Some(state) => Ok(state),
+            None => bail!(
+                "The node is set up, but the cluster does not get the vote. {}",
+                match judge(&report, Some(&view)) {
+                    health if health.is_ok() =>
+                        "Fix: run corosync-qdevice-tool doctor on the other nodes".to_owned(),
+                    health => health.to_string(),
+                }
+            ),
+        }
+    }
+}
+
+fn node_of(site: &Site) -> Result<Node<'_>> {
+    site.node()?
+        .context("Another program has removed corosync.conf")
 }
 
 /// Whether the command has given the daemon another port.
-fn has_new_port(node: &Node<'_>, report: &DeviceReport) -> bool {
-    node.config(&node.conf)
-        .is_ok_and(|old| old.port != report.server.port)
+fn has_new_port(before: Node<'_>, report: &DeviceReport) -> bool {
+    let old = before
+        .conf
+        .config(&before.conf.text, &before.site.daemon.settings);
+    old.is_ok_and(|old| old.port != report.server.port)
 }
 
-fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
+fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
     let awaited: Vec<NodeId> = report
         .agreement
         .iter()
@@ -207,32 +153,37 @@ fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) ->
         .map(|one| one.node)
         .collect();
     // This node is awaited while it does not reach the new arbiters.
-    let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-    if !is_connected
+    let servers = report.all_servers();
+    if !servers.iter().any(BackingServer::is_connected)
         || report.joining.is_some()
         || awaited.contains(&view.node) && check_take_over(report).is_err()
     {
         return None;
     }
-    let others = node.other_members(view);
-    let mut behind = others.clone();
+    let others = before.conf.nodes.iter().filter(|node| **node != view.node);
+    let (peers, absent): (Vec<NodeId>, Vec<NodeId>) =
+        others.partition(|node| view.is_member(**node));
+    // Without an agreement, as after a C arbiter, the new arbiter itself waits for all nodes.
+    let replaces_server = servers.iter().any(|server| server.link.replaces_server);
     // The agreement has no port, so only its missing vote shows that a node still uses the old one.
-    let votes_on_new_port = has_new_port(node, report) && view.has_vote(view.node);
-    behind.retain(|other| {
-        !view.is_device_alive(*other)
-            || awaited.contains(other)
-            || votes_on_new_port && !view.has_vote(*other)
+    let votes_on_new_port = has_new_port(before, report) && view.has_vote(view.node);
+    let mut behind = peers.clone();
+    behind.retain(|peer| {
+        !view.is_device_alive(*peer)
+            || awaited.contains(peer)
+            || votes_on_new_port && !view.has_vote(*peer)
+            || replaces_server && report.apart.iter().any(|apart| apart.node == *peer)
     });
     if !behind.is_empty() {
         return Some(State::Behind(behind));
     }
-    let absent = node.absent(view);
-    let is_changing = report
-        .agreement
-        .as_ref()
-        .is_some_and(|agreement| !agreement.is_configured);
+    let is_changing = replaces_server && !view.has_vote(view.node)
+        || report
+            .agreement
+            .as_ref()
+            .is_some_and(|agreement| !agreement.is_configured);
     if !is_changing {
-        let all_vote = view.has_vote(view.node) && others.iter().all(|other| view.has_vote(*other));
+        let all_vote = view.has_vote(view.node) && peers.iter().all(|peer| view.has_vote(*peer));
         (all_vote && view.quorate).then_some(State::Voting)
     } else if absent.is_empty() {
         None
@@ -243,8 +194,14 @@ fn state_of_daemon(node: &Node<'_>, view: &QuorumView, report: &DeviceReport) ->
     }
 }
 
-/// Tells the result. Fails if the partition is not quorate, because the job is then not done.
-fn report(node: &Node<'_>, change: &mut Change, state: &State) -> Result<()> {
+/// Tells the result of `join` or `arbiters set`. Fails if the partition is not quorate, because the job is then not done.
+pub(super) fn report_vote(
+    before: &Site,
+    after: &Site,
+    state: &State,
+    change: &mut Change,
+) -> Result<()> {
+    let node = node_of(after)?;
     let (word, awaited) = match state {
         State::Voting => ("voting", &[][..]),
         State::Joining(nodes)
@@ -253,9 +210,8 @@ fn report(node: &Node<'_>, change: &mut Change, state: &State) -> Result<()> {
         | State::Down(nodes) => ("waiting", &nodes[..]),
         State::NeedsTakeOver(nodes) => ("needs-take-over", &nodes[..]),
     };
-    change.detail("state", word);
-    change.detail("awaited", awaited.iter().map(|id| id.0).collect::<Vec<_>>());
-    let who = node.phrase(awaited);
+    tell_state(change, word, awaited);
+    let who = node.conf.phrase(awaited);
     let (subject, is) = (sentence(&who), verb(awaited, "is", "are"));
     let text = match state {
         State::Voting => voting_text(node),
@@ -282,24 +238,120 @@ fn report(node: &Node<'_>, change: &mut Change, state: &State) -> Result<()> {
         bail!("No quorum. {text}");
     }
     change.note(&text);
+    let before = node_of(before)?;
+    let has_changed_port = after
+        .daemon
+        .report()
+        .is_some_and(|report| has_new_port(before, report));
+    if has_changed_port && *state == State::Voting {
+        change.note(
+            "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every node \
+             where you have not done so.",
+        );
+    }
     Ok(())
 }
 
-fn voting_text(node: &Node<'_>) -> String {
-    let arbiters = super::node::arbiters_of(&node.conf).join(", ");
-    let absent = node.view().map_or(Vec::new(), |view| node.absent(view));
+fn voting_text(node: Node<'_>) -> String {
+    let arbiters = arbiters_of(&node.conf.text).join(", ");
+    let absent = node.absent();
     if absent.is_empty() {
         return format!("The cluster is quorate, and every node has the vote of {arbiters}.");
     }
     format!(
         "This partition is quorate and has the vote of {arbiters}. Run the same command on {} when {} back, but \
          without --take-over.",
-        node.phrase(&absent),
+        node.conf.phrase(&absent),
         verb(&absent, "it is", "they are")
     )
+}
+
+/// Tells a result that the plan alone determines.
+pub(super) fn report_goal(site: &Site, goal: &Goal, change: &mut Change) -> Result<()> {
+    match goal {
+        Goal::Enrolled => {
+            change.detail("state", "enrolled");
+            change.note(
+                "This machine has no corosync.conf with other nodes yet. Next, add it to its cluster. Then run \
+                 corosync-qdevice-tool join here, which needs no token.",
+            );
+        }
+        Goal::Stopped => {
+            change.detail("state", "stopped");
+            change.note(
+                "corosync does not run here. The node will use these arbiters when it starts.",
+            );
+        }
+        Goal::DaemonOff(others) => {
+            tell_state(change, "waiting", others);
+            change.note(&format!(
+                "The device stays in corosync.conf for now, because a single node could be quorate with its vote beside the \
+                 others. Next, run the same command on {}, also where the daemon is stopped. Then run it here again.",
+                node_of(site)?.conf.phrase(others)
+            ));
+        }
+        Goal::Running | Goal::Removed => {}
+    }
+    Ok(())
+}
+
+/// Checks the votes of the running cluster after `remove`, and says what is left to do.
+pub(super) fn report_removal(
+    before: &Site,
+    after: &Site,
+    votequorum: Votequorum,
+    change: &mut Change,
+) -> Result<()> {
+    let Some(node) = after.node()?.filter(|node| node.corosync.is_some()) else {
+        change.detail("state", "removed");
+        change.note("This node has no quorum device.");
+        return Ok(());
+    };
+    // After a reload, the other nodes announce the votes of their devices again.
+    let with_device = retry(ANNOUNCEMENT_TIME, || match votequorum.view() {
+        Ok(view) if view.device_votes != 0 => Ok(()),
+        Ok(_) | Err(_) => Err(()),
+    });
+    if with_device.is_ok() {
+        let peers = node.peers();
+        tell_state(change, "waiting", &peers);
+        change.note(&match &peers[..] {
+            [] => "This node has no quorum device. Next, run the same command on each node that still has it.".to_owned(),
+            nodes => format!(
+                "This node has no quorum device. Next, run the same command on {}, unless the device is already removed there.",
+                node.conf.phrase(nodes)
+            ),
+        });
+        return Ok(());
+    }
+    let view = votequorum.view().map_err(|why| anyhow!("{why}"))?;
+    if !view.quorate && node.absent().is_empty() {
+        bail!(
+            "The device is removed, but the cluster has only {} of the {} votes that it needs. Fix: run \
+             corosync-qdevice-tool doctor",
+            view.total_votes,
+            view.quorum
+        );
+    }
+    change.detail("state", "removed");
+    change.note(&format!(
+        "The cluster has no quorum device, and needs {} of {} votes.",
+        view.quorum, view.expected_votes
+    ));
+    if node.conf.file != ConfFile::Own && node_of(before)?.conf.text.has_device() {
+        change.note("Run the same command on the other nodes too. It disables their daemons and deletes their certificates.");
+    }
+    Ok(())
+}
+
+fn tell_state(change: &mut Change, state: &str, awaited: &[NodeId]) {
+    change.detail("state", state);
+    change.detail("awaited", awaited.iter().map(|id| id.0).collect::<Vec<_>>());
 }
 
 /// Time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
 const VOTE_TIME: Duration = Duration::from_secs(50);
 
 const STEADY_TIME: Duration = Duration::from_secs(3);
+
+const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(2);

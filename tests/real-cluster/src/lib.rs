@@ -67,6 +67,7 @@ pub mod report;
 pub mod reports;
 pub mod run_folder;
 pub mod runner;
+pub mod sbd;
 pub mod scenario;
 mod slow_link;
 pub mod suite;

@@ -280,6 +280,21 @@ pub(super) fn token(cluster: &Cluster, server: &Host, name: &str, address: &str)
         .to_owned())
 }
 
+/// Returns the first token of a server, whose CA gets a key that takes no time to create.
+pub(super) fn quick_token(
+    cluster: &Cluster,
+    server: &Host,
+    name: &str,
+    address: &str,
+) -> Result<String> {
+    run_tool(
+        cluster,
+        server,
+        "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256",
+    )?;
+    token(cluster, server, name, address)
+}
+
 /// Runs a command of `corosync-qdevice-tool` that must succeed, and returns its report.
 pub(super) fn on_node(cluster: &Cluster, id: u32, arguments: &str) -> Result<Value> {
     let command = format!("corosync-qdevice-tool {arguments} --json");
@@ -373,7 +388,7 @@ pub(super) fn expect_partitions(
     check_overlaps(cluster, TOLERANCE)
 }
 
-/// Lets a node lose the others when its next command has changed the file, and is about to reload corosync.
+/// Lets a node lose the others when its next command is about to reload corosync.
 fn split_before_reload(cluster: &Cluster, id: u32, others: &[u32]) -> Result<()> {
     let addresses: Vec<String> = others
         .iter()

@@ -7,9 +7,11 @@ mod advised_votes;
 mod arbiter_routes;
 mod back_to_c;
 mod bad_links;
+mod beside_sbd;
 mod changed_arbiters;
 mod claims;
 mod command_guards;
+mod command_sites;
 mod commands;
 mod cures;
 mod device_section;
@@ -127,6 +129,8 @@ pub fn all() -> Vec<Scenario> {
         arbiter_routes::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),
+        command_sites::scenarios(),
+        beside_sbd::scenarios(),
         first_vote::scenarios(),
         shared_keys::scenarios(),
         cures::scenarios(),

@@ -1,0 +1,173 @@
+//! Performs the steps of a plan. In a dry run, only names them.
+
+use super::answers::cluster_name;
+use super::conf_file;
+use super::retry::retry;
+use super::step::{Step, Stored};
+use crate::quorum::Votequorum;
+use crate::site::{COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, QDEVICE, Site};
+use anyhow::{Context as _, Result, anyhow};
+use libqdevice::certs::JoinToken;
+use libqdevice::client::JOINING_FILE;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::time::Duration;
+use tool_common::change::Change;
+use tool_common::service::output_of;
+
+/// The machine on which steps are performed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Machine<'a> {
+    /// The site for which the steps were planned.
+    pub(super) site: &'a Site,
+    pub(super) token: Option<&'a JoinToken>,
+    pub(super) votequorum: Votequorum,
+}
+
+/// corosync has read the file, and has kept its old settings.
+#[derive(Debug, thiserror::Error)]
+#[error("corosync refuses to load corosync.conf: {0}")]
+struct ReloadRefused(String);
+
+impl Machine<'_> {
+    /// Asks the programs that can tell whether a step will work. Returns a note if that stays open.
+    pub(super) fn check(self, step: &Step) -> Result<Option<String>> {
+        if let Step::Change(file, edits) = step {
+            return conf_file::check(*file, edits);
+        }
+        if let (Step::Enrol { .. }, Some(token)) = (step, self.token) {
+            let certificates = self.site.daemon.certificates();
+            certificates.check_token(token, cluster_name(self.site).as_deref())?;
+        }
+        Ok(None)
+    }
+
+    /// Performs the steps in order. If corosync refuses the new file, puts the old one back.
+    pub(super) fn apply(self, steps: &[Step], change: &mut Change) -> Result<()> {
+        for (count, step) in steps.iter().enumerate() {
+            let Err(error) = self.perform(step, change) else {
+                continue;
+            };
+            // The other nodes of Proxmox VE may have loaded the shared file.
+            let own = self
+                .site
+                .node()?
+                .filter(|node| node.conf.file == ConfFile::Own);
+            if let (Some(node), true) = (own, error.is::<ReloadRefused>()) {
+                let done = &steps[..count];
+                if done.iter().any(|step| matches!(step, Step::Change(..))) {
+                    conf_file::restore(&node.conf.text, change)?;
+                }
+                if done.contains(&Step::HoldVoteBack) {
+                    self.perform(&Step::ReleaseVote, change)?;
+                }
+            }
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    fn perform(self, step: &Step, change: &mut Change) -> Result<()> {
+        let settings = &self.site.daemon.settings;
+        match step {
+            Step::Enrol { arbiter, .. } => {
+                let action = format!("Get a certificate from {arbiter}");
+                for remark in change.step(&action, || self.enrol())?.into_iter().flatten() {
+                    change.note(&remark);
+                }
+                Ok(())
+            }
+            Step::HoldVoteBack => {
+                let action = "Hold the vote back until every node has the device";
+                change
+                    .step(action, || Ok(create(Path::new(JOINING_FILE))?))
+                    .map(drop)
+            }
+            Step::ReleaseVote => {
+                let action = "Stop holding the vote back";
+                change.step(action, || Ok(delete(JOINING_FILE)?)).map(drop)
+            }
+            Step::Change(file, edits) => conf_file::change(*file, edits, change),
+            Step::StartCorosync => COROSYNC.start(change),
+            Step::RestartCorosync => COROSYNC.restart(change),
+            Step::Reload => change.step("Reload corosync", || self.reload()).map(drop),
+            Step::Enable => QDEVICE.enable_beside(COROSYNC, change),
+            Step::StartDaemon => QDEVICE.start(change),
+            Step::RestartDaemon => QDEVICE.restart(change),
+            Step::Disable => QDEVICE.disable(change),
+            Step::StopDaemon => {
+                QDEVICE.stop(change)?;
+                // The unit creates this file if the daemon has ended by itself.
+                if !change.is_dry_run() {
+                    delete(INTERRUPTED_FILE).context(INTERRUPTED_FILE)?;
+                }
+                Ok(())
+            }
+            Step::Delete(Stored::Interrupted) => delete_file(INTERRUPTED_FILE, change),
+            Step::Delete(Stored::Servers) => delete_file(&settings.server_file, change),
+            Step::Delete(Stored::Joining) => delete_file(JOINING_FILE, change),
+            Step::Delete(Stored::Certificates) => {
+                let dir = &settings.net_nss_db_dir;
+                let action = format!("Delete the certificates in {dir}");
+                change
+                    .step(&action, || Ok(fs::remove_dir_all(dir)?))
+                    .map(drop)
+            }
+        }
+    }
+
+    /// Returns remarks for the administrator.
+    fn enrol(self) -> Result<Vec<String>> {
+        let token = self.token.context("There is no token")?;
+        let certificates = self.site.daemon.certificates();
+        Ok(certificates.enrol(token, cluster_name(self.site).as_deref())?)
+    }
+
+    /// Makes every corosync of this partition load its own corosync.conf, and checks that this one has done so.
+    fn reload(self) -> Result<()> {
+        // corosync puts a reload off for a moment after a node has left. It does not change its mind about a file.
+        retry(BUSY, || match output_of("corosync-cfgtool", &["-R"]) {
+            Err(error) if !error.to_string().contains("CS_ERR_INVALID_PARAM") => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        })?;
+        let corosync = retry(BUSY, || Corosync::look(self.votequorum))?;
+        let corosync = corosync
+            .ok_or_else(|| anyhow!("corosync has ended. Fix: read journalctl -u corosync"))?;
+        let conf = ConfFile::Own.read()?;
+        if corosync.has_loaded(&conf) && !corosync.has_refused_reload() {
+            return Ok(());
+        }
+        let reason = Corosync::reason_of_refusal(&conf);
+        Err(ReloadRefused(format!(
+            "{}. Fix: take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes \
+             and start it again. Then run this command again",
+            reason.as_deref().unwrap_or("its log has the reason")
+        ))
+        .into())
+    }
+}
+
+/// Creates an empty file that survives a crash.
+fn create(file: &Path) -> io::Result<()> {
+    let dir = file.parent().unwrap_or(file);
+    fs::create_dir_all(dir)?;
+    File::create(file)?.sync_all()?;
+    File::open(dir)?.sync_all()
+}
+
+fn delete_file(file: &str, change: &mut Change) -> Result<()> {
+    change.step(&format!("Delete {file}"), || Ok(delete(file)?))?;
+    Ok(())
+}
+
+/// Deletes a file, unless the daemon has just done so.
+fn delete(file: &str) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+/// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the device.
+pub(super) const BUSY: Duration = Duration::from_secs(40);

@@ -1,0 +1,72 @@
+//! The command lines of `join` and `remove`.
+
+use super::procedure;
+use super::wish::{Address, Join, Wish};
+use crate::quorum::Votequorum;
+use corosync_net_certutil::read_token;
+use libqdevice::base::Algorithm;
+use tool_common::change::{self, ChangeOptions};
+use tool_common::cli::Context;
+use tool_common::tool::Exit;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct JoinOptions {
+    /// Token of the arbiter, or - for standard input. Not needed a second time
+    #[arg(value_name = "TOKEN")]
+    token: Option<String>,
+    /// Algorithm of a new device. Default for an even number of nodes: ffsplit
+    #[arg(long, value_enum)]
+    algorithm: Option<NewAlgorithm>,
+    /// Get a new certificate and key, even if the old ones work
+    #[arg(long, requires = "token")]
+    renew: bool,
+    #[command(flatten)]
+    take_over: TakeOverOption,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum NewAlgorithm {
+    Ffsplit,
+    Lms,
+}
+
+impl From<NewAlgorithm> for Algorithm {
+    fn from(algorithm: NewAlgorithm) -> Self {
+        match algorithm {
+            NewAlgorithm::Ffsplit => Self::FfSplit,
+            NewAlgorithm::Lms => Self::Lms,
+        }
+    }
+}
+
+/// The administrator's word that a lost arbiter serves nobody.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct TakeOverOption {
+    /// Do not wait for nodes that are down. The earlier arbiter must be off
+    #[arg(long)]
+    pub(super) take_over: bool,
+}
+
+pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOptions) -> Exit {
+    change::run(context, "join", options.change, |change| {
+        let token = options.token.as_deref().map(read_token).transpose()?;
+        let wish = Wish::Join(Join {
+            arbiter: token
+                .as_ref()
+                .map(|token| Address::new(&token.host, token.port)),
+            algorithm: options.algorithm.map(Algorithm::from),
+            renew: options.renew,
+            take_over: options.take_over.take_over,
+            ..Join::default()
+        });
+        procedure::run(context, votequorum, change, wish, token.as_ref())
+    })
+}
+
+pub(crate) fn remove(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
+    change::run(context, "remove", options, |change| {
+        procedure::run(context, votequorum, change, Wish::Remove, None)
+    })
+}

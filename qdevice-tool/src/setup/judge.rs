@@ -1,0 +1,289 @@
+//! The judge: predicts the state after each step of a plan, and finds the harm that the present state does not have.
+//!
+//! It does not see the wish, so the same rules hold for every command.
+
+use super::step::{Step, Stored};
+use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
+use crate::watchdog::{self, Shortfall};
+use anyhow::{Result, bail};
+use libqdevice::client::ClientConfig;
+use libqdevice::corosync_conf::{Conflict, CorosyncConf};
+use libqdevice::report::QuorumView;
+use std::mem::discriminant;
+use tool_common::service::Start;
+use tool_common::words::sentence;
+
+/// Returns the dangers to which the administrator must agree. Fails if the steps would certainly do harm.
+pub(super) fn judge(site: &Site, steps: &[Step]) -> Result<Vec<String>> {
+    let Some(node) = site.node()? else {
+        return Ok(Vec::new());
+    };
+    let mut state = State::of(node);
+    let mut known: Vec<_> = state.harms().iter().map(discriminant).collect();
+    let mut questions = Vec::new();
+    for step in steps {
+        state.take(step)?;
+        for harm in state.harms() {
+            if !known.contains(&discriminant(&harm)) {
+                known.push(discriminant(&harm));
+                questions.push(harm.question(node)?);
+            }
+        }
+    }
+    questions.dedup();
+    Ok(questions)
+}
+
+#[derive(Debug)]
+enum Harm {
+    /// corosync does not start with the file.
+    NoStart(Conflict),
+    NoQuorum,
+    NoQuorumAfterReboot,
+    /// The running sbd does not trust the quorum.
+    Distrust(Shortfall),
+    DistrustAfterReboot(Shortfall),
+    /// The running sbd still requires both nodes, although `two_node` is deleted.
+    ResetOfSurvivor,
+    /// This node can cast the vote while another one is quorate without a device.
+    VoteBesideNodeWithoutDevice,
+    /// This node can be quorate without a device while an absent one has it.
+    AbsentNodeKeepsDevice,
+    /// This node can be in a majority without a device while a single other node has the vote.
+    MinorityKeepsVote,
+}
+
+impl Harm {
+    /// Returns the question about this harm, or fails if no consent can make it acceptable.
+    fn question(&self, node: Node<'_>) -> Result<String> {
+        let absent = sentence(&node.conf.phrase(&node.absent()));
+        Ok(match self {
+            Self::NoStart(conflict) => bail!(
+                "{} stays as it is. With the change, {conflict}. Fix: first {}",
+                node.conf.file.path(),
+                conflict.remedy
+            ),
+            Self::NoQuorum => loss_of_quorum(node),
+            Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
+                 quorum after a reboot, until every node has finished this command."
+                .to_owned(),
+            Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
+                let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
+                if shortfall.is_certain {
+                    bail!(text);
+                }
+                text
+            }
+            Self::ResetOfSurvivor => bail!(
+                "The running sbd would not notice that two_node is deleted, and would reset this node when the other one \
+                 fails. Fix: run corosync-qdevice-tool join on every node first"
+            ),
+            Self::VoteBesideNodeWithoutDevice => format!(
+                "{absent} must be switched off, and must not start corosync before you have run join there. A node without \
+                 the device can be quorate beside this one, which causes split brain."
+            ),
+            Self::AbsentNodeKeepsDevice => format!(
+                "{absent} may have the device too. Go on only if you have not run join --take-over there, because it could \
+                 then be quorate beside this partition."
+            ),
+            Self::MinorityKeepsVote => format!(
+                "Go on only if you have already run this command on {}. A daemon that is merely stopped starts again at \
+                 boot, and can then make its node quorate beside the others.",
+                node.conf.phrase(&node.peers())
+            ),
+        })
+    }
+}
+
+fn loss_of_quorum(node: Node<'_>) -> String {
+    let is_forced = node
+        .site
+        .daemon
+        .report()
+        .is_some_and(|report| report.forced.is_some());
+    let cause = if is_forced {
+        "This command restarts corosync-qdevice, which ends the forced vote."
+    } else {
+        "The quorum of this partition depends on a vote or a setting that this command ends."
+    };
+    let waits_for_all = node.conf.text.is_set("quorum.wait_for_all");
+    let until = match &node.absent()[..] {
+        [] => "every node has run it".to_owned(),
+        absent if waits_for_all => format!(
+            "it has seen {} again (wait_for_all)",
+            node.conf.phrase(absent)
+        ),
+        _ => "the new arbiter counts".to_owned(),
+    };
+    format!(
+        "{cause} The node then has no quorum until {until}, so its services stop, and a watchdog may reset it."
+    )
+}
+
+/// The part of a site that steps change.
+#[derive(Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "steps change them independently"
+)]
+struct State<'a> {
+    /// The site before the first step.
+    node: Node<'a>,
+    file: CorosyncConf,
+    /// The file, once a step has made corosync load it.
+    loaded: Option<CorosyncConf>,
+    is_held_back: bool,
+    daemon_runs: bool,
+    daemon_starts: bool,
+    /// Whether the device casts a vote that will not expire by itself.
+    has_vote: bool,
+    has_changed_ca: bool,
+}
+
+impl<'a> State<'a> {
+    fn of(node: Node<'a>) -> Self {
+        let daemon = &node.site.daemon;
+        let is_lasting = daemon.report().is_none_or(|report| {
+            report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote == Some(true)
+        });
+        Self {
+            node,
+            file: node.conf.text.clone(),
+            loaded: None,
+            is_held_back: daemon.is_joining,
+            daemon_runs: !matches!(daemon.process, Process::Stopped),
+            daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
+            has_vote: is_lasting && node.view().is_some_and(|view| view.has_vote(view.node)),
+            has_changed_ca: false,
+        }
+    }
+
+    fn take(&mut self, step: &Step) -> Result<()> {
+        match step {
+            Step::Enrol { is_other_ca, .. } => self.has_changed_ca = *is_other_ca,
+            Step::HoldVoteBack => self.is_held_back = true,
+            Step::ReleaseVote | Step::Delete(Stored::Joining) => self.is_held_back = false,
+            Step::Change(_, edits) => self.file = edits.apply(&self.file)?,
+            Step::Reload => {
+                check_reload(self.node)?;
+                self.loaded = Some(self.file.clone());
+            }
+            Step::StartCorosync | Step::RestartCorosync => self.loaded = Some(self.file.clone()),
+            Step::Enable => self.daemon_starts = true,
+            Step::Disable => self.daemon_starts = false,
+            Step::StartDaemon => self.daemon_runs = true,
+            Step::RestartDaemon => {
+                self.daemon_runs = true;
+                self.has_vote &= self.survives_restart();
+            }
+            Step::StopDaemon => (self.daemon_runs, self.has_vote) = (false, false),
+            Step::Delete(Stored::Interrupted | Stored::Servers | Stored::Certificates) => {}
+        }
+        Ok(())
+    }
+
+    /// Whether the next daemon gets the vote from the arbiters that give it now. It inherits no other vote.
+    fn survives_restart(&self) -> bool {
+        let daemon = &self.node.site.daemon;
+        let (Some(report), Some(config)) = (daemon.report(), self.config(&self.file)) else {
+            return false;
+        };
+        let has_agreement = report.agreement.is_some() && report.server.port == config.port;
+        let counts_the_same = has_agreement || daemon.uses_arbiters(&config);
+        counts_the_same
+            && report.reaches_arbiters()
+            && report.forced.is_none()
+            && !self.has_changed_ca
+    }
+
+    fn config(&self, text: &CorosyncConf) -> Option<ClientConfig> {
+        self.node
+            .conf
+            .config(text, &self.node.site.daemon.settings)
+            .ok()
+    }
+
+    fn harms(&self) -> Vec<Harm> {
+        let node = self.node;
+        let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
+        if !node.view().is_some_and(|view| self.is_quorate(view)) {
+            harms.push(Harm::NoQuorum);
+        }
+        let has_device = self.file.has_device();
+        let of_nodes = self.file.votes().node_votes();
+        let has_vote_after_reboot = has_device && self.daemon_starts;
+        if !self.file.is_quorate(of_nodes, has_vote_after_reboot) {
+            harms.push(Harm::NoQuorumAfterReboot);
+        }
+        harms.extend(self.harms_of_sbd());
+
+        let can_vote = has_device && !self.is_held_back && (self.daemon_runs || self.daemon_starts);
+        if can_vote && node.conf.nodes.len() > 1 && !node.has_used_device() {
+            harms.push(Harm::VoteBesideNodeWithoutDevice);
+        }
+        if !has_device && !node.absent().is_empty() {
+            harms.push(Harm::AbsentNodeKeepsDevice);
+        }
+        if !has_device && node.conf.text.lets_minority_win() && !node.holds_all_votes_back() {
+            harms.push(Harm::MinorityKeepsVote);
+        }
+        harms
+    }
+
+    fn is_quorate(&self, view: &QuorumView) -> bool {
+        let members = view.nodes.iter().filter(|voter| view.is_member(voter.id));
+        let votes: u32 = members.map(|voter| voter.votes).sum();
+        let has_enough = match &self.loaded {
+            Some(loaded) => loaded.is_quorate(votes.into(), self.has_vote),
+            None if self.has_vote => votes + view.device_votes >= view.quorum,
+            None => votes >= view.quorum,
+        };
+        view.quorate && has_enough
+    }
+
+    fn harms_of_sbd(&self) -> Vec<Harm> {
+        let Some(sbd) = &self.node.site.sbd else {
+            return Vec::new();
+        };
+        let shortfall = |text: &CorosyncConf, watchdog: &Result<Watchdog, _>| {
+            watchdog::shortfall(sbd, watchdog, self.config(text)?.sync_timeout)
+        };
+        let mut harms = Vec::new();
+        if let Some(running) = &sbd.running {
+            let corosync = self.node.corosync;
+            let with_device = corosync.is_some_and(Corosync::has_device);
+            let loaded = self
+                .loaded
+                .as_ref()
+                .or(with_device.then_some(&self.node.conf.local));
+            harms.extend(
+                loaded
+                    .and_then(|text| shortfall(text, running))
+                    .map(Harm::Distrust),
+            );
+            let had_two_node = corosync.is_some_and(|corosync| corosync.key(TWO_NODE) == Some("1"));
+            if had_two_node
+                && self
+                    .loaded
+                    .as_ref()
+                    .is_some_and(|text| text.key(TWO_NODE).is_none())
+            {
+                harms.push(Harm::ResetOfSurvivor);
+            }
+        }
+        harms.extend(shortfall(&self.file, &sbd.configured).map(Harm::DistrustAfterReboot));
+        harms
+    }
+}
+
+/// Fails if corosync would refuse to load the file, whatever the command changes in it.
+fn check_reload(node: Node<'_>) -> Result<()> {
+    if let Some((loaded, of_file)) = node.corosync.and_then(|it| it.moved_address.as_ref()) {
+        bail!(
+            "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
+             reload until it starts again. Fix: put {loaded} back into the file. Or stop the cluster on all nodes, including \
+             corosync, and start it again. Then run this command again"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,284 @@
+//! Plans `join`: a certificate and a running quorum device for this node.
+
+use super::{addresses, check_cluster_name, config};
+use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
+use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
+use crate::site::{ConfFile, Node, Site, TWO_NODE};
+use anyhow::{Result, bail, ensure};
+use corosync_net_certutil::Enrolment;
+use libqdevice::base::{Algorithm, TlsSupport, shell_word};
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use libqdevice::report::{BackingServer, DeviceReport};
+use tool_common::service::Start;
+
+pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
+    let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
+        return enrol_ahead(wish, answers);
+    };
+    let mut plan = Plan::new(Goal::Running);
+    let algorithm = choose_algorithm(node, wish)?;
+    // Debian starts corosync on a new machine as a cluster of its own.
+    let is_new_machine = node
+        .corosync
+        .is_some_and(|corosync| corosync.is_alone() && corosync.has_other_name(&node.conf.text));
+    if !is_new_machine {
+        check_cluster_name(node)?;
+    }
+
+    let mut edits = Vec::new();
+    match (&wish.arbiter, node.conf.text.has_device()) {
+        (None, false) => bail!(
+            "This cluster has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the \
+             line that it prints"
+        ),
+        (None, true) => check_certificates(node)?,
+        (Some(arbiter), false) => {
+            plan.enrol(arbiter, wish, answers);
+            edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
+        }
+        (Some(arbiter), true) => {
+            plan.enrol(arbiter, wish, answers);
+            edits.extend(plan.replace_arbiters(node, arbiter, wish, answers)?);
+        }
+    }
+    edits.extend(end_two_node(node));
+
+    plan.hold_vote_back(node);
+    if wish.take_over && waits_only_for_absent_nodes(node) {
+        plan.steps.push(Step::ReleaseVote);
+    }
+    let new = plan.change(node, Edits(edits))?;
+    if !node.conf.has_working_device() {
+        check_new_device(node, &new)?;
+    }
+    match node.corosync {
+        None => plan.steps.push(Step::StartCorosync),
+        Some(_) if is_new_machine => plan.steps.push(Step::RestartCorosync),
+        Some(_) => plan.reload(node, &new),
+    }
+    match site.daemon.start.clone()? {
+        Start::Together => {}
+        Start::AtBoot | Start::ByHand => plan.steps.push(Step::Enable),
+        Start::BothByHand => plan.notes.push(
+            "corosync does not start at boot, so corosync-qdevice does not either. Start both together.".to_owned(),
+        ),
+    }
+    let config = config(node, &new)?;
+    if changes_ca(wish, answers) && site.daemon.process.answers() {
+        plan.steps.push(Step::RestartDaemon);
+    } else {
+        plan.run_daemon(node, &config);
+    }
+    Ok(plan)
+}
+
+/// Enrols a machine that a cluster tool will add to its cluster.
+fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
+    let Some(arbiter) = &wish.arbiter else {
+        bail!(
+            "This machine has no corosync.conf with other nodes. Fix: add it to its cluster, then run this command again"
+        );
+    };
+    let mut plan = Plan::new(Goal::Enrolled);
+    plan.enrol(arbiter, wish, answers);
+    Ok(plan)
+}
+
+fn changes_ca(wish: &Join, answers: &Answers) -> bool {
+    wish.enrolled == Some(Enrolled::WithOtherCa)
+        || answers.enrolment == Some(Enrolment::OtherAuthority)
+}
+
+/// Whether the daemon holds the vote back, and every node that has not joined is down.
+fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
+    let is_waiting = node
+        .site
+        .daemon
+        .report()
+        .is_some_and(|report| report.joining.is_some());
+    is_waiting && !node.absent().is_empty() && node.peers_without_device().is_empty()
+}
+
+/// Returns the edit that switches `two_node` off.
+///
+/// A running sbd does not notice that the key is deleted. It would still require both nodes, and reset the one that survives.
+pub(super) fn end_two_node(node: Node<'_>) -> Option<Edit> {
+    let is_set = node.conf.text.is_set(TWO_NODE);
+    if node.site.sbd.is_some() && (is_set || node.conf.nodes.len() == 2) {
+        return Some(Edit::Key(Remedy::Set(TWO_NODE, "0".to_owned())));
+    }
+    is_set.then_some(Edit::Key(Remedy::Remove(TWO_NODE)))
+}
+
+/// Returns the algorithm of the device. An odd number of nodes has no default, because each algorithm has a price there.
+fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
+    if node.conf.text.has_device() {
+        let present = node.conf.text.algorithm();
+        ensure!(
+            wish.algorithm.is_none_or(|chosen| chosen == present),
+            "The quorum device already has the algorithm {}. Fix: leave out --algorithm. For another algorithm, run \
+             corosync-qdevice-tool remove on every node first",
+            present.word()
+        );
+        return Ok(present);
+    }
+    let count = node.conf.nodes.len();
+    match wish.algorithm {
+        Some(algorithm) => Ok(algorithm),
+        None if count % 2 == 0 => Ok(Algorithm::FfSplit),
+        None => bail!(
+            "A cluster of {count} nodes survives the loss of one without an arbiter. With the algorithm ffsplit, it would do \
+             so only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter \
+             is down. Fix: if you want that, add --algorithm lms on every node"
+        ),
+    }
+}
+
+fn check_certificates(node: Node<'_>) -> Result<()> {
+    let config = config(node, &node.conf.text)?;
+    ensure!(
+        config.tls != TlsSupport::Required || node.site.daemon.has_certificates,
+        "This node has no certificate. Fix: run corosync-qnetd-tool token --add {} on the server, and here the line that it \
+         prints",
+        shell_word(&config.cluster_name.to_string())
+    );
+    Ok(())
+}
+
+/// Fails if the running cluster cannot take a new device now.
+fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
+    ensure!(
+        node.conf.file != ConfFile::CopyOfShared,
+        "/etc/pve is read-only, because the cluster is not quorate. Fix: start all nodes, then run this command again"
+    );
+    let Some(corosync) = node.corosync else {
+        return Ok(());
+    };
+    // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
+    let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
+    let absent = node.absent();
+    ensure!(
+        absent.is_empty() || of_others != 0,
+        "All nodes must be up to add a quorum device. Fix: start {}, then run this command again",
+        node.conf.phrase(&absent)
+    );
+    let excluding = corosync.excluding_keys().join(" and ");
+    ensure!(
+        excluding.is_empty(),
+        "corosync runs with {excluding}, which excludes a quorum device until corosync starts again. Fix: {}",
+        match node.conf.file {
+            ConfFile::Own =>
+                "stop the cluster on all nodes, including corosync. Then run this command on every node",
+            ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared =>
+                "remove that from /etc/pve/corosync.conf, and stop corosync on all nodes. Start it again, then run this \
+                 command on every node",
+        }
+    );
+    ensure!(
+        of_others == 0 || u64::from(of_others) == own,
+        "The device of another node has {of_others} votes, but that of this node would have {own}. Fix: use the same \
+         --algorithm on every node"
+    );
+    Ok(())
+}
+
+impl Plan {
+    /// Gets a certificate, unless the arbiter of the token accepts the one that this node has.
+    fn enrol(&mut self, arbiter: &Address, wish: &Join, answers: &Answers) {
+        if wish.enrolled.is_some() {
+            return;
+        }
+        if answers.enrolment == Some(Enrolment::Accepted) && !wish.renew {
+            self.notes.push(format!(
+                "{arbiter} already accepts the certificate of this node, so the token is not used."
+            ));
+            return;
+        }
+        self.steps.push(Step::Enrol {
+            arbiter: arbiter.clone(),
+            is_other_ca: answers.enrolment == Some(Enrolment::OtherAuthority),
+        });
+    }
+
+    /// Puts the arbiter of the token in place of those in the file.
+    ///
+    /// They stay if one of them accepts this node: a token names only one arbiter, and possibly by another name.
+    fn replace_arbiters(
+        &mut self,
+        node: Node<'_>,
+        arbiter: &Address,
+        wish: &Join,
+        answers: &Answers,
+    ) -> Result<Option<Edit>> {
+        let old = config(node, &node.conf.text)?;
+        let present = addresses(&old);
+        let replies: Vec<Answer> = present.iter().map(|one| answers.of(one)).collect();
+        let gives_up_ca = answers.enrolment == Some(Enrolment::OtherAuthority);
+        if gives_up_ca {
+            self.give_up_ca(node, arbiter, &present, &replies)?;
+        }
+        if present.contains(arbiter) || !gives_up_ca && replies.contains(&Answer::Accepts) {
+            return Ok(None);
+        }
+        let may_accept = |reply: &Answer| matches!(reply, Answer::Rejects(_));
+        let is_enrolled = wish.enrolled.is_some() || answers.enrolment == Some(Enrolment::Accepted);
+        if !is_enrolled && replies.iter().any(may_accept) {
+            // The command plans again when it has the certificate.
+            self.notes.push(format!(
+                "{arbiter} will replace {} in corosync.conf, unless the new certificate works there too.",
+                old.host
+            ));
+            return Ok(None);
+        }
+        // The other nodes may be working well with these arbiters.
+        if !changes_ca(wish, answers) {
+            self.change_port(&old, arbiter.port, answers)?;
+            let faults = present.iter().zip(&replies).filter_map(|(one, reply)| {
+                Some(format!(
+                    "This node cannot use {}, because {}. ",
+                    one.host,
+                    reply.fault()?
+                ))
+            });
+            self.questions.push(format!(
+                "{}So {arbiter} will take its place in corosync.conf, and every node must follow.",
+                faults.collect::<String>()
+            ));
+        }
+        Ok(Some(Edit::SetArbiters(
+            vec![arbiter.host.clone()],
+            Some(arbiter.port),
+        )))
+    }
+
+    /// Guards the certificates of a node that works with its present arbiters.
+    fn give_up_ca(
+        &mut self,
+        node: Node<'_>,
+        arbiter: &Address,
+        present: &[Address],
+        replies: &[Answer],
+    ) -> Result<()> {
+        let has_new_ca = present.contains(arbiter)
+            || replies
+                .iter()
+                .any(|reply| matches!(reply, Answer::Rejects(_)));
+        let working = replies.iter().position(|reply| *reply == Answer::Accepts);
+        if let (true, Some(working)) = (has_new_ca, working) {
+            let working = &present[working];
+            bail!(
+                "{arbiter} has another CA than the arbiter {working}. With its certificate, this node would lose the vote. Fix: \
+                 run corosync-qnetd-tool backup FILE on {working}, and corosync-qnetd-tool restore FILE on the server with the \
+                 other CA. The nodes need no command"
+            );
+        }
+        let servers = node.site.daemon.report().map(DeviceReport::all_servers);
+        if servers.iter().flatten().any(BackingServer::is_connected) {
+            self.questions.push(format!(
+                "This node is connected to an arbiter, and {arbiter} has another CA. With the new certificate, the node has no \
+                 vote until all nodes have joined {arbiter}."
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,175 @@
+//! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not finished.
+
+use super::check_cluster_name;
+use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
+use crate::site::{ConfFile, Corosync, Daemon, Node, Process, Site, TWO_NODE};
+use anyhow::{Result, ensure};
+use libqdevice::client::QdeviceSettings;
+use tool_common::service::Start;
+
+pub(super) fn plan(site: &Site) -> Result<Plan> {
+    let mut plan = Plan::new(Goal::Removed);
+    let Some(node) = site.node()?.filter(|node| uses_device(*node)) else {
+        plan.stop_daemon(&site.daemon)?;
+        plan.delete_files(&site.daemon);
+        return Ok(plan);
+    };
+    check_all_nodes_up(node)?;
+    let two_node = two_node_reason(node);
+    plan.questions.push(consequence(node, two_node));
+
+    let peers = node.peers();
+    let is_alive = |peer: &_| node.view().is_some_and(|view| view.is_device_alive(*peer));
+    if node.conf.text.lets_minority_win() && peers.iter().any(is_alive) {
+        plan.stop_daemon(&site.daemon)?;
+        // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
+        plan.goal = Goal::DaemonOff(peers);
+        return Ok(plan);
+    }
+    // Even a refused reload deletes the missing keys from cmap, and the daemon could not start again. So the old file goes first.
+    if node
+        .corosync
+        .is_some_and(|corosync| corosync.has_device() && corosync.has_loaded(&node.conf.local))
+    {
+        plan.steps.push(Step::Reload);
+    }
+    // A single node needs the vote until corosync no longer expects it.
+    let is_single = node.conf.nodes.len() == 1;
+    if !is_single {
+        plan.stop_daemon(&site.daemon)?;
+    }
+    let mut edits = vec![Edit::RemoveDevice];
+    if two_node.is_some() && node.conf.text.has_device() {
+        edits.push(Edit::SetTwoNode);
+    }
+    let new = plan.change(node, Edits(edits))?;
+    plan.reload(node, &new);
+    if is_single {
+        plan.stop_daemon(&site.daemon)?;
+    }
+    plan.delete_files(&site.daemon);
+    Ok(plan)
+}
+
+fn uses_device(node: Node<'_>) -> bool {
+    node.conf.text.has_device()
+        || node.conf.local.has_device()
+        || node.corosync.is_some_and(Corosync::has_device)
+}
+
+/// Fails while a node is down. It would keep the device, and could be quorate with it beside the others.
+fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
+    ensure!(
+        node.corosync.is_some() || node.conf.nodes.len() == 1,
+        "All nodes must be up to remove the quorum device. Fix: run systemctl start corosync, then this command again. If \
+         corosync does not start, run corosync-qdevice-tool doctor"
+    );
+    check_cluster_name(node)?;
+    let absent = node.absent();
+    let way_out = if node.site.daemon.is_joining {
+        "To go on while a node is off, run corosync-qdevice-tool join --take-over"
+    } else {
+        "To go on without an arbiter while a node is off, run corosync-qdevice-tool force-quorum"
+    };
+    ensure!(
+        absent.is_empty() || node.holds_all_votes_back(),
+        "All nodes must be up to remove the quorum device. Fix: start {}. {way_out}",
+        node.conf.phrase(&absent)
+    );
+    ensure!(
+        node.conf.file != ConfFile::CopyOfShared,
+        "/etc/pve is read-only, because the cluster is not quorate. Fix: run corosync-qdevice-tool doctor"
+    );
+    Ok(())
+}
+
+/// Reason why the file gets `two_node`.
+#[derive(Debug, Clone, Copy)]
+enum TwoNode {
+    /// The unfinished `join` has removed it, and the other node may still have it.
+    AsBefore,
+    FenceDevices,
+}
+
+/// `two_node` makes both nodes quorate after a split, and a watchdog resets only a node without quorum. So it needs a proof.
+fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
+    let conf = node.conf;
+    let [one, other] = conf.nodes[..] else {
+        return None;
+    };
+    if conf.file != ConfFile::Own || conf.text.votes().node_votes() != 2 {
+        return None;
+    }
+    if node.is_join_unfinished() {
+        if let Some(before) = &conf.before_join {
+            return before.is_set(TWO_NODE).then_some(TwoNode::AsBefore);
+        }
+    }
+    let (one, other) = (
+        conf.names.get(one)?.as_str(),
+        conf.names.get(other)?.as_str(),
+    );
+    let fencing = node.site.fencing.as_ref().ok()?;
+    let can_fence = fencing.can_fence(one, other) && fencing.can_fence(other, one);
+    (can_fence && !has_only_watchdog(node.site)).then_some(TwoNode::FenceDevices)
+}
+
+/// Whether sbd resets a node as soon as it does not trust the quorum. With `two_node`, it trusts none that lacks a node.
+fn has_only_watchdog(site: &Site) -> bool {
+    site.sbd.as_ref().is_some_and(|sbd| !sbd.has_disk())
+}
+
+/// Says what the cluster survives without the device.
+fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
+    let need_each_other = "Without the arbiter, the two nodes need each other: if one fails,";
+    match (node.conf.nodes.len(), two_node, &node.site.fencing) {
+        (_, Some(TwoNode::AsBefore), _) => {
+            "This node gets two_node back, as before join: both nodes are quorate after a split.".to_owned()
+        }
+        (_, Some(TwoNode::FenceDevices), _) => "Without the arbiter, this cluster gets two_node: both nodes are quorate after a \
+             split, and their fence devices decide which one goes on."
+            .to_owned(),
+        (1, ..) => "Without the arbiter, this node is quorate alone. No removed node may start again with its old \
+             corosync.conf."
+            .to_owned(),
+        (2, ..) if has_only_watchdog(node.site) => format!("{need_each_other} SBD resets the other."),
+        (2, _, Err(why)) => format!(
+            "{need_each_other} the other stops. {why}, so its fence devices are unknown. If it has some, start it on both \
+             nodes first, and they get two_node."
+        ),
+        (2, ..) => format!("{need_each_other} the other stops."),
+        _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
+    }
+}
+
+impl Plan {
+    fn stop_daemon(&mut self, daemon: &Daemon) -> Result<()> {
+        if matches!(daemon.start.clone()?, Start::Together | Start::AtBoot) {
+            self.steps.push(Step::Disable);
+        }
+        if !matches!(daemon.process, Process::Stopped) {
+            self.steps.push(Step::StopDaemon);
+        } else if daemon.is_interrupted {
+            self.steps.push(Step::Delete(Stored::Interrupted));
+        }
+        Ok(())
+    }
+
+    /// Deletes the certificates, and what the daemon has stored about its arbiters.
+    fn delete_files(&mut self, daemon: &Daemon) {
+        let dir = &daemon.settings.net_nss_db_dir;
+        let is_own_dir = *dir == QdeviceSettings::default().net_nss_db_dir;
+        for (exists, file) in [
+            (daemon.has_voted, Stored::Servers),
+            (daemon.is_joining, Stored::Joining),
+            (daemon.has_certificates && is_own_dir, Stored::Certificates),
+        ] {
+            self.steps.extend(exists.then_some(Step::Delete(file)));
+        }
+        if daemon.has_certificates && !is_own_dir {
+            self.notes.push(format!(
+                "The certificates in {dir} stay, because other programs may use that directory."
+            ));
+        }
+    }
+}

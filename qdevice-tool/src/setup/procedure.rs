@@ -1,0 +1,201 @@
+//! The procedure of every command: look, plan, judge, apply, and look again.
+
+use super::apply::{BUSY, Machine};
+use super::judge::judge;
+use super::plan::plan;
+use super::result::{self, State};
+use super::retry::retry;
+use super::step::{Edit, Edits, Goal, Plan, Step};
+use super::wish::Wish;
+use super::{answers, conf_file};
+use crate::doctor::daemon_socket;
+use crate::quorum::Votequorum;
+use crate::site::{ConfFile, Corosync, Site, arbiters_of};
+use anyhow::{Result, bail, ensure};
+use libqdevice::certs::JoinToken;
+use std::path::PathBuf;
+use tool_common::change::Change;
+use tool_common::cli::Context;
+
+/// Brings this node to the state that the administrator wishes, and reports what is left to do.
+pub(super) fn run(
+    context: &Context,
+    votequorum: Votequorum,
+    change: &mut Change,
+    wish: Wish,
+    token: Option<&JoinToken>,
+) -> Result<()> {
+    // For another user, the look would find too much unknown.
+    ensure!(
+        rustix::process::geteuid().is_root(),
+        "Only root can change the quorum device. Fix: run this command as root"
+    );
+    let mut procedure = Procedure {
+        socket: daemon_socket(&context.socket),
+        votequorum,
+        change,
+        wish,
+        token,
+        said: Vec::new(),
+    };
+    procedure.run()
+}
+
+#[derive(Debug)]
+struct Procedure<'a> {
+    socket: PathBuf,
+    votequorum: Votequorum,
+    change: &'a mut Change,
+    wish: Wish,
+    token: Option<&'a JoinToken>,
+    /// Questions that are answered, and notes that are shown.
+    said: Vec<String>,
+}
+
+impl Procedure<'_> {
+    fn run(&mut self) -> Result<()> {
+        let (before, mut plan) = self.perform()?;
+        if self.change.is_dry_run() {
+            return result::report_goal(&before, &plan.goal, self.change);
+        }
+        let mut state = None;
+        if plan.goal == Goal::Running {
+            let (wait, takes_over) = (self.wait(&before), self.wish.takes_over());
+            self.change.wait_for("For the vote, or for the other nodes");
+            let mut now = wait.until_steady()?;
+            // Only a daemon that runs has shown which nodes are missing.
+            if takes_over && matches!(now, State::JoiningWithout(_)) {
+                plan.steps.extend(self.perform()?.1.steps);
+                now = wait.until_steady()?;
+            }
+            if takes_over && matches!(now, State::NeedsTakeOver(_)) {
+                now = wait.take_over(self.change)?;
+            }
+            if before
+                .node()?
+                .is_some_and(|node| node.conf.file == ConfFile::CopyOfShared)
+            {
+                self.share_arbiters()?;
+            }
+            state = Some(now);
+        }
+        let after = self.look_again(&plan.steps)?;
+        match (&state, &plan.goal) {
+            (Some(state), _) => result::report_vote(&before, &after, state, self.change),
+            (None, Goal::Removed) => {
+                result::report_removal(&before, &after, self.votequorum, self.change)
+            }
+            (None, goal) => result::report_goal(&after, goal, self.change),
+        }
+    }
+
+    fn wait<'s>(&self, before: &'s Site) -> result::Wait<'s> {
+        result::Wait::new(before, self.socket.clone(), self.votequorum)
+    }
+
+    /// Performs the missing steps. Returns them, and the site that they were planned for.
+    fn perform(&mut self) -> Result<(Site, Plan)> {
+        let (mut site, mut plan) = self.decide()?;
+        // Only the new certificate shows which arbiters accept the node.
+        if let (Some(enrol @ Step::Enrol { is_other_ca, .. }), false) =
+            (plan.steps.first(), self.change.is_dry_run())
+        {
+            self.machine(&site)
+                .apply(std::slice::from_ref(enrol), self.change)?;
+            self.wish.note_certificate(*is_other_ca);
+            self.token = None;
+            (site, plan) = self.decide()?;
+        }
+        self.machine(&site).apply(&plan.steps, self.change)?;
+        Ok((site, plan))
+    }
+
+    /// Looks, plans and judges. Returns a plan to whose dangers the administrator has agreed.
+    fn decide(&mut self) -> Result<(Site, Plan)> {
+        loop {
+            let site = self.look();
+            let plan = plan(
+                &site,
+                &self.wish,
+                &answers::ask(&site, &self.wish, self.token),
+            )?;
+            let mut questions = [plan.questions.clone(), judge(&site, &plan.steps)?].concat();
+            let mut notes = plan.notes.clone();
+            for step in &plan.steps {
+                notes.extend(self.machine(&site).check(step)?);
+            }
+            questions.retain(|question| !self.said.contains(question));
+            notes.retain(|note| !self.said.contains(note));
+            for note in &notes {
+                self.change.note(note);
+            }
+            if !questions.is_empty() {
+                self.change.confirm(&questions.join("\n"))?;
+            }
+            // The cluster may have changed while the question was open.
+            let is_outdated = !questions.is_empty() && self.change.asks();
+            self.said.extend(questions.into_iter().chain(notes));
+            if !is_outdated {
+                return Ok((site, plan));
+            }
+        }
+    }
+
+    /// Looks at the site. Waits while corosync starts or forms a membership.
+    fn look(&self) -> Site {
+        if Corosync::look(self.votequorum).is_err() {
+            self.change.wait_for("For an answer of corosync");
+        }
+        let look = || match Site::look(&self.socket, self.votequorum) {
+            site if site.corosync.is_ok() => Ok(site),
+            site => Err(Box::new(site)),
+        };
+        retry(BUSY, look).unwrap_or_else(|site| *site)
+    }
+
+    /// Copies the arbiters of this node to the shared file of Proxmox VE, which becomes writable with the quorum.
+    fn share_arbiters(&mut self) -> Result<()> {
+        let site = self.look();
+        let Some(node) = site.node()? else {
+            return Ok(());
+        };
+        if node.conf.file == ConfFile::CopyOfShared {
+            self.change.note(
+                "/etc/pve is read-only without quorum, so only the file of this node is up to date. Run this command again \
+                 when the cluster is quorate. Otherwise Proxmox VE will restore the old file.",
+            );
+            return Ok(());
+        }
+        let port = node
+            .conf
+            .config(&node.conf.local, &site.daemon.settings)?
+            .port;
+        let edit = Edit::SetArbiters(arbiters_of(&node.conf.local), Some(port));
+        conf_file::change(node.conf.file, &Edits(vec![edit]), self.change)
+    }
+
+    /// Fails unless the site shows the effect of every step.
+    fn look_again(&self, steps: &[Step]) -> Result<Site> {
+        let site = self.look();
+        for step in steps {
+            if !step.has_worked(&site) {
+                bail!(
+                    "{} Another program may have interfered. Fix: run this command again, or corosync-qdevice-tool doctor",
+                    step.failure()
+                );
+            }
+        }
+        Ok(site)
+    }
+
+    fn machine<'s>(&self, site: &'s Site) -> Machine<'s>
+    where
+        Self: 's,
+    {
+        Machine {
+            site,
+            token: self.token,
+            votequorum: self.votequorum,
+        }
+    }
+}

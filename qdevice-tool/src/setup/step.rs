@@ -1,0 +1,163 @@
+//! The steps of a command, as data.
+
+use super::wish::Address;
+use crate::site::{ConfFile, Process, Site};
+use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::corosync_conf::{CorosyncConf, Refusal, Remedy};
+use tool_common::service::Start;
+
+/// The steps that are missing between a site and a wish.
+#[derive(Debug, Clone)]
+pub(super) struct Plan {
+    pub(super) steps: Vec<Step>,
+    /// Dangers of the wish itself, to which the administrator must agree. The judge adds those of the steps.
+    pub(super) questions: Vec<String>,
+    pub(super) notes: Vec<String>,
+    pub(super) goal: Goal,
+}
+
+/// State of the node after the steps.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// The machine has a certificate, but no cluster yet.
+    Enrolled,
+    /// The daemon runs, and votes as soon as the other nodes have followed.
+    Running,
+    /// Only the file has changed, because corosync does not run.
+    Stopped,
+    /// The daemon is off, but the device stays in the file until the daemons of these nodes are off too.
+    DaemonOff(Vec<NodeId>),
+    Removed,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Gets a certificate with the token.
+    Enrol {
+        arbiter: Address,
+        is_other_ca: bool,
+    },
+    /// Lets the daemon wait with its first vote until every node has the device.
+    HoldVoteBack,
+    /// Ends that wait at the next start of the daemon.
+    ReleaseVote,
+    Change(ConfFile, Edits),
+    StartCorosync,
+    RestartCorosync,
+    /// Lets every corosync of this partition load its own file.
+    Reload,
+    /// Lets the daemon start whenever corosync does.
+    Enable,
+    StartDaemon,
+    RestartDaemon,
+    Disable,
+    StopDaemon,
+    Delete(Stored),
+}
+
+/// A file that the daemon or a command has stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stored {
+    Interrupted,
+    Servers,
+    Joining,
+    Certificates,
+}
+
+/// Edits of corosync.conf. They change nothing in a file that they have changed before.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Edits(pub(super) Vec<Edit>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Edit {
+    AddDevice(Address, Algorithm),
+    SetArbiters(Vec<String>, Option<u16>),
+    Key(Remedy),
+    RemoveDevice,
+    SetTwoNode,
+}
+
+impl Plan {
+    pub(super) const fn new(goal: Goal) -> Self {
+        Self {
+            steps: Vec::new(),
+            questions: Vec::new(),
+            notes: Vec::new(),
+            goal,
+        }
+    }
+}
+
+impl Step {
+    /// Describes a site on which this step [has not worked](Self::has_worked).
+    pub(super) const fn failure(&self) -> &'static str {
+        match self {
+            Self::Enrol { .. } => "This node has no certificate.",
+            Self::HoldVoteBack | Self::ReleaseVote | Self::Delete(_) => {
+                "A deleted file exists again."
+            }
+            Self::Change(..) => "corosync.conf has lost the change.",
+            Self::StartCorosync | Self::RestartCorosync | Self::Reload => {
+                "corosync does not run with corosync.conf."
+            }
+            Self::Enable => "corosync-qdevice does not start with corosync.",
+            Self::StartDaemon | Self::RestartDaemon => "corosync-qdevice has ended.",
+            Self::Disable => "corosync-qdevice is still enabled.",
+            Self::StopDaemon => "corosync-qdevice still runs.",
+        }
+    }
+
+    /// Whether a site shows the effect that this step has, together with the later ones of its plan.
+    pub(super) fn has_worked(&self, site: &Site) -> bool {
+        let daemon = &site.daemon;
+        let node = site.node().ok().flatten();
+        match self {
+            Self::Enrol { .. } => daemon.has_certificates,
+            // The daemon ends the wait by itself.
+            Self::HoldVoteBack => true,
+            Self::ReleaseVote | Self::Delete(Stored::Joining) => !daemon.is_joining,
+            Self::Change(_, edits) => node.is_some_and(|node| {
+                edits.are_in(&node.conf.text) && edits.are_in(&node.conf.local)
+            }),
+            Self::StartCorosync | Self::RestartCorosync | Self::Reload => {
+                node.is_some_and(|node| {
+                    node.corosync
+                        .is_some_and(|it| it.has_loaded(&node.conf.local))
+                })
+            }
+            Self::Enable => daemon.start == Ok(Start::Together),
+            Self::StartDaemon | Self::RestartDaemon => !matches!(daemon.process, Process::Stopped),
+            Self::Disable => matches!(daemon.start, Ok(Start::ByHand | Start::BothByHand)),
+            Self::StopDaemon => matches!(daemon.process, Process::Stopped),
+            Self::Delete(Stored::Interrupted) => !daemon.is_interrupted,
+            Self::Delete(Stored::Servers) => !daemon.has_voted,
+            Self::Delete(Stored::Certificates) => !daemon.has_certificates,
+        }
+    }
+}
+
+impl Edits {
+    /// Returns the edited file.
+    pub(super) fn apply(&self, old: &CorosyncConf) -> Result<CorosyncConf, Refusal> {
+        let mut conf = old.clone();
+        for edit in &self.0 {
+            match edit {
+                Edit::AddDevice(..) if conf.has_device() => {}
+                Edit::AddDevice(arbiter, algorithm) => {
+                    conf.add_new_device(&arbiter.host, arbiter.port, *algorithm)?;
+                }
+                Edit::SetArbiters(hosts, port) => conf.set_arbiters(hosts, *port),
+                Edit::Key(remedy) => conf.apply(remedy),
+                Edit::RemoveDevice => conf.remove_device(),
+                Edit::SetTwoNode => conf.set_two_node(),
+            }
+        }
+        Ok(CorosyncConf::parse(&conf.bytes()))
+    }
+
+    /// Whether a file needs none of the edits.
+    pub(super) fn are_in(&self, conf: &CorosyncConf) -> bool {
+        self.apply(conf)
+            .is_ok_and(|new| new.bytes() == conf.bytes())
+    }
+}

@@ -1,0 +1,134 @@
+//! Single situations: nodes that are down, and votes that a restart would end.
+
+use super::world::World;
+use super::{Run, cluster, conf, join, run};
+use crate::setup::judge::judge;
+use crate::setup::step::Step;
+use crate::setup::wish::{Join, Wish};
+use crate::site::{Process, TWO_NODE};
+use libqdevice::base::Algorithm;
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::report::ConnectionState;
+
+fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
+    run(world, node, wish, usize::MAX, &mut |_, _| {})
+}
+
+fn joined(nodes: usize, algorithm: Algorithm) -> World {
+    let mut world = cluster(nodes, "", None);
+    for node in 0..nodes {
+        whole(&mut world, node, &join("a", algorithm)).unwrap();
+    }
+    world
+}
+
+fn switch_off(world: &mut World, node: usize) {
+    (world.nodes[node].loaded, world.nodes[node].daemon) = (None, None);
+}
+
+/// Returns three nodes without quorum: the first has joined with lms, and the third is down.
+fn half_joined() -> World {
+    let mut world = cluster(3, "", None);
+    whole(&mut world, 0, &join("a", Algorithm::Lms)).unwrap();
+    switch_off(&mut world, 2);
+    assert!(!world.is_quorate(0, &[0, 1], true));
+    world
+}
+
+#[test]
+fn first_join_needs_all_nodes() {
+    let mut world = cluster(3, "", None);
+    switch_off(&mut world, 2);
+    let refusal = whole(&mut world, 0, &join("a", Algorithm::Lms)).unwrap_err();
+    assert!(refusal.contains("All nodes must be up"), "{refusal}");
+}
+
+#[test]
+fn half_joined_cluster_can_finish_without_a_node() {
+    let mut world = half_joined();
+    let take_over = Wish::Join(Join {
+        take_over: true,
+        ..Join::default()
+    });
+    assert_eq!(whole(&mut world, 0, &take_over).unwrap().steps, []);
+    whole(&mut world, 1, &join("a", Algorithm::Lms)).unwrap();
+    let asked = whole(&mut world, 0, &take_over).unwrap().questions;
+    assert!(asked.contains("n3 must be switched off"), "{asked}");
+    assert!(world.is_quorate(0, &[0, 1], true) && world.is_quorate(1, &[0, 1], true));
+}
+
+#[test]
+fn half_joined_cluster_can_go_back() {
+    let mut world = half_joined();
+    let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
+    assert!(asked.contains("n3 may have the device too"), "{asked}");
+    assert!(world.is_quorate(0, &[0, 1], true));
+}
+
+#[test]
+fn unfinished_join_gives_two_node_back() {
+    let mut world = cluster(2, "two_node: 1\n", None);
+    whole(&mut world, 0, &join("a", Algorithm::FfSplit)).unwrap();
+    whole(&mut world, 0, &Wish::Remove).unwrap();
+    assert!(world.nodes[0].file.is_set(TWO_NODE));
+}
+
+#[test]
+fn single_node_keeps_its_quorum_during_remove() {
+    for (expected, is_running) in [
+        ("", true),
+        ("expected_votes: 2\n", false),
+        ("expected_votes: 3\n", true),
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        let device = "device {\nmodel: net\nvotes: 1\nnet {\nhost: a\n}\n}\n";
+        world.nodes.pop();
+        world.nodes[0].file = conf(1, &format!("{expected}{device}"));
+        world.nodes[0].boot();
+        assert_eq!(world.is_quorate(0, &[0], true), is_running);
+        run(&mut world, 0, &Wish::Remove, usize::MAX, &mut |world, _| {
+            let has_rule_of_device = world.nodes[0]
+                .loaded
+                .as_ref()
+                .is_some_and(CorosyncConf::has_device);
+            assert!(!has_rule_of_device || world.can_vote(0));
+        })
+        .unwrap();
+        world.nodes[0].boot();
+        assert_eq!(world.nodes[0].file.bytes(), conf(1, "").bytes());
+        assert!(world.is_quorate(0, &[0], false));
+    }
+}
+
+#[test]
+fn restart_asks_only_if_it_ends_a_lasting_vote() {
+    let mut world = joined(2, Algorithm::Lms);
+    switch_off(&mut world, 1);
+    for (state, keeps_vote, asks) in [
+        (ConnectionState::Connected, true, false),
+        (ConnectionState::ConnectFailed, true, true),
+        (ConnectionState::ConnectFailed, false, false),
+    ] {
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        (report.link.state, report.keeps_vote) = (state, Some(keeps_vote));
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap();
+        assert_eq!(
+            questions.concat().contains("no quorum"),
+            asks,
+            "{state:?} {keeps_vote}"
+        );
+    }
+}
+
+#[test]
+fn one_reinstalled_arbiter_of_three_is_refused() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0]
+        .file
+        .set_arbiters(&["a", "copy", "other"].map(str::to_owned), None);
+    let refusal = whole(&mut world, 0, &join("other", Algorithm::FfSplit)).unwrap_err();
+    assert!(refusal.contains("corosync-qnetd-tool restore"), "{refusal}");
+}

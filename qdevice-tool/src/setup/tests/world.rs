@@ -1,0 +1,375 @@
+//! A model of a cluster on which plans run. It has its own arithmetic of votequorum and sbd, so that it can refute the judge.
+
+use crate::fixture;
+use crate::setup::plan::arbiters_to_ask;
+use crate::setup::step::{Step, Stored};
+use crate::setup::wish::{Answer, Answers, Wish};
+use crate::site::{
+    Conf, Corosync, Daemon, Fencing, Process, Sbd, Site, TWO_NODE, Watchdog, arbiters_of,
+};
+use corosync_net_certutil::Enrolment;
+use libqdevice::base::{Algorithm, NodeId, NodeState};
+use libqdevice::client::QdeviceSettings;
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::report::{AwaitedFor, AwaitedNode, ConnectionState, QuorumView};
+use std::collections::BTreeMap;
+use tool_common::service::Start;
+
+/// Arbiters by name, each with its CA. All others are unreachable.
+pub(super) type Arbiters = BTreeMap<&'static str, u8>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct World {
+    pub(super) nodes: Vec<Machine>,
+    pub(super) arbiters: Arbiters,
+    pub(super) has_fence_devices: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Machine {
+    pub(super) file: CorosyncConf,
+    /// The file with which corosync runs. `None` while the node is down.
+    pub(super) loaded: Option<CorosyncConf>,
+    /// Arbiters with which the daemon has started. `None` unless it runs.
+    pub(super) daemon: Option<Vec<String>>,
+    pub(super) is_enabled: bool,
+    pub(super) is_joining: bool,
+    pub(super) has_voted: bool,
+    pub(super) before_join: Option<CorosyncConf>,
+    /// The CA of its certificate.
+    pub(super) ca: Option<u8>,
+    pub(super) sbd: Option<SbdModel>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SbdModel {
+    pub(super) has_disk: bool,
+    pub(super) running_seconds: u64,
+    pub(super) configured_seconds: u64,
+    /// The last value of `two_node` that sbd has seen.
+    pub(super) two_node: bool,
+}
+
+impl Machine {
+    pub(super) fn new(file: &CorosyncConf, sbd: Option<SbdModel>) -> Self {
+        Self {
+            file: file.clone(),
+            loaded: Some(file.clone()),
+            daemon: None,
+            is_enabled: false,
+            is_joining: false,
+            has_voted: false,
+            before_join: None,
+            ca: None,
+            sbd,
+        }
+    }
+
+    /// Starts the programs from the files. corosync stays down if it rejects its file.
+    pub(super) fn boot(&mut self) {
+        let (expected, device) = (
+            number(&self.file, "expected_votes"),
+            device_votes(&self.file),
+        );
+        let has_conflict =
+            self.file.is_set(TWO_NODE) || expected.is_some_and(|expected| expected < device + 2);
+        self.daemon = None;
+        self.loaded = None;
+        if self.file.has_device() && has_conflict {
+            return;
+        }
+        self.loaded = Some(self.file.clone());
+        if let Some(sbd) = &mut self.sbd {
+            (sbd.running_seconds, sbd.two_node) =
+                (sbd.configured_seconds, self.file.is_set(TWO_NODE));
+        }
+        if self.is_enabled {
+            self.start_daemon();
+        }
+    }
+
+    fn start_daemon(&mut self) {
+        let loaded = self.loaded.as_ref().filter(|loaded| loaded.has_device());
+        self.daemon = loaded.map(arbiters_of);
+    }
+
+    fn reload(&mut self) {
+        if self.loaded.is_none() {
+            return;
+        }
+        self.loaded = Some(self.file.clone());
+        if !self.file.has_device() {
+            self.daemon = None;
+        }
+        if let (Some(sbd), Some(_)) = (&mut self.sbd, self.file.key(TWO_NODE)) {
+            sbd.two_node = self.file.is_set(TWO_NODE);
+        }
+    }
+
+    /// Whether sbd distrusts the quorum of a partition with this number of nodes.
+    pub(super) fn is_distrusted(&self, members: usize) -> bool {
+        let (Some(sbd), Some(loaded)) = (&self.sbd, &self.loaded) else {
+            return false;
+        };
+        loaded.has_device() && sbd.running_seconds < 30 || sbd.two_node && members == 1
+    }
+}
+
+fn number(conf: &CorosyncConf, key: &str) -> Option<usize> {
+    conf.text(&format!("quorum.{key}"))?.parse().ok()
+}
+
+fn device_votes(conf: &CorosyncConf) -> usize {
+    if !conf.has_device() {
+        return 0;
+    }
+    number(conf, "device.votes").unwrap_or(conf.votes().node_count() - 1)
+}
+
+/// The rules that each node has loaded. `None` for a node that is down.
+#[derive(Debug)]
+pub(super) struct Votequorum(Vec<Option<Voter>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Voter {
+    device: usize,
+    expected: usize,
+    has_two_node: bool,
+    is_lms: bool,
+    can_vote: bool,
+}
+
+impl Votequorum {
+    /// Returns the votes of the device, and the votes that a partition needs.
+    fn rules(&self, members: &[usize]) -> (usize, usize) {
+        let voters = members.iter().filter_map(|node| self.0[*node]);
+        let device = voters.clone().map(|voter| voter.device).max().unwrap_or(0);
+        let expected = voters.map(|voter| voter.expected).max().unwrap_or(0);
+        (device, expected.max(members.len() + device) / 2 + 1)
+    }
+
+    /// Whether a node of a partition is quorate, if the arbiter chooses that partition or not.
+    pub(super) fn is_quorate(&self, node: usize, members: &[usize], is_chosen: bool) -> bool {
+        let Some(voter) = self.0[node] else {
+            return false;
+        };
+        let (device, quorum) = self.rules(members);
+        let may_win = voter.is_lms || members.len() * 2 >= self.0.len();
+        let cast = if is_chosen && may_win && voter.can_vote {
+            device
+        } else {
+            0
+        };
+        voter.has_two_node || members.len() + cast >= quorum
+    }
+}
+
+impl World {
+    /// Returns the indexes of the nodes that are up.
+    pub(super) fn up(&self) -> Vec<usize> {
+        let all = 0..self.nodes.len();
+        all.filter(|node| self.nodes[*node].loaded.is_some())
+            .collect()
+    }
+
+    fn reaches_arbiter(&self, node: &Machine) -> bool {
+        let mut hosts = node.daemon.iter().flatten();
+        hosts.any(|host| node.ca.is_some() && self.arbiters.get(&**host) == node.ca.as_ref())
+    }
+
+    /// Whether the device of a node casts the vote if its arbiter chooses its partition.
+    pub(super) fn can_vote(&self, node: usize) -> bool {
+        let node = &self.nodes[node];
+        !node.is_joining && self.reaches_arbiter(node)
+    }
+
+    pub(super) fn votequorum(&self) -> Votequorum {
+        let voter = |(index, node): (usize, &Machine)| {
+            let conf = node.loaded.as_ref()?;
+            let device = device_votes(conf);
+            let expected = match (number(conf, "expected_votes"), number(conf, "device.votes")) {
+                (Some(expected), _) => expected,
+                (None, Some(_)) => self.nodes.len(),
+                (None, None) => self.nodes.len() + device,
+            };
+            Some(Voter {
+                device,
+                expected,
+                has_two_node: conf.is_set(TWO_NODE),
+                is_lms: conf.algorithm() == Algorithm::Lms,
+                can_vote: self.can_vote(index),
+            })
+        };
+        Votequorum(self.nodes.iter().enumerate().map(voter).collect())
+    }
+
+    /// See [`Votequorum::is_quorate`].
+    pub(super) fn is_quorate(&self, node: usize, members: &[usize], is_chosen: bool) -> bool {
+        self.votequorum().is_quorate(node, members, is_chosen)
+    }
+
+    /// Lets the daemons end their wait after `join`, and vote.
+    pub(super) fn settle(&mut self) {
+        let works = |node: &Machine| node.daemon.is_some() && !node.is_joining;
+        let may_vote =
+            self.nodes.iter().all(|node| node.daemon.is_some()) || self.nodes.iter().any(works);
+        for index in 0..self.nodes.len() {
+            if may_vote && self.reaches_arbiter(&self.nodes[index]) {
+                let node = &mut self.nodes[index];
+                (node.is_joining, node.has_voted, node.before_join) = (false, true, None);
+            }
+        }
+    }
+
+    pub(super) fn take(&mut self, index: usize, step: &Step) {
+        let node = &mut self.nodes[index];
+        match step {
+            Step::Enrol { arbiter, .. } => node.ca = Some(self.arbiters[&*arbiter.host]),
+            Step::HoldVoteBack => node.is_joining = true,
+            Step::ReleaseVote | Step::Delete(Stored::Joining) => {
+                (node.is_joining, node.before_join) = (false, None);
+            }
+            Step::Change(_, edits) => {
+                if node.is_joining && node.before_join.is_none() {
+                    node.before_join = Some(node.file.clone());
+                }
+                node.file = edits.apply(&node.file).unwrap();
+            }
+            Step::StartCorosync | Step::RestartCorosync => node.boot(),
+            Step::Reload => self.nodes.iter_mut().for_each(Machine::reload),
+            Step::Enable => node.is_enabled = true,
+            Step::Disable => node.is_enabled = false,
+            Step::StartDaemon if node.daemon.is_some() => {}
+            Step::StartDaemon | Step::RestartDaemon => node.start_daemon(),
+            Step::StopDaemon => node.daemon = None,
+            Step::Delete(Stored::Interrupted) => {}
+            Step::Delete(Stored::Servers) => node.has_voted = false,
+            Step::Delete(Stored::Certificates) => node.ca = None,
+        }
+        self.settle();
+    }
+
+    /// Returns what a look at a node finds.
+    pub(super) fn site(&self, index: usize) -> Site {
+        let node = &self.nodes[index];
+        let mut conf = Conf::new(node.file.clone(), BTreeMap::new()).unwrap();
+        conf.before_join.clone_from(&node.before_join);
+        let watchdog = |sbd: SbdModel, seconds| Watchdog {
+            seconds,
+            disk: sbd.has_disk.then(|| "/dev/disk".to_owned()),
+        };
+        let device = r#"<primitive id="power" class="stonith" type="fence_ipmilan"/>"#;
+        Site {
+            conf: Ok(Some(conf)),
+            corosync: Ok(node
+                .loaded
+                .as_ref()
+                .map(|loaded| Corosync::with(self.view(index), loaded))),
+            daemon: Daemon {
+                settings: QdeviceSettings::default(),
+                process: self.process(node),
+                start: Ok(if node.is_enabled {
+                    Start::Together
+                } else {
+                    Start::ByHand
+                }),
+                is_joining: node.is_joining,
+                has_voted: node.has_voted,
+                is_interrupted: false,
+                has_certificates: node.ca.is_some(),
+            },
+            sbd: node.sbd.map(|sbd| Sbd {
+                file: "/etc/default/sbd".into(),
+                running: node
+                    .loaded
+                    .as_ref()
+                    .map(|_| Ok(watchdog(sbd, sbd.running_seconds))),
+                configured: Ok(watchdog(sbd, sbd.configured_seconds)),
+            }),
+            fencing: Ok(Fencing::parse(if self.has_fence_devices {
+                device
+            } else {
+                ""
+            })),
+        }
+    }
+
+    fn view(&self, index: usize) -> QuorumView {
+        let voter = |(index, node): (usize, &Machine)| -> (NodeState, &[&str]) {
+            match (&node.loaded, &node.daemon) {
+                (None, _) => (NodeState::Dead, &[]),
+                (_, None) => (NodeState::Member, &[]),
+                _ if node.is_joining => (NodeState::Member, &["registered"]),
+                _ if self.can_vote(index) => {
+                    (NodeState::Member, &["registered", "alive", "cast-vote"])
+                }
+                _ => (NodeState::Member, &["registered", "alive"]),
+            }
+        };
+        let voters: Vec<_> = self.nodes.iter().enumerate().map(voter).collect();
+        let (device, quorum) = self.votequorum().rules(&self.up());
+        let has_two_node = self.nodes[index]
+            .loaded
+            .as_ref()
+            .is_some_and(|it| it.is_set(TWO_NODE));
+        QuorumView {
+            node: id(index),
+            quorate: self.is_quorate(index, &self.up(), true),
+            quorum: if has_two_node {
+                1
+            } else {
+                quorum.try_into().unwrap()
+            },
+            device_votes: device.try_into().unwrap(),
+            ..QuorumView::example(&voters)
+        }
+    }
+
+    fn process(&self, node: &Machine) -> Process {
+        let Some(hosts) = &node.daemon else {
+            return Process::Stopped;
+        };
+        let mut report = fixture::device();
+        report.server.host.clone_from(&hosts[0]);
+        if !self.reaches_arbiter(node) {
+            report.link.state = ConnectionState::ConnectFailed;
+        }
+        let missing = (0..self.nodes.len()).filter(|other| self.nodes[*other].daemon.is_none());
+        let awaited = missing.map(|other| AwaitedNode {
+            node: id(other),
+            reason: AwaitedFor::Connection,
+        });
+        report.joining = node.is_joining.then(|| awaited.collect());
+        Process::Running(Box::new(report))
+    }
+
+    /// Returns the replies of the arbiters to a node.
+    pub(super) fn answers(&self, index: usize, site: &Site, wish: &Wish) -> Answers {
+        let own = self.nodes[index].ca;
+        let mut answers = Answers::default();
+        if let Wish::Join(join) = wish {
+            answers.enrolment = join.arbiter.as_ref().map(|arbiter| match own {
+                None => Enrolment::Missing,
+                Some(ca) if ca == self.arbiters[&*arbiter.host] => Enrolment::Accepted,
+                Some(_) => Enrolment::OtherAuthority,
+            });
+        }
+        let conf = site.node().unwrap().unwrap().conf;
+        let Ok(config) = conf.config(&conf.text, &site.daemon.settings) else {
+            return answers;
+        };
+        for arbiter in arbiters_to_ask(&config, wish, answers.enrolment) {
+            let answer = match self.arbiters.get(&*arbiter.host) {
+                None => Answer::Unreachable("it is off".to_owned()),
+                Some(ca) if own == Some(*ca) => Answer::Accepts,
+                Some(_) => Answer::Rejects("it has another CA".to_owned()),
+            };
+            answers.arbiters.insert(arbiter, answer);
+        }
+        answers
+    }
+}
+
+fn id(index: usize) -> NodeId {
+    NodeId(u32::try_from(index).unwrap() + 1)
+}

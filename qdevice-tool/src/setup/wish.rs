@@ -1,0 +1,119 @@
+//! The goal of a command, and the replies of the arbiters that it concerns.
+
+use corosync_net_certutil::Enrolment;
+use libqdevice::base::Algorithm;
+use libqdevice::certs::host_text;
+use std::collections::BTreeMap;
+use std::fmt;
+
+#[derive(Debug, Clone)]
+pub(super) enum Wish {
+    Join(Join),
+    SetArbiters(SetArbiters),
+    Remove,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Join {
+    /// Arbiter of the token, if there is one.
+    pub(super) arbiter: Option<Address>,
+    pub(super) algorithm: Option<Algorithm>,
+    /// Whether to replace a certificate that works.
+    pub(super) renew: bool,
+    /// The administrator's word that the absent nodes, or their arbiter, are off.
+    pub(super) take_over: bool,
+    /// `None` until this command has got a certificate.
+    pub(super) enrolled: Option<Enrolled>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Enrolled {
+    /// The node had no certificate, or one of the same CA.
+    WithSameCa,
+    WithOtherCa,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct SetArbiters {
+    pub(super) hosts: Vec<String>,
+    /// `None` keeps the port.
+    pub(super) port: Option<u16>,
+    /// See [`Join::take_over`].
+    pub(super) take_over: bool,
+}
+
+impl Wish {
+    pub(super) const fn takes_over(&self) -> bool {
+        match self {
+            Self::Join(Join { take_over, .. })
+            | Self::SetArbiters(SetArbiters { take_over, .. }) => *take_over,
+            Self::Remove => false,
+        }
+    }
+
+    /// Leaves out what a new certificate has fulfilled.
+    pub(super) const fn note_certificate(&mut self, is_other_ca: bool) {
+        if let Self::Join(join) = self {
+            join.enrolled = Some(if is_other_ca {
+                Enrolled::WithOtherCa
+            } else {
+                Enrolled::WithSameCa
+            });
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Address {
+    pub(super) host: String,
+    pub(super) port: u16,
+}
+
+impl Address {
+    pub(super) fn new(host: &str, port: u16) -> Self {
+        let host = host.to_owned();
+        Self { host, port }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&host_text(&self.host, self.port))
+    }
+}
+
+/// Replies of the arbiters to this node with its present certificates.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Answers {
+    /// Reply of the arbiter of the token.
+    pub(super) enrolment: Option<Enrolment>,
+    pub(super) arbiters: BTreeMap<Address, Answer>,
+}
+
+/// Reply of an arbiter. Each text is a reason that can follow "because".
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Answer {
+    Accepts,
+    Unreachable(String),
+    WithoutTls(String),
+    /// Arbiter and node do not accept each other's certificates.
+    Rejects(String),
+}
+
+impl Answer {
+    pub(super) fn fault(&self) -> Option<&str> {
+        match self {
+            Self::Accepts => None,
+            Self::Unreachable(why) | Self::WithoutTls(why) | Self::Rejects(why) => Some(why),
+        }
+    }
+}
+
+impl Answers {
+    pub(super) fn of(&self, arbiter: &Address) -> Answer {
+        match self.arbiters.get(arbiter) {
+            Some(answer) => answer.clone(),
+            None => Answer::Rejects("it was not asked".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The corosync that runs on this node.
+
+use super::conf::ConfFile;
+use super::names::resolve;
+use super::{Known, Unknown};
+use crate::quorum::Votequorum;
+use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
+use libqdevice::report::QuorumView;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::process::Command;
+use tool_common::service::{Service, output_of};
+
+pub(crate) const COROSYNC: Service = Service("corosync");
+
+/// A running corosync at one moment.
+#[derive(Debug, Clone)]
+pub(crate) struct Corosync {
+    pub(crate) view: QuorumView,
+    /// Keys in cmap, with their values as text.
+    pub(crate) loaded: Keys,
+    /// A loaded address of a node, and the other one that the file has for it. corosync then refuses every reload.
+    pub(crate) moved_address: Option<(String, String)>,
+}
+
+type Keys = BTreeMap<String, String>;
+
+impl Corosync {
+    /// Asks corosync for its state. Returns `None` if it does not run.
+    ///
+    /// It does not answer while it starts or forms a membership.
+    pub(crate) fn look(votequorum: Votequorum) -> Known<Option<Self>> {
+        let silent = |why: String| {
+            Unknown(format!(
+                "corosync does not answer: {why}. Fix: read journalctl -u corosync. If corosync runs without the provider \
+                 corosync_votequorum, stop it on all nodes. Then run this command again"
+            ))
+        };
+        let view = match votequorum.view() {
+            Ok(view) => view,
+            Err(why) if COROSYNC.is_active()? => return Err(silent(why)),
+            Err(_) => return Ok(None),
+        };
+        let cmap = output_of("corosync-cmapctl", &[]);
+        let loaded = parse_cmap(&cmap.map_err(|error| silent(format!("{error:#}")))?);
+        // A file that cannot be read is an unknown fact of its own.
+        let file = ConfFile::Own.read().ok();
+        Ok(Some(Self {
+            view,
+            moved_address: file.and_then(|file| moved_address(&loaded, &keys_of(&file))),
+            loaded,
+        }))
+    }
+
+    pub(crate) fn key(&self, name: &str) -> Option<&str> {
+        self.loaded.get(name).map(String::as_str)
+    }
+
+    /// Whether corosync runs in another cluster than the file describes. A reload cannot change that.
+    pub(crate) fn has_other_name(&self, conf: &CorosyncConf) -> bool {
+        let key = "totem.cluster_name";
+        self.key(key) != conf.text(key).as_deref()
+    }
+
+    /// Whether corosync knows only this node, as with the file that Debian installs.
+    pub(crate) fn is_alone(&self) -> bool {
+        let mut keys = self.loaded.keys();
+        !keys.any(|key| key.starts_with("nodelist.node.1."))
+    }
+
+    pub(crate) fn has_device(&self) -> bool {
+        self.key("quorum.device.model")
+            .is_some_and(|model| !model.is_empty())
+    }
+
+    /// Returns the keys with which corosync runs until its next start, and which exclude a quorum device.
+    pub(crate) fn excluding_keys(&self) -> Vec<&'static str> {
+        let runs_with = |key: &&str| {
+            let flag = key.trim_start_matches("quorum.").replace('_', "-");
+            self.view.flags.contains(&flag)
+        };
+        EXCLUDED_UNTIL_RESTART
+            .into_iter()
+            .filter(runs_with)
+            .collect()
+    }
+
+    /// Whether corosync has loaded the keys of this file that the commands change.
+    pub(crate) fn has_loaded(&self, conf: &CorosyncConf) -> bool {
+        let wanted = keys_of(conf);
+        CHANGED_KEYS
+            .iter()
+            .all(|key| self.loaded.get(*key) == wanted.get(*key))
+    }
+
+    /// Whether corosync has refused its last reload. Since 3.1.9, `corosync-cfgtool -R` succeeds all the same.
+    pub(crate) fn has_refused_reload(&self) -> bool {
+        self.key("config.reload_status")
+            .is_some_and(|status| status != CS_OK)
+    }
+
+    /// Returns the messages of corosync after the last request to reload. Only its log has the whole reason.
+    pub(crate) fn reason_of_refusal(conf: &CorosyncConf) -> Option<String> {
+        let log = corosync_log(conf.text("logging.logfile").as_deref());
+        let (_, since) = log.rsplit_once("Config reload requested")?;
+        let messages = since.lines().skip(1).take(2).filter_map(|line| {
+            let (_, text) = line
+                .split_once("[TOTEM ] ")
+                .or_else(|| line.split_once("[CFG   ] "))?;
+            Some(text.trim().trim_end_matches('.'))
+        });
+        let messages: Vec<&str> = messages.collect();
+        (!messages.is_empty()).then(|| messages.join(". "))
+    }
+
+    /// Describes a corosync that has just loaded this file.
+    #[cfg(test)]
+    pub(crate) fn with(view: QuorumView, conf: &CorosyncConf) -> Self {
+        Self {
+            view,
+            loaded: keys_of(conf),
+            moved_address: None,
+        }
+    }
+}
+
+/// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.
+pub(crate) fn corosync_log(file: Option<&str>) -> String {
+    let mut text = file.and_then(|file| end_of(file).ok()).unwrap_or_default();
+    // journald does not find the unit of a process that has already ended.
+    let options = [
+        "--identifier=corosync",
+        "--lines=300",
+        "--output=cat",
+        "--quiet",
+    ];
+    if let Ok(journal) = Command::new("journalctl").args(options).output() {
+        text.extend(journal.stdout);
+    }
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+fn end_of(path: &str) -> io::Result<Vec<u8>> {
+    const LENGTH: u64 = 64 * 1024;
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(
+        file.metadata()?.len().saturating_sub(LENGTH),
+    ))?;
+    let mut bytes = Vec::new();
+    file.take(LENGTH).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Returns the keys of a file as `corosync-cmapctl` would print them.
+fn keys_of(conf: &CorosyncConf) -> Keys {
+    let mut keys = Keys::new();
+    for key in conf.keys() {
+        let value = match key.number() {
+            Some(number) => number.to_string(),
+            None => String::from_utf8_lossy(key.value).into_owned(),
+        };
+        keys.insert(key.name, value);
+    }
+    keys
+}
+
+/// Parses the lines `KEY (TYPE) = VALUE` of `corosync-cmapctl`.
+fn parse_cmap(text: &str) -> Keys {
+    let entry = |line: &str| {
+        let (key, rest) = line.split_once(" (")?;
+        let (_, value) = rest.split_once(") = ")?;
+        Some((key.to_owned(), value.to_owned()))
+    };
+    text.lines().filter_map(entry).collect()
+}
+
+/// Finds a link whose address differs. corosync accepts another name for the same address.
+/// [C: exec/totemconfig.c, `check_things_have_not_changed`]
+fn moved_address(loaded: &Keys, file: &Keys) -> Option<(String, String)> {
+    let of_file = link_addresses(file);
+    link_addresses(loaded).into_iter().find_map(|(link, old)| {
+        let new = *of_file.get(&link).filter(|new| **new != old)?;
+        let found = resolve([old.to_owned(), new.to_owned()].into());
+        let (of_old, of_new) = (
+            found.get(old)?.as_ref().ok()?,
+            found.get(new)?.as_ref().ok()?,
+        );
+        let is_same = of_old.iter().any(|address| of_new.contains(address));
+        (!is_same).then(|| (old.to_owned(), new.to_owned()))
+    })
+}
+
+/// Returns the addresses in the node list, by node id and key.
+fn link_addresses(keys: &Keys) -> BTreeMap<(&str, &str), &str> {
+    let mut addresses = BTreeMap::new();
+    for (key, address) in keys {
+        let (node, name) = key.rsplit_once('.').unwrap_or_default();
+        let is_link = name.starts_with("ring") && name.ends_with("_addr");
+        if let (true, Some(id)) = (is_link, keys.get(&format!("{node}.nodeid"))) {
+            addresses.insert((id.as_str(), name), address.as_str());
+        }
+    }
+    addresses
+}
+
+const CHANGED_KEYS: [&str; 8] = [
+    "quorum.two_node",
+    "quorum.expected_votes",
+    "quorum.device.model",
+    "quorum.device.votes",
+    "quorum.device.net.host",
+    "quorum.device.net.more_hosts",
+    "quorum.device.net.port",
+    "quorum.device.net.force_ip_version",
+];
+
+const CS_OK: &str = "1";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_in_cmap_can_contain_the_separators() {
+        let keys = parse_cmap("totem.cluster_name (str) = a (b) = c\nquorum.two_node (u8) = 1\n");
+        assert_eq!(keys["totem.cluster_name"], "a (b) = c");
+        assert_eq!(keys["quorum.two_node"], "1");
+    }
+
+    #[test]
+    fn finds_only_a_moved_address() {
+        let list = |nodes: &[(u32, &str)]| {
+            let mut keys = Keys::new();
+            for (position, (id, address)) in nodes.iter().enumerate() {
+                let node = format!("nodelist.node.{position}");
+                keys.insert(format!("{node}.nodeid"), id.to_string());
+                keys.insert(format!("{node}.ring0_addr"), (*address).to_owned());
+            }
+            keys
+        };
+        let loaded = list(&[(1, "192.0.2.1"), (2, "2001:db8::2")]);
+        let moved = |nodes: &[(u32, &str)]| moved_address(&loaded, &list(nodes));
+        assert_eq!(moved(&[(2, "2001:db8:0::2"), (3, "192.0.2.3")]), None);
+        assert_eq!(
+            moved(&[(1, "192.0.2.9")]),
+            Some(("192.0.2.1".into(), "192.0.2.9".into()))
+        );
+    }
+}

@@ -1,0 +1,117 @@
+//! corosync-qdevice on this node. It need not run.
+
+use super::corosync::COROSYNC;
+use super::{Known, Unknown};
+use corosync_net_certutil::NodeCertificates;
+use libqdevice::base::NodeId;
+use libqdevice::client::{ClientConfig, JOINING_FILE, QdeviceSettings, server_names};
+use libqdevice::ipc::QdeviceJson;
+use libqdevice::report::{AwaitedFor, DeviceReport};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use tool_common::answer::{Failed, Source};
+use tool_common::doctor::DaemonOptions;
+use tool_common::service::{Service, Start};
+
+pub(crate) const QDEVICE: Service = Service("corosync-qdevice");
+
+/// While this file exists, corosync-qdevice-resume.service starts the daemon with corosync, even if it is disabled.
+pub(crate) const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
+
+#[derive(Debug, Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each one says whether a file exists"
+)]
+pub(crate) struct Daemon {
+    pub(crate) settings: QdeviceSettings,
+    pub(crate) process: Process,
+    /// When the daemon starts, compared with corosync.
+    pub(crate) start: Known<Start>,
+    /// See [`JOINING_FILE`].
+    pub(crate) is_joining: bool,
+    /// Whether the daemon has stored the arbiters that gave it the vote.
+    pub(crate) has_voted: bool,
+    /// See [`INTERRUPTED_FILE`].
+    pub(crate) is_interrupted: bool,
+    pub(crate) has_certificates: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Process {
+    Stopped,
+    /// The daemon has no socket, but the service manager has started it or will try again.
+    Starting,
+    /// The daemon sends no report. It may be the C program.
+    WithoutReport,
+    Running(Box<DeviceReport>),
+}
+
+impl Process {
+    /// Whether a daemon listens on the socket.
+    pub(crate) const fn answers(&self) -> bool {
+        matches!(self, Self::WithoutReport | Self::Running(_))
+    }
+}
+
+impl Daemon {
+    pub(super) fn look(socket: &Path) -> Self {
+        let source = Source::at(socket);
+        let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
+        let process = match source.read(&QdeviceJson::Status.line()) {
+            Ok(report) => Process::Running(report),
+            // Without a service manager, nothing starts the daemon again.
+            Err(Failed::Connect(_)) if QDEVICE.is_started().unwrap_or(false) => Process::Starting,
+            Err(Failed::Connect(_)) => Process::Stopped,
+            Err(_) => Process::WithoutReport,
+        };
+        Self {
+            process,
+            start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
+            is_joining: Path::new(JOINING_FILE).exists(),
+            has_voted: Path::new(&settings.server_file).exists(),
+            is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
+            has_certificates: certificates(&settings).exist(),
+            settings,
+        }
+    }
+
+    pub(crate) fn report(&self) -> Option<&DeviceReport> {
+        match &self.process {
+            Process::Running(report) => Some(report),
+            Process::Stopped | Process::Starting | Process::WithoutReport => None,
+        }
+    }
+
+    pub(crate) fn certificates(&self) -> NodeCertificates {
+        certificates(&self.settings)
+    }
+
+    /// Whether the daemon runs, and has started with the arbiters of these settings.
+    pub(crate) fn uses_arbiters(&self, config: &ClientConfig) -> bool {
+        let Some(report) = self.report() else {
+            return false;
+        };
+        let started: BTreeSet<String> = match &report.agreement {
+            Some(agreement) => agreement.configured.iter().cloned().collect(),
+            None => report
+                .all_servers()
+                .into_iter()
+                .map(|server| server.host)
+                .collect(),
+        };
+        let wanted = server_names(&config.host).map(str::to_owned).collect();
+        started == wanted && report.server.port == config.port
+    }
+}
+
+/// Returns the nodes on which a daemon that waits after `join` has not seen another daemon.
+pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
+    let awaited = report.joining.iter().flatten();
+    let missing = awaited.filter(|one| one.reason == AwaitedFor::Connection);
+    missing.map(|one| one.node).collect()
+}
+
+fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
+    NodeCertificates::at(PathBuf::from(&settings.net_nss_db_dir))
+}

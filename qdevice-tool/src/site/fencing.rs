@@ -1,0 +1,179 @@
+//! The fence devices of Pacemaker, from the configuration that all nodes share.
+//!
+//! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as most are from their target.
+
+use super::{Known, Unknown};
+use std::collections::BTreeMap;
+use std::path::Path;
+use tool_common::service::output_of;
+
+/// The devices that can switch off a quorate node. A watchdog is not one.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Fencing(Vec<Device>);
+
+#[derive(Debug, Clone)]
+struct Device {
+    /// Names of the nodes that the device fences. Empty if its agent finds them itself.
+    targets: Vec<String>,
+    /// Nodes that must not use the device.
+    banned_from: Vec<String>,
+}
+
+impl Fencing {
+    /// Asks Pacemaker. A machine on which it has never run has no devices.
+    pub(super) fn look() -> Known<Self> {
+        if !Path::new("/var/lib/pacemaker/cib/cib.xml").exists() {
+            return Ok(Self::default());
+        }
+        match output_of("cibadmin", &["--query", "--scope", "configuration"]) {
+            Ok(configuration) => Ok(Self::parse(&configuration)),
+            Err(_) => Err(Unknown("Pacemaker does not answer on this node".to_owned())),
+        }
+    }
+
+    pub(crate) fn parse(configuration: &str) -> Self {
+        let is_off = elements(configuration, "nvpair").any(|(pair, _)| {
+            let value = pair.get("value").map(|value| value.to_lowercase());
+            matches!(
+                pair.get("name"),
+                Some(&("stonith-enabled" | "fencing-enabled"))
+            ) && !matches!(value.as_deref(), Some("true" | "yes" | "y" | "on" | "1"))
+        });
+        if is_off {
+            return Self::default();
+        }
+        let resources = elements(configuration, "primitive");
+        let devices =
+            resources.filter_map(|(resource, body)| device(configuration, &resource, body));
+        Self(devices.collect())
+    }
+
+    /// Whether one node can switch off another one.
+    pub(crate) fn can_fence(&self, by: &str, target: &str) -> bool {
+        let names =
+            |list: &[String], node: &str| list.iter().any(|one| one.eq_ignore_ascii_case(node));
+        self.0.iter().any(|device| {
+            (device.targets.is_empty() || names(&device.targets, target))
+                && !names(&device.banned_from, by)
+        })
+    }
+}
+
+/// Returns `None` unless a resource is a fence device that is enabled.
+fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<Device> {
+    if *resource.get("class")? != "stonith" || NO_FENCE_DEVICES.contains(resource.get("type")?) {
+        return None;
+    }
+    let mut targets = Vec::new();
+    for (pair, _) in elements(body, "nvpair") {
+        match (*pair.get("name")?, pair.get("value")) {
+            ("target-role", Some(role)) if role.eq_ignore_ascii_case("stopped") => return None,
+            // Such as "n1,n2", and in a map "n1:1;n2:2,3". The last two belong to the agents of Linux-HA.
+            ("pcmk_host_list" | "pcmk_host_map" | "hostname" | "hostlist", Some(list)) => {
+                let entries = list
+                    .split([' ', ',', ';'])
+                    .filter(|entry| !entry.is_empty());
+                let nodes = entries.filter_map(|entry| entry.split([':', '=']).next());
+                targets.extend(nodes.map(str::to_owned));
+            }
+            _ => {}
+        }
+    }
+    let bans = elements(configuration, "rsc_location").filter(|(location, _)| {
+        location.get("rsc") == resource.get("id") && location.get("score") == Some(&"-INFINITY")
+    });
+    let banned_from = bans.filter_map(|(ban, _)| Some((*ban.get("node")?).to_owned()));
+    Some(Device {
+        targets,
+        banned_from: banned_from.collect(),
+    })
+}
+
+type Attributes<'a> = BTreeMap<&'a str, &'a str>;
+
+/// Returns the attributes and the contents of each element with this name, which must not be nested.
+///
+/// Pacemaker writes `NAME="VALUE"`, and escapes quotes and brackets.
+fn elements<'a>(xml: &'a str, name: &str) -> impl Iterator<Item = (Attributes<'a>, &'a str)> {
+    let end = format!("</{name}>");
+    let starts: Vec<&str> = xml.split(&format!("<{name} ")).skip(1).collect();
+    starts.into_iter().filter_map(move |text| {
+        let (tag, rest) = text.split_once('>')?;
+        let mut parts = tag.split('"');
+        let mut attributes = BTreeMap::new();
+        while let (Some(key), Some(value)) = (parts.next(), parts.next()) {
+            attributes.insert(key.trim().trim_end_matches('='), value);
+        }
+        Some((
+            attributes,
+            rest.split_once(&end).map_or("", |(body, _)| body),
+        ))
+    })
+}
+
+/// Agents of class `stonith` that do not stop a node which is quorate and cut off.
+const NO_FENCE_DEVICES: [&str; 8] = [
+    "fence_watchdog",
+    "fence_kdump",
+    "fence_heuristics_ping",
+    "fence_dummy",
+    "external/kdumpcheck",
+    "external/ssh",
+    "null",
+    "suicide",
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pair(name: &str, value: &str) -> String {
+        format!(r#"<nvpair id="p" name="{name}" value="{value}"/>"#)
+    }
+
+    /// Whether n1 can fence n2 with a device that has these contents, beside other elements.
+    fn can_fence(agent: &str, contents: &str, others: &str) -> bool {
+        let xml = format!(
+            r#"<primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2"/>
+            <primitive id="bmc" class="stonith" type="{agent}">{contents}</primitive>{others}"#
+        );
+        Fencing::parse(&xml).can_fence("n1", "n2")
+    }
+
+    #[test]
+    fn watchdog_is_not_a_fence_device() {
+        assert!(can_fence("fence_sbd", "", ""));
+        assert!(!can_fence("fence_watchdog", "", ""));
+    }
+
+    #[test]
+    fn devices_count_only_while_fencing_is_on() {
+        for (value, counts) in [("false", false), ("Off", false), ("TRUE", true)] {
+            let option = pair("stonith-enabled", value);
+            assert_eq!(can_fence("fence_ipmilan", "", &option), counts, "{value}");
+        }
+    }
+
+    #[test]
+    fn device_must_be_enabled_and_list_its_target() {
+        for (name, value, counts) in [
+            ("pcmk_host_list", "n1, n2", true),
+            ("pcmk_host_list", "n1 n22", false),
+            ("pcmk_host_map", "n1:1;N2:2,3", true),
+            ("hostname", "n1", false),
+            ("target-role", "Stopped", false),
+        ] {
+            let found = can_fence("fence_ipmilan", &pair(name, value), "");
+            assert_eq!(found, counts, "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn device_may_be_banned_only_from_its_target() {
+        for (node, counts) in [("n2", true), ("n1", false)] {
+            let ban =
+                format!(r#"<rsc_location id="b" rsc="bmc" node="{node}" score="-INFINITY"/>"#);
+            assert_eq!(can_fence("fence_ipmilan", "", &ban), counts, "{node}");
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! This node and its cluster as they run, in one value.
+//!
+//! Only this folder looks at the machine. A look changes nothing and never fails: a fact that cannot be read is
+//! [`Unknown`], which is not the same as "no". The commands decide from the value alone.
+//!
+//! ```text
+//! conf       corosync.conf as the daemon parses it, and the file that Proxmox VE shares
+//! corosync   votequorum with the other nodes, and the keys that corosync has loaded
+//! daemon     corosync-qdevice: its report, its files, and when it starts
+//! sbd        the watchdog of the running sbd, and of the next one
+//! fencing    the fence devices in the cluster-wide configuration of Pacemaker
+//! names      resolves host names
+//! ```
+
+mod conf;
+mod corosync;
+mod daemon;
+mod fencing;
+mod names;
+mod sbd;
+
+pub(crate) use conf::{CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of};
+pub(crate) use corosync::{COROSYNC, Corosync, corosync_log};
+pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
+pub(crate) use fencing::Fencing;
+pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
+pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
+
+use crate::quorum::Votequorum;
+use libqdevice::base::NodeId;
+use libqdevice::report::QuorumView;
+use std::path::Path;
+
+/// A fact, unless it could not be read.
+pub(crate) type Known<T> = Result<T, Unknown>;
+
+/// Reason why a fact could not be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Unknown(pub(crate) String);
+
+impl From<anyhow::Error> for Unknown {
+    fn from(error: anyhow::Error) -> Self {
+        Self(format!("{error:#}"))
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Site {
+    /// `None` if the machine has no corosync.conf.
+    pub(crate) conf: Known<Option<Conf>>,
+    /// `None` while corosync does not run.
+    pub(crate) corosync: Known<Option<Corosync>>,
+    pub(crate) daemon: Daemon,
+    /// `None` unless an sbd that depends on the quorum runs, or starts with corosync.
+    pub(crate) sbd: Option<Sbd>,
+    pub(crate) fencing: Known<Fencing>,
+}
+
+impl Site {
+    /// Looks at this machine. `socket` is that of the daemon.
+    pub(crate) fn look(socket: &Path, votequorum: Votequorum) -> Self {
+        let corosync = Corosync::look(votequorum);
+        let view = corosync.iter().flatten().next().map(|one| &one.view);
+        Self {
+            conf: Conf::look(view),
+            corosync,
+            daemon: Daemon::look(socket),
+            sbd: Sbd::look(&SbdFiles::default()),
+            fencing: Fencing::look(),
+        }
+    }
+
+    /// Returns the site of a machine with a corosync.conf, or `None` without one.
+    pub(crate) fn node(&self) -> Known<Option<Node<'_>>> {
+        let Some(conf) = self.conf.as_ref().map_err(Unknown::clone)? else {
+            return Ok(None);
+        };
+        Ok(Some(Node {
+            site: self,
+            conf,
+            corosync: self.corosync.as_ref().map_err(Unknown::clone)?.as_ref(),
+        }))
+    }
+}
+
+/// A site of which both corosync.conf and the state of corosync are known.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Node<'a> {
+    pub(crate) site: &'a Site,
+    pub(crate) conf: &'a Conf,
+    /// `None` while corosync does not run.
+    pub(crate) corosync: Option<&'a Corosync>,
+}
+
+impl<'a> Node<'a> {
+    pub(crate) fn view(self) -> Option<&'a QuorumView> {
+        self.corosync.map(|corosync| &corosync.view)
+    }
+
+    /// Returns the configured nodes that are not in this partition. Empty while corosync does not run.
+    pub(crate) fn absent(self) -> Vec<NodeId> {
+        self.select(|view, node| !view.is_member(node))
+    }
+
+    /// Returns the other nodes of this partition.
+    pub(crate) fn peers(self) -> Vec<NodeId> {
+        self.select(|view, node| node != view.node && view.is_member(node))
+    }
+
+    /// Returns the other nodes of this partition that have not run `join`.
+    pub(crate) fn peers_without_device(self) -> Vec<NodeId> {
+        // A failed start of the C program leaves a registration. Only a daemon that waits can tell it from a real one.
+        let awaited = self.site.daemon.report().map_or(Vec::new(), not_joined);
+        self.select(|view, node| {
+            let has_device = view.is_device_registered(node) && !awaited.contains(&node);
+            node != view.node && view.is_member(node) && !has_device
+        })
+    }
+
+    fn select(self, is_wanted: impl Fn(&QuorumView, NodeId) -> bool) -> Vec<NodeId> {
+        let nodes = self.conf.nodes.iter().copied();
+        match self.view() {
+            Some(view) => nodes.filter(|node| is_wanted(view, *node)).collect(),
+            None => Vec::new(),
+        }
+    }
+
+    /// Whether this node has worked with the device in its file. It must then vote also while another node is down.
+    pub(crate) fn has_used_device(self) -> bool {
+        let daemon = &self.site.daemon;
+        self.conf.has_working_device()
+            && !daemon.is_joining
+            && (daemon.has_voted || daemon.process.answers())
+    }
+
+    /// Whether a `join` has begun on this node, and no node of this partition has got the vote since.
+    pub(crate) fn is_join_unfinished(self) -> bool {
+        self.site.daemon.is_joining && self.select(QuorumView::has_vote).is_empty()
+    }
+
+    /// Whether no node can have cast the vote yet, because one of this partition has not joined.
+    pub(crate) fn holds_all_votes_back(self) -> bool {
+        self.is_join_unfinished() && !self.peers_without_device().is_empty()
+    }
+}

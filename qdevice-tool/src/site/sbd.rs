@@ -1,0 +1,247 @@
+//! sbd, which resets this node when it does not trust the quorum. [sbd: src/sbd-cluster.c]
+//!
+//! sbd reads its file only when it starts, and then overwrites its command line and environment. So the file shows the
+//! timeout of the running sbd only if it has not changed since. With a disk, the timeout is in the header of that disk.
+
+use super::{Known, Unknown};
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use tool_common::service::output_of;
+
+/// Files of sbd. Tests use others.
+#[derive(Debug)]
+pub(crate) struct SbdFiles {
+    /// Its configuration, first on Debian and then on other distributions.
+    pub(crate) conf: [PathBuf; 2],
+    pub(crate) pid: PathBuf,
+    /// Link that exists while sbd starts with corosync.
+    pub(crate) link: PathBuf,
+}
+
+impl Default for SbdFiles {
+    fn default() -> Self {
+        Self {
+            conf: ["/etc/default/sbd".into(), "/etc/sysconfig/sbd".into()],
+            pid: "/run/sbd.pid".into(),
+            link: "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Sbd {
+    /// Path of its configuration.
+    pub(crate) file: PathBuf,
+    /// Watchdog of the sbd that runs. `None` if none does.
+    pub(crate) running: Option<Known<Watchdog>>,
+    /// Watchdog after the next start.
+    pub(crate) configured: Known<Watchdog>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Watchdog {
+    pub(crate) seconds: u64,
+    /// The first disk. sbd needs no quorum while its disks answer.
+    pub(crate) disk: Option<String>,
+}
+
+impl Sbd {
+    /// Returns `None` unless an sbd that depends on the quorum runs, or starts with corosync.
+    pub(crate) fn look(files: &SbdFiles) -> Option<Self> {
+        let [debian, other] = &files.conf;
+        let file = if debian.exists() { debian } else { other };
+        let text = fs::read(file)
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .map_err(|error| Unknown(format!("{} cannot be read: {error}", file.display())));
+        let watchers = watchers(&files.pid);
+        let needs_quorum = match &watchers {
+            Some(titles) => titles.iter().any(|title| title == "Cluster"),
+            None => files.link.is_symlink() && text.as_deref().map_or(true, watches_cluster),
+        };
+        if !needs_quorum {
+            return None;
+        }
+        let configured = text.and_then(|text| configured(&text));
+        let running = watchers.map(|titles| {
+            if let Some(title) = titles.iter().find(|title| title.starts_with('/')) {
+                return of_watched_disk(title);
+            }
+            if has_changed_since(file, &files.pid) {
+                let file = file.display();
+                return Err(Unknown(format!("{file} has changed since sbd has started")));
+            }
+            match configured.clone()? {
+                Watchdog {
+                    disk: Some(disk), ..
+                } => Err(Unknown(format!("sbd does not watch {disk}"))),
+                watchdog => Ok(watchdog),
+            }
+        });
+        Some(Self {
+            file: file.clone(),
+            running,
+            configured,
+        })
+    }
+
+    /// Whether sbd has a disk, now and after its next start.
+    pub(crate) fn has_disk(&self) -> bool {
+        let mut watchdogs = self.running.iter().chain([&self.configured]);
+        watchdogs.all(|watchdog| watchdog.as_ref().is_ok_and(|it| it.disk.is_some()))
+    }
+}
+
+/// Whether a file has changed after another one. Copying can keep the time of modification, but not this time.
+pub(crate) fn has_changed_since(file: &Path, other: &Path) -> bool {
+    let changed = |path| fs::metadata(path).map(|file| (file.ctime(), file.ctime_nsec()));
+    match (changed(file), changed(other)) {
+        (Ok(file), Ok(other)) => file > other,
+        _ => true,
+    }
+}
+
+/// Returns what the children of sbd watch, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`. `None` if it does not run.
+fn watchers(pid_file: &Path) -> Option<Vec<String>> {
+    let title = |process: &Path| {
+        let line = fs::read_to_string(process.join("cmdline")).ok()?;
+        Some(
+            line.strip_prefix("sbd: ")?
+                .trim_end_matches(['\0', ' '])
+                .to_owned(),
+        )
+    };
+    let parent = fs::read_to_string(pid_file).ok()?.trim().to_owned();
+    title(&Path::new("/proc").join(&parent))?;
+    let watcher = |entry: fs::DirEntry| {
+        let watched = title(&entry.path())?.strip_prefix("watcher: ")?.to_owned();
+        let status = fs::read_to_string(entry.path().join("status")).ok()?;
+        status
+            .contains(&format!("\nPPid:\t{parent}\n"))
+            .then_some(watched)
+    };
+    Some(
+        fs::read_dir("/proc")
+            .ok()?
+            .flatten()
+            .filter_map(watcher)
+            .collect(),
+    )
+}
+
+/// Returns the watchdog of a running sbd from the title of a watcher. A new header has another UUID.
+fn of_watched_disk(title: &str) -> Known<Watchdog> {
+    let disk = title.split(" - ").next().unwrap_or(title);
+    let uuid = title.split_once("uuid: ").map_or("", |(_, uuid)| uuid);
+    let header = header(disk)?;
+    if !header.contains(uuid) {
+        return Err(Unknown(format!("{disk} has changed since sbd has started")));
+    }
+    of_header(disk, &header)
+}
+
+fn header(disk: &str) -> Known<String> {
+    Ok(output_of("sbd", &["-d", disk, "dump"])?)
+}
+
+fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
+    let mut lines = header.lines();
+    let value = lines.find_map(|line| line.strip_prefix("Timeout (watchdog) :"));
+    match value.and_then(|value| value.trim().parse().ok()) {
+        Some(seconds) => Ok(Watchdog {
+            seconds,
+            disk: Some(disk.to_owned()),
+        }),
+        None => Err(Unknown(format!("the header of {disk} has no timeout"))),
+    }
+}
+
+/// Returns the watchdog with which sbd starts from this file. Options in `SBD_OPTS` replace the variables.
+fn configured(text: &str) -> Known<Watchdog> {
+    let disks = option(text, "-d").or_else(|| variable(text, "SBD_DEVICE"));
+    let mut disks = disks.unwrap_or_default().split(';').map(str::trim);
+    if let Some(disk) = disks.find(|disk| !disk.is_empty()) {
+        return of_header(disk, &header(disk)?);
+    }
+    let seconds = match option(text, "-1").or_else(|| variable(text, "SBD_WATCHDOG_TIMEOUT")) {
+        None | Some("") => DEFAULT_SECONDS,
+        Some(value) => seconds(value).ok_or_else(|| {
+            Unknown(format!(
+                "SBD_WATCHDOG_TIMEOUT is \"{}\"",
+                value.escape_debug()
+            ))
+        })?,
+    };
+    Ok(Watchdog {
+        seconds,
+        disk: None,
+    })
+}
+
+fn watches_cluster(text: &str) -> bool {
+    let is_off = variable(text, "SBD_PACEMAKER")
+        .is_some_and(|value| ["no", "n", "false", "off", "0"].contains(&&*value.to_lowercase()));
+    !is_off || option(text, "-c").is_some()
+}
+
+/// Parses a time such as `35` or `35s`. [Pacemaker: `crm_get_msec`]
+fn seconds(value: &str) -> Option<u64> {
+    let unit = value.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let number: u64 = value.strip_suffix(unit)?.parse().ok()?;
+    match &*unit.trim().to_lowercase() {
+        "ms" | "msec" => Some(number / 1000),
+        "" | "s" | "sec" => Some(number),
+        "m" | "min" => number.checked_mul(60),
+        "h" | "hr" => number.checked_mul(3600),
+        _ => None,
+    }
+}
+
+/// Returns the value of a variable in a systemd `EnvironmentFile`.
+fn variable<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let mut values = text.lines().filter_map(|line| {
+        let (found, value) = line.trim().split_once('=')?;
+        (found.trim() == name).then(|| value.trim().trim_matches(['"', '\'']))
+    });
+    values.next_back()
+}
+
+/// Returns the word that follows an option in `SBD_OPTS`.
+fn option<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let mut words = variable(text, "SBD_OPTS")?.split_whitespace();
+    match words.find_map(|word| word.strip_prefix(name))? {
+        "" => Some(words.next().unwrap_or_default()),
+        attached => Some(attached),
+    }
+}
+
+/// Watchdog timeout of an sbd without a setting.
+const DEFAULT_SECONDS: u64 = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_timeout_as_sbd_does() {
+        for (text, seconds) in [
+            ("#SBD_WATCHDOG_TIMEOUT=60", Some(5)),
+            ("SBD_WATCHDOG_TIMEOUT=\"35\"", Some(35)),
+            ("SBD_DEVICE=\nSBD_WATCHDOG_TIMEOUT=35s", Some(35)),
+            ("SBD_WATCHDOG_TIMEOUT=1min", Some(60)),
+            ("SBD_WATCHDOG_TIMEOUT=3500ms", Some(3)),
+            ("SBD_WATCHDOG_TIMEOUT=35\nSBD_OPTS=\"-n a -1 7\"", Some(7)),
+            ("SBD_WATCHDOG_TIMEOUT=soon", None),
+        ] {
+            let found = configured(text).ok().map(|watchdog| watchdog.seconds);
+            assert_eq!(found, seconds, "{text}");
+        }
+    }
+
+    #[test]
+    fn sbd_without_pacemaker_needs_no_quorum() {
+        assert!(watches_cluster(""));
+        assert!(!watches_cluster("SBD_PACEMAKER=no"));
+        assert!(watches_cluster("SBD_PACEMAKER=no\nSBD_OPTS=-c"));
+    }
+}

@@ -1,0 +1,72 @@
+//! The rule for a quorum device beside SBD. The commands and the doctor share it.
+//!
+//! corosync may wait for the device for `sync_timeout`. With a shorter watchdog timeout, sbd does not trust the quorum at all.
+//! [sbd: `sbd_cpg_membership_health_update` in src/sbd-cluster.c]
+
+use crate::site::{Known, Sbd, Watchdog};
+use libqdevice::base::Millis;
+
+/// A watchdog timeout that is too short for the device, or may be.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Shortfall {
+    /// Whether the reset needs no failure.
+    pub(crate) is_certain: bool,
+    pub(crate) harm: String,
+    pub(crate) fix: String,
+}
+
+/// Compares a watchdog of this sbd with the time for which corosync waits for the device. `None` if they fit.
+pub(crate) fn shortfall(
+    sbd: &Sbd,
+    watchdog: &Known<Watchdog>,
+    sync_timeout: Millis,
+) -> Option<Shortfall> {
+    let sync = u64::from(sync_timeout.0);
+    let fits = |watchdog: &Watchdog| watchdog.seconds.saturating_mul(1000) > sync;
+    let (is_certain, harm) = match watchdog {
+        Ok(watchdog) if fits(watchdog) => return None,
+        Ok(Watchdog { seconds, disk }) => (
+            disk.is_none(),
+            format!(
+                "SBD resets this node {}, because its watchdog timeout ({seconds} s) is not longer than \
+                 quorum.device.sync_timeout ({sync} ms)",
+                disk.as_ref()
+                    .map_or("although nothing has failed".to_owned(), |disk| format!(
+                        "as soon as {disk} hangs"
+                    ))
+            ),
+        ),
+        Err(why) => (
+            true,
+            format!("SBD may reset this node. Its watchdog timeout is unknown, because {why}"),
+        ),
+    };
+    let needed = sync.div_ceil(1000) + MARGIN;
+    let stop = "stop the cluster on all nodes, including corosync";
+    let fix = match &sbd.configured {
+        Ok(configured) if fits(configured) => {
+            format!("{stop}, and start it again, so that sbd reads its settings")
+        }
+        Ok(Watchdog {
+            disk: Some(disk), ..
+        }) => format!(
+            "{stop}. Run sbd -d {disk} -1 {needed} -4 {} create on one node, also for each further disk. Start the cluster \
+             again, and set stonith-timeout above the last number",
+            needed * 2
+        ),
+        Ok(Watchdog { disk: None, .. }) | Err(_) => format!(
+            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {}. Then {stop}, and \
+             start it again",
+            sbd.file.display(),
+            needed * 2
+        ),
+    };
+    Some(Shortfall {
+        is_certain,
+        harm,
+        fix,
+    })
+}
+
+/// Safety margin that the SBD and Pacemaker documentation recommends, in seconds.
+const MARGIN: u64 = 5;

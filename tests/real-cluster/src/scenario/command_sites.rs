@@ -1,0 +1,359 @@
+//! Runs `join` and `remove` on clusters that are unusual, or that another command has left halfway.
+
+use super::administrator::{edit, run_tool, shell};
+use super::commands::{
+    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node,
+    quick_token, reboot, split, start_without_device, token,
+};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::addresses;
+use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
+use crate::conf::{CLUSTER, Conf, Device, PLACE, QNETD};
+use crate::interrupt;
+use crate::keys::NODE_DB;
+use crate::pacemaker::service::{Resource, Service};
+use crate::program::Side;
+use anyhow::{Result, ensure};
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).by_name_only();
+    vec![
+        scenario(
+            "site-one-node",
+            "two nodes shrink to one, which removes the device and reboots",
+            (|stage| one_node(stage, "")) as fn(&Stage<'_>) -> Result<Outcome>,
+        ),
+        scenario(
+            "site-one-node-expected",
+            "the same with expected_votes, with which corosync does not start again",
+            |stage| one_node(stage, " expected_votes: 2\n"),
+        ),
+        scenario(
+            "site-half-joined-forward",
+            "node 1 of three has joined with lms, and node 3 stops; node 2 joins, and node 1 takes over",
+            finish_half_joined,
+        ),
+        scenario(
+            "site-half-joined-back",
+            "the same, but node 1 removes the device",
+            undo_half_joined,
+        ),
+        scenario(
+            "site-undo-two-node",
+            "node 1 of two with two_node joins; after remove on both, the files are as before",
+            undo_two_node,
+        ),
+        scenario(
+            "site-kept-vote",
+            "lms and wait_for_all; a node and the arbiter are down; join asks before it ends the quorum",
+            kept_vote,
+        ),
+        scenario(
+            "site-c-arbiter-all",
+            "a C arbiter is lost; both nodes join a new one",
+            |stage| after_c_arbiter(stage, both_join),
+        )
+        .against_c(),
+        scenario(
+            "site-c-arbiter-take-over",
+            "a C arbiter and node 2 are lost; node 1 takes over",
+            |stage| after_c_arbiter(stage, one_takes_over),
+        )
+        .against_c(),
+        scenario(
+            "site-banned-fence-devices",
+            "each fence device is banned from its target; remove gives both nodes two_node",
+            banned_fence_devices,
+        )
+        .with_pacemaker(),
+        scenario(
+            "site-dry-run",
+            "a dry run fails with another cluster's token, and without the server",
+            dry_run,
+        ),
+        scenario(
+            "site-host-names",
+            "udpu with host names and without nodeid; both nodes join and remove",
+            host_names,
+        ),
+        scenario(
+            "site-refused-reload",
+            "the file has changes that no reload takes; join and remove name them, and leave the file as it is",
+            refused_reload,
+        ),
+    ]
+}
+
+/// Starts a cluster with these lines in section `quorum`. `play` gets the arguments of `join`.
+fn with_nodes(
+    stage: &Stage<'_>,
+    count: u32,
+    quorum: &str,
+    play: impl FnOnce(&mut Cluster, &str) -> Result<()>,
+) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(count, Device::default()), |cluster, _| {
+        start_without_device(cluster, quorum)?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        play(cluster, &format!("join {token}"))
+    })
+}
+
+fn both_join(cluster: &Cluster, join: &str) -> Result<()> {
+    expect_waiting(&on_node(cluster, 1, join)?, &[2])?;
+    expect_state(&on_node(cluster, 2, join)?, "voting")
+}
+
+fn type_on(cluster: &Cluster, id: u32, command: &str) -> Result<String> {
+    run_tool(cluster, cluster.node(id)?.host(), command)
+}
+
+fn conf_of(cluster: &Cluster, id: u32) -> Result<String> {
+    cluster.node(id)?.host().read(PLACE)
+}
+
+/// Returns a server with another CA, and the arguments of `join` for it.
+fn second_server(cluster: &Cluster) -> Result<(crate::host::Host, String)> {
+    let address = addresses(2)[1];
+    let host = cluster.add_host("second", address)?;
+    let token = quick_token(cluster, &host, CLUSTER, &address.to_string())?;
+    Ok((host, format!("join {token}")))
+}
+
+fn one_node(stage: &Stage<'_>, quorum: &str) -> Result<Outcome> {
+    with_nodes(stage, 2, quorum, |cluster, join| {
+        both_join(cluster, join)?;
+        type_on(cluster, 2, STOP)?;
+        expect_partitions(cluster, &[1], &[], &[1])?;
+        edit(cluster, 1, |text| {
+            let second = " node {\n  ring0_addr: 10.77.0.2\n  name: n2\n  nodeid: 2\n }\n";
+            text.replace(second, "")
+                .replace("expected_votes: 3", "expected_votes: 2")
+        })?;
+        type_on(cluster, 1, "corosync-cfgtool -R")?;
+        if !quorum.is_empty() {
+            type_on(cluster, 1, STOP)?;
+        }
+        expect_state(&on_node(cluster, 1, "remove --yes")?, "removed")?;
+        ensure!(
+            !conf_of(cluster, 1)?.contains("device"),
+            "the file still has the device"
+        );
+        type_on(cluster, 1, "systemctl start corosync")?;
+        expect_partitions(cluster, &[1], &[], &[1])?;
+        reboot(cluster, 1)?;
+        expect_partitions(cluster, &[1], &[], &[1])
+    })
+}
+
+/// Lets node 1 of three join, and stops node 3. `play` gets the arguments of `join`.
+fn half_joined(
+    stage: &Stage<'_>,
+    play: impl FnOnce(&Cluster, &str) -> Result<()>,
+) -> Result<Outcome> {
+    with_nodes(stage, 3, "", |cluster, join| {
+        let join = format!("{join} --algorithm lms");
+        expect_waiting(&on_node(cluster, 1, &join)?, &[2, 3])?;
+        type_on(cluster, 3, STOP)?;
+        expect_partitions(cluster, &[1, 2], &[], &[])?;
+        play(cluster, &join)
+    })
+}
+
+fn finish_half_joined(stage: &Stage<'_>) -> Result<Outcome> {
+    half_joined(stage, |cluster, join| {
+        expect_waiting(&on_node(cluster, 2, join)?, &[3])?;
+        expect_refusal(cluster, 1, "join --take-over", "must be switched off")?;
+        expect_state(&on_node(cluster, 1, "join --take-over --yes")?, "voting")?;
+        expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
+        on_node(cluster, 3, join)?;
+        heal(cluster)
+    })
+}
+
+fn undo_half_joined(stage: &Stage<'_>) -> Result<Outcome> {
+    half_joined(stage, |cluster, _| {
+        expect_state(&on_node(cluster, 1, "remove --yes")?, "removed")?;
+        ensure!(conf_of(cluster, 1)? == conf_of(cluster, 2)?);
+        expect_partitions(cluster, &[1, 2], &[], &[1, 2])
+    })
+}
+
+fn undo_two_node(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, join| {
+        expect_waiting(&on_node(cluster, 1, join)?, &[2])?;
+        on_node(cluster, 1, "remove --yes")?;
+        on_node(cluster, 2, "remove --yes")?;
+        ensure!(
+            conf_of(cluster, 1)? == conf_of(cluster, 2)?,
+            "the files differ"
+        );
+        type_on(cluster, 2, STOP)?;
+        expect_partitions(cluster, &[1], &[], &[1])
+    })
+}
+
+fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " wait_for_all: 1\n", |cluster, join| {
+        both_join(cluster, &format!("{join} --algorithm lms"))?;
+        let (_second, join) = second_server(cluster)?;
+        type_on(cluster, 2, STOP)?;
+        expect_partitions(cluster, &[1], &[], &[1])?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "systemctl stop corosync-qnetd",
+        )?;
+        let before = conf_of(cluster, 1)?;
+        let asked = expect_refusal(cluster, 1, &join, "no quorum until it has seen n2 again");
+        ensure!(
+            conf_of(cluster, 1)? == before,
+            "the file has changed without consent"
+        );
+        expect_partitions(cluster, &[1], &[], &[1])?;
+        asked
+    })
+}
+
+/// Runs two nodes with a C arbiter, which then ends. `play` gets the arguments of `join` for a new arbiter.
+fn after_c_arbiter(stage: &Stage<'_>, play: fn(&Cluster, &str) -> Result<()>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &[])?;
+        for id in cluster.ids() {
+            type_on(cluster, id, "systemctl start corosync-qdevice")?;
+        }
+        cluster.wait_for_all_votes()?;
+        let (_second, join) = second_server(cluster)?;
+        arbiter.kill()?;
+        play(cluster, &format!("{join} --yes"))
+    })
+}
+
+fn one_takes_over(cluster: &Cluster, join: &str) -> Result<()> {
+    type_on(cluster, 2, STOP)?;
+    expect_partitions(cluster, &[1], &[], &[])?;
+    expect_state(
+        &on_node(cluster, 1, &format!("{join} --take-over"))?,
+        "voting",
+    )?;
+    expect_partitions(cluster, &[1], &[], &[1])
+}
+
+fn banned_fence_devices(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        Service::prepare(cluster, Resource::on(1))?.start()?;
+        let device = |node| {
+            format!(
+                r#"cibadmin --create --scope resources --xml-text '<primitive id="off-{node}" class="stonith" type="fence_test">
+                <instance_attributes id="of-{node}"><nvpair id="list-{node}" name="pcmk_host_list" value="{node}"/>
+                </instance_attributes></primitive>' && cibadmin --create --scope constraints --xml-text \
+                '<rsc_location id="ban-{node}" rsc="off-{node}" node="{node}" score="-INFINITY"/>'"#
+            )
+        };
+        for command in [
+            device("n1"),
+            device("n2"),
+            "cibadmin --delete --xml-text '<primitive id=\"fence\"/>'".to_owned(),
+        ] {
+            type_on(cluster, 1, &command)?;
+        }
+        for id in [1, 2] {
+            interrupt::until(
+                "a fencer without a device for its own node",
+                EVENT_TIMEOUT,
+                || {
+                    let listed = type_on(cluster, id, &format!("stonith_admin --list n{id}"))?;
+                    let is_device = |line: &str| line.trim() == "fence" || line.contains("off-");
+                    Ok((!listed.lines().any(is_device)).then_some(()))
+                },
+            )?;
+        }
+        for id in [1, 2] {
+            on_node(cluster, id, "remove --yes")?;
+            ensure!(
+                conf_of(cluster, id)?.contains("two_node: 1"),
+                "node {id} has no two_node"
+            );
+        }
+        Ok(())
+    })
+}
+
+fn dry_run(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let other = token(cluster, cluster.qnetd_host(), "other", &QNETD.to_string())?;
+        expect_refusal(
+            cluster,
+            1,
+            &format!("join {other} --dry-run"),
+            "The token is for cluster \"other\"",
+        )?;
+        on_node(cluster, 1, &format!("{join} --dry-run"))?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "systemctl stop corosync-qnetd",
+        )?;
+        expect_refusal(
+            cluster,
+            1,
+            &format!("{join} --dry-run"),
+            "Cannot join through",
+        )
+    })
+}
+
+fn host_names(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let node = |name| format!(" node {{\n  ring0_addr: {name}\n }}\n");
+        let text = format!(
+            "totem {{\n version: 2\n cluster_name: {CLUSTER}\n transport: udpu\n}}\nquorum {{\n provider: \
+             corosync_votequorum\n}}\nnodelist {{\n{}{}}}\n",
+            node("n1"),
+            node("n2")
+        );
+        for id in cluster.ids() {
+            let host = cluster.node(id)?.host();
+            host.set_names("10.77.0.1 n1\n10.77.0.2 n2\n")?;
+            host.write(PLACE, &text)?;
+            type_on(cluster, id, &format!("hostname n{id} && systemctl start corosync"))?;
+        }
+        heal(cluster)?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let join = format!("join {token}");
+        expect_state(&on_node(cluster, 1, &join)?, "waiting")?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        shell(cluster, cluster.node(1)?.host(), "corosync-qdevice-tool wait 10 && corosync-qdevice-tool doctor")?;
+        on_node(cluster, 1, "remove --yes")?;
+        expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")
+    })
+}
+
+fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let refuses = |arguments: &str, (old, new): (&str, &str), reason| -> Result<()> {
+            let original = conf_of(cluster, 1)?;
+            let edited = original.replace(old, new);
+            cluster.node(1)?.host().write(PLACE, &edited)?;
+            let refused = expect_refusal(cluster, 1, arguments, reason);
+            ensure!(
+                conf_of(cluster, 1)? == edited,
+                "{arguments} has changed the file"
+            );
+            cluster.node(1)?.host().write(PLACE, &original)?;
+            refused
+        };
+        refuses(join, ("10.77.0.2\n", "10.77.0.22\n"), "put 10.77.0.2 back")?;
+        ensure!(!cluster.node(1)?.host().outside(NODE_DB)?.exists());
+        // Only the reload shows this one.
+        let transport = (
+            " transport: knet\n",
+            " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
+        );
+        refuses(join, transport, "Cannot configure new interface")?;
+        both_join(cluster, join)?;
+        refuses("remove --yes", transport, "Cannot configure new interface")?;
+        cluster.wait_for_all_votes()?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
