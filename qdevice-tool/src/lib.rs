@@ -28,13 +28,23 @@ use libqdevice::client::QdeviceSettings;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
-use tool_common::cli::Context;
+use tool_common::cli::{Commands as _, Context, Format};
 use tool_common::shutdown;
 use tool_common::tool::Exit;
 
 /// Runs the tool. `args` starts with the program name.
 pub fn run(args: impl IntoIterator<Item = OsString>, votequorum: Votequorum) -> ExitCode {
     let socket = QdeviceSettings::default().local_socket_file;
+    let args: Vec<OsString> = args.into_iter().collect();
+    // Only the certificate program of the same package makes this call, so neither help nor completions offer it.
+    if args.get(1).is_some_and(|first| first == "--for-certutil") {
+        let context = Context {
+            tool: Command::TOOL,
+            socket: socket.into(),
+            format: Format::Json,
+        };
+        return Command::TOOL.code(setup::commands::configure(&context, votequorum, &args[1..]));
+    }
     tool_common::cli::run(&socket, args, |command, context| {
         execute(command, context, votequorum)
     })

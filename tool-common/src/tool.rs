@@ -41,7 +41,8 @@ pub enum Exit {
 }
 
 impl Tool {
-    pub(crate) fn code(self, exit: Exit) -> ExitCode {
+    /// Returns the exit code of the process.
+    pub fn code(self, exit: Exit) -> ExitCode {
         ExitCode::from(match exit {
             Exit::Done => 0,
             Exit::Usage | Exit::Missing => 1,

@@ -1,7 +1,8 @@
 //! `--configure`: adds the quorum device to `corosync.conf`.
+//!
+//! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command `join`.
 
 use crate::node::check::NodeConf;
-use crate::node::conf_file::NewFile;
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::command_line::NodeCall;
 use crate::shared::env::Env;
@@ -13,10 +14,12 @@ use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Identity, SERVER_NAME, Side, certified_names,
 };
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
-use libqdevice::io::corosync_conf::{self, ChangeTest};
+use libqdevice::io::corosync_conf;
 use libqdevice::tls::Connector;
+use serde::Deserialize;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 /// Runs `--configure HOST...` on a node that is enrolled. Each host is an arbiter of the cluster.
 pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
@@ -76,103 +79,138 @@ fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
     }
 }
 
-/// A change of `corosync.conf` that is prepared as far as possible, so that only a crash can prevent it.
+/// A change of `corosync.conf` that has passed a dry run.
 #[derive(Debug)]
-pub(crate) enum Change {
-    /// The file has the device already.
-    None { file: PathBuf },
-    /// A new file is ready.
-    New {
-        file: PathBuf,
-        new: NewFile,
-        conflicts: Vec<Conflict>,
-    },
-    /// All nodes of a Proxmox cluster share the file, and Proxmox has its own procedure to change it.
-    Proxmox { host: String, port: u16 },
+pub(crate) struct Change {
+    file: PathBuf,
+    /// Names of the servers, separated by commas.
+    hosts: String,
+    port: u16,
+    /// Other settings that change.
+    conflicts: Vec<Conflict>,
 }
 
 impl Change {
     /// Prepares the device for a server, or another server for the existing device.
-    pub(crate) fn prepare(env: &mut Env<'_>, host: &str, port: u16) -> Result<Self, Failure> {
+    pub(crate) fn prepare(env: &mut Env<'_>, hosts: &str, port: u16) -> Result<Self, Failure> {
         let file = file(env);
-        let failed = |error: io::Error| CertError::file(&file, error);
-        let old = corosync_conf::read(&file).map_err(failed)?;
-        let mut conf = CorosyncConf::parse(&old);
-        let conflicts = conf.add_device(host, port).map_err(|refusal| {
-            Failure::failed(format!(
-                "{}, {refusal}. Nothing was changed",
-                file.display()
-            ))
-        })?;
-        if !file.starts_with(&env.etc) {
-            let host = host.to_owned();
-            return Ok(Self::Proxmox { host, port });
-        }
-        let new = conf.bytes();
-        if new == old {
-            return Ok(Self::None { file });
-        }
-        check_with_corosync(env, &file, &old, &new)?;
-        let new = NewFile::write(&file, &old, &new).map_err(failed)?;
-        Ok(Self::New {
+        let old =
+            corosync_conf::read(&file).map_err(|error: io::Error| CertError::file(&file, error))?;
+        let conflicts = CorosyncConf::parse(&old)
+            .add_device(hosts, port)
+            .map_err(|refusal| {
+                Failure::failed(format!(
+                    "{}, {refusal}. Nothing was changed",
+                    file.display()
+                ))
+            })?;
+        let hosts = hosts.to_owned();
+        let change = Self {
             file,
-            new,
+            hosts,
+            port,
             conflicts,
-        })
+        };
+        if !change.is_shared(env) {
+            change.call_tool(&["--dry-run"])?;
+        }
+        Ok(change)
     }
 
     /// Makes the change and prints what to do next.
     pub(crate) fn make(self, env: &mut Env<'_>) -> Result<(), Failure> {
-        let mut needs_restart = false;
-        match self {
-            Self::None { file } => {
-                env.print(format_args!(
-                    "{} already has this quorum device.",
-                    file.display()
-                ));
-            }
-            Self::New {
-                file,
-                new,
-                conflicts,
-            } => {
-                let kept = new
-                    .replace()
-                    .map_err(|error| CertError::file(&file, error))?;
-                env.print(format_args!(
-                    "{} now has the quorum device. The old file is {}.",
-                    file.display(),
-                    kept.display()
-                ));
-                print_conflicts(env, "Other settings were changed", &conflicts);
-                needs_restart = conflicts.iter().any(|found| found.remedy.needs_restart());
-            }
-            Self::Proxmox { host, port } => {
-                print_section(env, &host, port);
-                env.print(
-                    "On Proxmox, all nodes share /etc/pve/corosync.conf. Copy it to /etc/pve/corosync.conf.new, change the \
-                     copy, add 1 to config_version, and rename it to /etc/pve/corosync.conf.",
-                );
-                return Ok(());
-            }
+        if self.is_shared(env) {
+            print_section(env, &self.hosts, self.port);
+            env.print(
+                "On Proxmox, all nodes share /etc/pve/corosync.conf. Copy it to /etc/pve/corosync.conf.new, change the copy, \
+                 add 1 to config_version, and rename it to /etc/pve/corosync.conf.",
+            );
+            return Ok(());
         }
-        let load = if needs_restart {
-            format!(
-                "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate \
-                 beside the others. When all nodes have the file, {RESTART_CLUSTER}."
-            )
-        } else {
-            "When all nodes have it, run this on one node:\n  corosync-cfgtool -R".to_owned()
-        };
-        env.print(format_args!(
-            "{load}\nThen on every node:\n  systemctl enable corosync-qdevice\n  systemctl restart corosync-qdevice"
-        ));
-        // Only the doctor sees settings that have left the file, but not the running corosync.
-        env.print(
-            "In the end, corosync-qdevice-tool --doctor says whether corosync needs a restart.",
-        );
+        let (report, file) = (self.call_tool(&[])?, self.file.display());
+        let kept = report.details.old_file;
+        let names_copy = |note: &&String| kept.as_ref().is_some_and(|kept| note.contains(kept));
+        for note in report.notes.iter().filter(|note| !names_copy(note)) {
+            env.print_error(note);
+        }
+        match kept {
+            Some(kept) => env.print(format_args!(
+                "{file} now has the quorum device. The old file is {kept}."
+            )),
+            None => env.print(format_args!("{file} already has this quorum device.")),
+        }
+        print_conflicts(env, "Other settings were changed", &self.conflicts);
+        env.print(next_steps(&self.conflicts));
         Ok(())
     }
+
+    /// Whether all nodes of a Proxmox cluster share the file. Proxmox has its own procedure to change it.
+    fn is_shared(&self, env: &Env<'_>) -> bool {
+        !self.file.starts_with(&env.etc)
+    }
+
+    /// Runs the tool of the same package. Fails with its refusal.
+    fn call_tool(&self, options: &[&str]) -> Result<ToolReport, Failure> {
+        let beside = std::env::current_exe().map(|program| program.with_file_name(TOOL));
+        let program = beside
+            .ok()
+            .filter(|tool| tool.exists())
+            .unwrap_or_else(|| TOOL.into());
+        let output = Command::new(&program)
+            .arg("--for-certutil")
+            .args(options)
+            .args(["--", &self.port.to_string()])
+            .args(self.hosts.split(','))
+            .stdin(Stdio::null())
+            .output()
+            .map_err(|error| {
+                Failure::failed(format!("Cannot run {}: {error}", program.display()))
+            })?;
+        match serde_json::from_slice(&output.stdout) {
+            Ok(ToolReport {
+                error: Some(error), ..
+            }) => Err(Failure::failed(error)),
+            Ok(report) => Ok(report),
+            Err(_) => Err(Failure::failed(format!(
+                "{} has failed: {}",
+                program.display(),
+                String::from_utf8_lossy(&output.stderr).trim()
+            ))),
+        }
+    }
+}
+
+const TOOL: &str = "corosync-qdevice-tool";
+
+/// Part of the report `change` of the tool.
+#[derive(Debug, Deserialize)]
+struct ToolReport {
+    error: Option<String>,
+    notes: Vec<String>,
+    details: ToolDetails,
+}
+
+#[derive(Debug, Deserialize)]
+struct ToolDetails {
+    /// Path of a copy of the old file. `None` if the file has not changed.
+    old_file: Option<String>,
+}
+
+/// Says how the cluster loads a file in which these conflicts were ended.
+fn next_steps(conflicts: &[Conflict]) -> String {
+    let load = if conflicts.iter().any(|found| found.remedy.needs_restart()) {
+        format!(
+            "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate \
+             beside the others. When all nodes have the file, {RESTART_CLUSTER}."
+        )
+    } else {
+        "When all nodes have it, run this on one node:\n  corosync-cfgtool -R".to_owned()
+    };
+    // Only the doctor sees settings that have left the file, but not the running corosync.
+    format!(
+        "{load}\nThen on every node:\n  systemctl enable corosync-qdevice\n  systemctl restart corosync-qdevice\nIn the end, \
+         corosync-qdevice-tool --doctor says whether corosync needs a restart."
+    )
 }
 
 /// Returns the file to change. On Proxmox, corosync's own file is a copy of it.
@@ -183,31 +221,6 @@ fn file(env: &Env<'_>) -> PathBuf {
     } else {
         env.etc.join("corosync.conf")
     }
-}
-
-/// Fails if corosync accepts the old file and not the new one.
-fn check_with_corosync(
-    env: &mut Env<'_>,
-    file: &Path,
-    old: &[u8],
-    new: &[u8],
-) -> Result<(), Failure> {
-    let shown = file.display();
-    match corosync_conf::test_change(old, new) {
-        ChangeTest::Accepted => {}
-        ChangeTest::Unknown(why) => env.print_error(format_args!(
-            "corosync could not check the new {shown}: {why}"
-        )),
-        ChangeTest::BothRejected(reason) => env.print_error(format_args!(
-            "corosync does not start with {shown}, with and without the quorum device: {reason}"
-        )),
-        ChangeTest::Rejected(reason) => {
-            return Err(Failure::failed(format!(
-                "corosync would not start with the quorum device in {shown}: {reason}. Nothing was changed"
-            )));
-        }
-    }
-    Ok(())
 }
 
 /// Prints the device section, for a node that is configured by hand.
@@ -245,16 +258,15 @@ mod tests {
     use super::*;
     use std::fs;
 
-    fn configured(conf: &str, proxmox: bool) -> (String, Vec<String>, String) {
+    /// Returns the local file, the names beside it, and the output on a node of Proxmox.
+    fn configured(conf: &str) -> (String, Vec<String>, String) {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         let etc = root.join("corosync");
         fs::create_dir_all(&etc).unwrap();
         fs::write(etc.join("corosync.conf"), conf).unwrap();
-        if proxmox {
-            fs::create_dir(root.join("pve")).unwrap();
-            fs::write(root.join("pve/corosync.conf"), conf).unwrap();
-        }
+        fs::create_dir(root.join("pve")).unwrap();
+        fs::write(root.join("pve/corosync.conf"), conf).unwrap();
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let mut env = Env {
             program: String::new(),
@@ -276,16 +288,8 @@ mod tests {
     }
 
     #[test]
-    fn keeps_old_file() {
-        let (new, names, _) = configured("quorum {\n}\n", false);
-        assert!(new.contains("host: h"), "{new}");
-        assert_eq!(names.len(), 2, "{names:?}");
-        assert!(names[1].starts_with("corosync.conf.2"), "{names:?}");
-    }
-
-    #[test]
     fn only_prints_section_on_proxmox() {
-        let (new, names, out) = configured("quorum {\n}\n", true);
+        let (new, names, out) = configured("quorum {\n}\n");
         assert_eq!((&*new, names.len()), ("quorum {\n}\n", 1));
         assert!(out.contains("host: h\n"), "{out}");
         assert!(out.contains("add 1 to config_version"), "{out}");
@@ -293,10 +297,10 @@ mod tests {
 
     #[test]
     fn names_restart_for_settings_of_the_start() {
-        for proxmox in [false, true] {
-            for (setting, needs_restart) in [("auto_tie_breaker", true), ("two_node", false)] {
-                let conf = format!("quorum {{\nprovider: corosync_votequorum\n{setting}: 1\n}}\n");
-                let (_, _, out) = configured(&conf, proxmox);
+        for (setting, needs_restart) in [("auto_tie_breaker", true), ("two_node", false)] {
+            let conf = format!("quorum {{\nprovider: corosync_votequorum\n{setting}: 1\n}}\n");
+            let conflicts = CorosyncConf::parse(conf.as_bytes()).add_device("h", 5403);
+            for out in [configured(&conf).2, next_steps(&conflicts.unwrap())] {
                 assert_eq!(out.contains(RESTART_CLUSTER), needs_restart, "{out}");
             }
         }

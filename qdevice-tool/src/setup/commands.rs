@@ -1,10 +1,12 @@
-//! The command lines of `join` and `remove`.
+//! The command lines of `join` and `remove`, and that for the certificate program.
 
 use super::procedure;
 use super::wish::{Address, Join, Wish};
 use crate::quorum::Votequorum;
+use clap::Parser;
 use corosync_net_certutil::read_token;
 use libqdevice::base::Algorithm;
+use std::ffi::OsString;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
@@ -68,5 +70,29 @@ pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOpti
 pub(crate) fn remove(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "remove", options, |change| {
         procedure::run(context, votequorum, change, Wish::Remove, None)
+    })
+}
+
+/// Arguments with which `corosync-qdevice-net-certutil --configure` calls the tool.
+#[derive(Debug, Parser)]
+struct ConfigureOptions {
+    port: u16,
+    #[arg(required = true)]
+    hosts: Vec<String>,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+/// The first argument is ignored.
+pub(crate) fn configure(context: &Context, votequorum: Votequorum, args: &[OsString]) -> Exit {
+    let options = ConfigureOptions::parse_from(args);
+    change::run(context, "configure", options.change, |change| {
+        procedure::run(
+            context,
+            votequorum,
+            change,
+            Wish::Configure(options.hosts, options.port),
+            None,
+        )
     })
 }

@@ -56,6 +56,7 @@ pub(super) fn change(file: ConfFile, edits: &Edits, change: &mut Change) -> Resu
     })?;
     if let Some(kept) = kept {
         change.note(&format!("The old file is kept as {kept}."));
+        change.detail("old_file", kept);
     }
     Ok(())
 }

@@ -119,7 +119,13 @@ impl Procedure<'_> {
                 &self.wish,
                 &answers::ask(&site, &self.wish, self.token),
             )?;
-            let mut questions = [plan.questions.clone(), judge(&site, &plan.steps)?].concat();
+            let dangers = judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?;
+            if let (Some(danger), Goal::Configured) = (dangers.first(), &plan.goal) {
+                bail!(
+                    "{danger}\nTo go on all the same, use corosync-qdevice-tool join or arbiters set, which can ask for consent"
+                );
+            }
+            let mut questions = [plan.questions.clone(), dangers].concat();
             let mut notes = plan.notes.clone();
             for step in &plan.steps {
                 notes.extend(self.machine(&site).check(step)?);

@@ -10,6 +10,8 @@ use tool_common::service::Start;
 #[derive(Debug, Clone)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
+    /// Steps that the administrator will take afterwards. They are judged too.
+    pub(super) by_hand: Vec<Step>,
     /// Dangers of the wish itself, to which the administrator must agree. The judge adds those of the steps.
     pub(super) questions: Vec<String>,
     pub(super) notes: Vec<String>,
@@ -25,6 +27,8 @@ pub(super) enum Goal {
     Running,
     /// Only the file has changed, because corosync does not run.
     Stopped,
+    /// Only the file has changed, as the administrator has asked.
+    Configured,
     /// The daemon is off, but the device stays in the file until the daemons of these nodes are off too.
     DaemonOff(Vec<NodeId>),
     Removed,
@@ -72,6 +76,8 @@ pub(super) struct Edits(pub(super) Vec<Edit>);
 pub(super) enum Edit {
     AddDevice(Address, Algorithm),
     SetArbiters(Vec<String>, Option<u16>),
+    /// Adds a device or changes its arbiters, and ends every conflict with it.
+    SetDevice(Vec<String>, u16),
     Key(Remedy),
     RemoveDevice,
     SetTwoNode,
@@ -81,6 +87,7 @@ impl Plan {
     pub(super) const fn new(goal: Goal) -> Self {
         Self {
             steps: Vec::new(),
+            by_hand: Vec::new(),
             questions: Vec::new(),
             notes: Vec::new(),
             goal,
@@ -147,6 +154,7 @@ impl Edits {
                     conf.add_new_device(&arbiter.host, arbiter.port, *algorithm)?;
                 }
                 Edit::SetArbiters(hosts, port) => conf.set_arbiters(hosts, *port),
+                Edit::SetDevice(hosts, port) => drop(conf.add_device(&hosts.join(","), *port)?),
                 Edit::Key(remedy) => conf.apply(remedy),
                 Edit::RemoveDevice => conf.remove_device(),
                 Edit::SetTwoNode => conf.set_two_node(),

@@ -11,6 +11,8 @@ pub(super) enum Wish {
     Join(Join),
     SetArbiters(SetArbiters),
     Remove,
+    /// Only puts these arbiters into the file, for `--configure` of the certificate program.
+    Configure(Vec<String>, u16),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -47,7 +49,7 @@ impl Wish {
         match self {
             Self::Join(Join { take_over, .. })
             | Self::SetArbiters(SetArbiters { take_over, .. }) => *take_over,
-            Self::Remove => false,
+            Self::Remove | Self::Configure(..) => false,
         }
     }
 

@@ -9,6 +9,7 @@ use libqdevice::report::QuorumView;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::path::Path;
 use std::process::Command;
 use tool_common::service::{Service, output_of};
 
@@ -39,7 +40,7 @@ impl Corosync {
         };
         let view = match votequorum.view() {
             Ok(view) => view,
-            Err(why) if COROSYNC.is_active()? => return Err(silent(why)),
+            Err(why) if is_started() => return Err(silent(why)),
             Err(_) => return Ok(None),
         };
         let cmap = output_of("corosync-cmapctl", &[]);
@@ -123,6 +124,13 @@ impl Corosync {
             moved_address: None,
         }
     }
+}
+
+/// Whether corosync has been started. A container may have no service manager to ask.
+fn is_started() -> bool {
+    COROSYNC
+        .is_active()
+        .unwrap_or_else(|_| Path::new("/run/corosync.pid").exists())
 }
 
 /// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.

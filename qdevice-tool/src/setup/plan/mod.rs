@@ -3,6 +3,7 @@
 //! An error is a refusal. It names the steps that work instead.
 
 mod arbiters;
+mod configure;
 mod join;
 mod remove;
 
@@ -19,6 +20,7 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
         Wish::Join(wish) => join::plan(site, wish, answers),
         Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers),
         Wish::Remove => remove::plan(site),
+        Wish::Configure(hosts, port) => configure::plan(site, hosts, *port, answers),
     }
 }
 
@@ -44,7 +46,8 @@ pub(super) fn arbiters_to_ask(
             }
             asked
         }
-        Wish::Remove => Vec::new(),
+        Wish::Configure(_, port) if *port != config.port => present,
+        Wish::Configure(..) | Wish::Remove => Vec::new(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Single situations: nodes that are down, and votes that a restart would end.
 
-use super::world::World;
+use super::world::{SbdModel, World};
 use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::step::Step;
@@ -131,4 +131,24 @@ fn one_reinstalled_arbiter_of_three_is_refused() {
         .set_arbiters(&["a", "copy", "other"].map(str::to_owned), None);
     let refusal = whole(&mut world, 0, &join("other", Algorithm::FfSplit)).unwrap_err();
     assert!(refusal.contains("corosync-qnetd-tool restore"), "{refusal}");
+}
+
+#[test]
+fn configure_has_the_guards_of_join() {
+    let configure = Wish::Configure(vec!["a".to_owned()], 5403);
+    let beside_sbd = |seconds| {
+        let sbd = SbdModel {
+            has_disk: false,
+            running_seconds: seconds,
+            configured_seconds: 35,
+            two_node: true,
+        };
+        cluster(2, "two_node: 1\n", Some(sbd))
+    };
+    let refusal = whole(&mut beside_sbd(5), 0, &configure).unwrap_err();
+    assert!(refusal.contains("SBD resets this node"), "{refusal}");
+    let mut world = beside_sbd(35);
+    whole(&mut world, 0, &configure).unwrap();
+    assert!(world.nodes[0].is_joining);
+    assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
 }

@@ -62,8 +62,12 @@ fn run(
     let (mut wish, mut run) = (wish.clone(), Run::default());
     'planning: loop {
         let site = world.site(node);
-        let decided = plan(&site, &wish, &world.answers(node, &site, &wish))
-            .and_then(|plan| Ok((judge(&site, &plan.steps)?, plan)));
+        let decided = plan(&site, &wish, &world.answers(node, &site, &wish)).and_then(|plan| {
+            Ok((
+                judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?,
+                plan,
+            ))
+        });
         let (questions, plan) = match decided {
             Ok(decided) => decided,
             Err(refusal) if run.steps.is_empty() => return Err(refusal.to_string()),
@@ -259,6 +263,7 @@ impl Trial {
                 Wish::SetArbiters(set) => {
                     node.daemon.as_ref() == Some(&set.hosts) && arbiters_of(&node.file) == set.hosts
                 }
+                Wish::Configure(..) => false,
                 Wish::Remove => {
                     !node.file.has_device()
                         && !node.is_enabled
