@@ -46,6 +46,9 @@ struct Summary {
     votes: Option<Votes>,
     /// Single failures after which no node is quorate.
     fatal_failures: Option<Vec<SingleFailure>>,
+    /// Whether `two_node` makes both nodes quorate after a split.
+    #[serde(skip)]
+    has_two_node: bool,
     /// The most urgent problem, if there is one.
     findings: Vec<Finding>,
     nodes: Vec<Node>,
@@ -107,6 +110,7 @@ impl Summary {
                 quorum: view.quorum,
             }),
             fatal_failures: situation.fatal_failures(),
+            has_two_node: situation.has_two_node(),
             findings: Vec::from_iter(problem(situation)),
             nodes: nodes(situation),
             arbiters: servers.map(Arbiter::from).collect(),
@@ -167,6 +171,10 @@ impl Summary {
             return None;
         }
         Some(match self.fatal_failures.as_deref() {
+            Some([]) if self.has_two_node => (
+                Severity::Warning,
+                "After a split, both nodes are quorate (two_node). Only fence devices then prevent split brain.".to_owned(),
+            ),
             Some([]) => (
                 Severity::Ok,
                 "The cluster survives any single failure.".to_owned(),
@@ -251,8 +259,16 @@ fn problem(situation: &Situation<'_>) -> Option<Finding> {
         // A daemon without a report may be the C program, which is worth a line.
         Some(finding) if finding.code != Code::Passed || situation.report.is_err() => Some(finding),
         Some(_) | None => {
-            let cause = redundancy::check(situation, situation.conf.as_ref().ok()?)?;
-            (cause.severity != Severity::Ok).then_some(cause)
+            let conf = situation.conf.as_ref().ok()?;
+            let causes = [
+                situation.missing_device(),
+                redundancy::check(situation, conf),
+                situation.check_boot(),
+            ];
+            causes
+                .into_iter()
+                .flatten()
+                .find(|cause| cause.severity != Severity::Ok)
         }
     }
 }

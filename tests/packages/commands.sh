@@ -82,6 +82,8 @@ commands_plain() { # ROOT
     says 'The cluster is quorate, and every node has the vote of 10.0.0.1.'
     check "both daemons are enabled" sh -c "for name in node1 node2; do '$here/sysboot.sh' in \$name systemctl is-enabled corosync-qdevice || exit; done"
     splits Yes No
+    step node2 'systemctl stop corosync && systemctl start corosync'
+    soon "the device starts whenever corosync does" on node2 'corosync-quorumtool -s | grep -x ".* A,V,.*(local)"'
 
     refuses server 'corosync-qnetd-tool token trial' 'token --add trial'
     step server 'corosync-qnetd-tool certs renew'
@@ -204,5 +206,34 @@ commands_pcs() {
     for name in node1 node2; do
         check "with it, $name has two_node again" on $name 'corosync-quorumtool -s | grep "Flags:.*2Node"'
     done
+    lan_down
+}
+
+# Stops what a shutdown would, and starts what a boot would.
+boots_again() { on "$1" 'systemctl stop pacemaker corosync-qdevice corosync && systemctl start multi-user.target'; }
+
+# Needs a root with crmsh and Pacemaker. crmsh enables only Pacemaker, and SUSE's package does not enable corosync.
+commands_crmsh() {
+    local commands=0 token name
+    say "One command on each machine: only Pacemaker starts at boot"
+    installed_machines "$work/root" || return
+    ssh_access
+    on node1 'tar -C /root -c .ssh' | on node2 'tar -C /root -x'
+    for name in node1 node2; do
+        step $name 'systemctl disable corosync; crm cluster enable'
+        check "only Pacemaker is enabled" on $name 'systemctl is-enabled pacemaker && ! systemctl is-enabled corosync'
+    done
+    all_join
+    for name in node1 node2; do check "$name boots again" boots_again $name; done
+    tries=120 soon "both nodes have the vote" votes 2
+
+    on node1 'systemctl disable corosync-qdevice; systemctl start corosync-qdevice'
+    soon "the doctor finds a device that the next boot would lack" on node1 "$tool doctor --json | grep '\"not-enabled\"'"
+    step node1 "$tool join"
+    check "join has cured that" on node1 "! $tool doctor --json | grep '\"not-enabled\"'"
+
+    on node1 'systemctl disable pacemaker'
+    check "node1 boots again without Pacemaker" boots_again node1
+    check "the device has not made corosync start" on node1 '! systemctl is-active corosync'
     lan_down
 }

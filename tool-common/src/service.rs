@@ -66,6 +66,18 @@ impl Service {
         })
     }
 
+    /// Whether systemd starts the service at boot, also through other units. False without systemd.
+    pub fn is_part_of_boot(self) -> Result<bool> {
+        if !has_systemd() {
+            return Ok(false);
+        }
+        let arguments = ["list-dependencies", "--reverse", "--all", "--plain", self.0];
+        let users = output_of("systemctl", &arguments)?;
+        Ok(users
+            .split_whitespace()
+            .any(|unit| unit == "multi-user.target"))
+    }
+
     /// Lets the service start whenever another one does. Unlike `enable`, this never makes the other one start at boot.
     pub fn enable_beside(self, other: Self, change: &mut Change) -> Result<()> {
         change.step(&format!("Enable {}", self.0), || {

@@ -15,6 +15,8 @@ words! {
         CheckFailed = "check-failed";
         /// The daemon on this machine does not run.
         DaemonStopped = "daemon-stopped";
+        /// corosync starts at boot, but corosync-qdevice does not.
+        NotEnabled = "not-enabled";
         /// corosync-qdevice still runs with settings that corosync.conf no longer has.
         RestartDaemon = "restart-daemon";
         /// The options in /etc/sysconfig replace those in /etc/default.

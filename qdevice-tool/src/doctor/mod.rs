@@ -211,6 +211,7 @@ fn check_configuration(
         findings.insert(0, Finding::ok(text));
     }
     findings.extend(sbd::check(places, conf, &config));
+    findings.extend(situation.check_boot());
     let last_run = situation.heuristics.as_ref();
     findings.extend(commands::check(&config, settings, last_run, edit));
     findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));

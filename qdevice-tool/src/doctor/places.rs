@@ -2,7 +2,7 @@
 
 use super::conf::Edit;
 use super::corosync;
-use crate::site::{CONF, SHARED_CONF, SbdFiles, corosync_log};
+use crate::site::{CONF, Daemon, Known, SHARED_CONF, SbdFiles, corosync_log};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::corosync_conf::{self, TestResult};
@@ -20,6 +20,8 @@ pub(crate) struct Places {
     pub(super) certificate_program: PathBuf,
     /// Asks corosync whether it accepts the configuration.
     pub(super) corosync_test: fn(&[u8]) -> TestResult,
+    /// Whether a reboot brings corosync back, but not the daemon.
+    pub(super) is_missing_at_boot: fn() -> Known<bool>,
     /// Finds out why corosync does not answer.
     pub(super) corosync_process: fn() -> corosync::Process,
     /// Returns the latest lines of corosync's log. The argument is its log file, if it has one.
@@ -37,6 +39,7 @@ impl Default for Places {
             certificate_program: "corosync-qdevice-net-certutil".into(),
             corosync_test: corosync_conf::test,
             joining: JOINING_FILE.into(),
+            is_missing_at_boot: Daemon::is_missing_at_boot,
             corosync_process: corosync::process,
             corosync_log,
             last_version: corosync::last_version,

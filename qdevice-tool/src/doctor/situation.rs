@@ -1,7 +1,7 @@
 //! The state of this node as corosync.conf, votequorum and the daemon show it. `status` and `doctor` both begin with it.
 
 use super::places::Places;
-use super::{corosync, quorum};
+use super::{corosync, new_device, quorum};
 use crate::site::cmap_of;
 use libqdevice::base::{NodeId, NodeNames, NodeState};
 use libqdevice::client;
@@ -191,6 +191,43 @@ impl<'a> Situation<'a> {
         ))
     }
 
+    /// Finds a daemon that runs now, but not after a reboot.
+    pub(crate) fn check_boot(&self) -> Option<Finding> {
+        self.report.as_ref().ok()?;
+        match (self.places.is_missing_at_boot)() {
+            Ok(false) => None,
+            Ok(true) => Some(Finding::warning(
+                Code::NotEnabled,
+                format!(
+                    "corosync starts at boot, but {DAEMON} does not. After a reboot, this node has no vote"
+                ),
+                "run corosync-qdevice-tool join",
+            )),
+            Err(why) => Some(Finding::warning(
+                Code::CheckFailed,
+                format!("It is unknown whether {DAEMON} starts at boot: {why}"),
+                format!("run systemctl is-enabled {DAEMON}"),
+            )),
+        }
+    }
+
+    /// Whether both nodes are quorate after a split.
+    pub(crate) fn has_two_node(&self) -> bool {
+        let mut flags = self.quorum.iter().flat_map(|view| &view.flags);
+        flags.any(|flag| flag == "two-node")
+    }
+
+    /// Returns the advice of the doctor for a cluster without a device. `None` if it has or needs none.
+    pub(crate) fn missing_device(&self) -> Option<Finding> {
+        if self.has_device() {
+            return None;
+        }
+        let conf = self.conf.as_ref().ok()?;
+        let file = self.places.conf.display().to_string();
+        let finding = new_device::check(&file, conf, self.quorum.as_ref().ok(), self.places.edit());
+        (finding.code != Code::Passed).then_some(finding)
+    }
+
     /// Returns the single failures after which no node is quorate. `None` if that is unknown, or if there is no quorum now.
     pub(crate) fn fatal_failures(&self) -> Option<Vec<SingleFailure>> {
         let view = self.quorum.as_ref().ok().filter(|view| view.quorate)?;
@@ -238,7 +275,8 @@ fn fatal_without_device(view: &QuorumView) -> Option<Vec<SingleFailure>> {
         let voters = view.nodes.iter().filter(|voter| nodes.contains(&voter.id));
         voters.map(|voter| voter.votes).sum::<u32>() >= view.quorum
     };
-    let all: Vec<NodeId> = members(view).collect();
+    let mut all: Vec<NodeId> = members(view).collect();
+    all.sort_unstable();
     let mut fatal = Vec::new();
     for &node in &all {
         let others: Vec<NodeId> = all.iter().copied().filter(|other| *other != node).collect();

@@ -49,6 +49,7 @@ impl Node {
             certificate_program: place("certutil"),
             joining: place("joining"),
             corosync_test: |_| TestResult::Accepted,
+            is_missing_at_boot: || Ok(false),
             corosync_process: || corosync::Process::Stopped,
             corosync_log: |_| String::new(),
             last_version: |_| None,

@@ -55,6 +55,11 @@ impl Process {
 }
 
 impl Daemon {
+    /// Whether a reboot brings corosync back, but not the daemon.
+    pub(crate) fn is_missing_at_boot() -> Known<bool> {
+        Ok(COROSYNC.is_part_of_boot()? && QDEVICE.start_beside(COROSYNC)? == Start::ByHand)
+    }
+
     pub(super) fn look(socket: &Path) -> Self {
         let source = Source::at(socket);
         let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();

@@ -72,6 +72,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             dry_run,
         ),
         scenario(
+            "site-status-without-device",
+            "status on two nodes without a device names the missing device, with and without two_node",
+            status_without_device,
+        ),
+        scenario(
             "site-host-names",
             "udpu with host names and without nodeid; both nodes join and remove",
             host_names,
@@ -300,6 +305,26 @@ fn dry_run(stage: &Stage<'_>) -> Result<Outcome> {
             &format!("{join} --dry-run"),
             "Cannot join through",
         )
+    })
+}
+
+fn status_without_device(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, _| {
+        let says = |verdict: &str| -> Result<()> {
+            let text = type_on(cluster, 1, "corosync-qdevice-tool status")?;
+            ensure!(
+                text.contains(verdict) && text.contains("has no quorum device"),
+                "{text}"
+            );
+            Ok(())
+        };
+        says("After a split, both nodes are quorate")?;
+        for id in cluster.ids() {
+            edit(cluster, id, |text| text.replace(" two_node: 1\n", ""))?;
+            reboot(cluster, id)?;
+        }
+        heal(cluster)?;
+        says("does NOT survive the failure of n1 or n2, or a split")
     })
 }
 
