@@ -1,7 +1,7 @@
 //! Implements `--forecast`: shows the effect of every single failure.
 
 use crate::doctor;
-use crate::quorum::Votequorum;
+use crate::site::Votequorum;
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::forecast::forecast;
 use libqdevice::io::clock;

@@ -21,7 +21,7 @@ mod wait;
 mod watchdog;
 
 pub use command_line::options;
-pub use quorum::Votequorum;
+pub use site::Votequorum;
 
 use cli::Command;
 use libqdevice::client::QdeviceSettings;

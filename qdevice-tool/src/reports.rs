@@ -1,6 +1,6 @@
 //! The commands that ask the daemon for a report and print it.
 
-use crate::quorum::Votequorum;
+use crate::site::Votequorum;
 use crate::{explain, metrics, table};
 use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{DeviceReport, judge};

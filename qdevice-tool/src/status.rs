@@ -1,7 +1,7 @@
 //! The command `status`: the verdict about the cluster, then its nodes and arbiters.
 
 use crate::doctor::{self, Places, Situation, redundancy};
-use crate::quorum::Votequorum;
+use crate::site::Votequorum;
 use libqdevice::base::{Algorithm, NodeId, NodeName, NodeNames, NodeState, Protection, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};

@@ -1,7 +1,6 @@
 //! The command `wait`: waits until the quorum device works on every node.
 
-use crate::quorum::Votequorum;
-use crate::site::{CONF, cmap_of};
+use crate::site::{CONF, Votequorum, cmap_of};
 use libqdevice::base::{NodeId, NodeList, NodeNames, NodeState};
 use libqdevice::client::{ClusterConfig, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;

@@ -3,8 +3,8 @@
 use super::commands::TakeOverOption;
 use super::procedure;
 use super::wish::{SetArbiters, Wish};
-use crate::quorum::Votequorum;
 use crate::reports;
+use crate::site::Votequorum;
 use anyhow::{Result, bail, ensure};
 use libqdevice::base::Vote;
 use libqdevice::certs::{host_text, parse_host};

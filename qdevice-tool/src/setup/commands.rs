@@ -2,7 +2,7 @@
 
 use super::procedure;
 use super::wish::{Address, Join, Wish};
-use crate::quorum::Votequorum;
+use crate::site::Votequorum;
 use clap::Parser;
 use corosync_net_certutil::read_token;
 use libqdevice::base::Algorithm;

@@ -2,9 +2,8 @@
 
 use super::retry::retry;
 use super::step::Goal;
-use crate::quorum::Votequorum;
 use crate::reports;
-use crate::site::{ConfFile, Node, Site, arbiters_of, not_joined};
+use crate::site::{ConfFile, Node, Site, Votequorum, arbiters_of, not_joined};
 use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;

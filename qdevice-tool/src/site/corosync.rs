@@ -2,8 +2,8 @@
 
 use super::conf::ConfFile;
 use super::names::resolve;
+use super::votequorum::Votequorum;
 use super::{Known, Unknown};
-use crate::quorum::Votequorum;
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 use libqdevice::report::QuorumView;
 use std::collections::BTreeMap;

@@ -10,6 +10,7 @@
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
 //! names      resolves host names
+//! votequorum asks votequorum, with a time limit
 //! ```
 
 mod conf;
@@ -18,6 +19,7 @@ mod daemon;
 mod fencing;
 mod names;
 mod sbd;
+mod votequorum;
 
 pub(crate) use conf::{CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of};
 pub(crate) use corosync::{COROSYNC, Corosync, corosync_log};
@@ -25,8 +27,8 @@ pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
 pub(crate) use fencing::Fencing;
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
+pub use votequorum::Votequorum;
 
-use crate::quorum::Votequorum;
 use libqdevice::base::NodeId;
 use libqdevice::report::QuorumView;
 use std::path::Path;
