@@ -206,7 +206,7 @@ impl<'a> State<'a> {
     fn harms(&self) -> Vec<Harm> {
         let node = self.node;
         let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
-        if !node.view().is_some_and(|view| self.is_quorate(view)) {
+        if node.is_new_machine() || !node.view().is_some_and(|view| self.is_quorate(view)) {
             harms.push(Harm::NoQuorum);
         }
         let has_device = self.file.has_device();

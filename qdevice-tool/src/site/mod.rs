@@ -128,6 +128,12 @@ impl<'a> Node<'a> {
         }
     }
 
+    /// Whether corosync still runs as the cluster of one node that Debian starts on a new machine.
+    pub(crate) fn is_new_machine(self) -> bool {
+        self.corosync
+            .is_some_and(|corosync| corosync.is_alone() && corosync.has_other_name(&self.conf.text))
+    }
+
     /// Whether this node has worked with the device in its file. It must then vote also while another node is down.
     pub(crate) fn has_used_device(self) -> bool {
         let daemon = &self.site.daemon;

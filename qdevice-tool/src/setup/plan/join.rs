@@ -17,11 +17,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     };
     let mut plan = Plan::new(Goal::Running);
     let algorithm = choose_algorithm(node, wish)?;
-    // Debian starts corosync on a new machine as a cluster of its own.
-    let is_new_machine = node
-        .corosync
-        .is_some_and(|corosync| corosync.is_alone() && corosync.has_other_name(&node.conf.text));
-    if !is_new_machine {
+    if !node.is_new_machine() {
         check_cluster_name(node)?;
     }
 
@@ -53,7 +49,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     match node.corosync {
         None => plan.steps.push(Step::StartCorosync),
-        Some(_) if is_new_machine => plan.steps.push(Step::RestartCorosync),
+        Some(_) if node.is_new_machine() => plan.steps.push(Step::RestartCorosync),
         Some(_) => plan.reload(node, &new),
     }
     match site.daemon.start.clone()? {

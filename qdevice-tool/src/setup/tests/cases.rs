@@ -152,3 +152,18 @@ fn configure_has_the_guards_of_join() {
     assert!(world.nodes[0].is_joining);
     assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
 }
+
+#[test]
+fn new_machine_has_no_quorum_to_lose() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let mut site = world.site(0);
+    let of_debian = String::from_utf8(conf(1, "").bytes())
+        .unwrap()
+        .replace("name: c", "name: debian");
+    world.nodes.pop();
+    world.nodes[0].file = CorosyncConf::parse(of_debian.as_bytes());
+    world.nodes[0].boot();
+    site.corosync = world.site(0).corosync;
+    assert!(site.node().unwrap().unwrap().view().unwrap().quorate);
+    assert_eq!(judge(&site, &[Step::RestartCorosync]).unwrap(), [""; 0]);
+}
