@@ -80,7 +80,8 @@ pub(super) fn type_on_node(cluster: &mut Cluster, id: u32, command: &str) -> Res
     let words: Vec<&str> = command.split_whitespace().collect();
     match &words[..] {
         ["corosync-cfgtool", "-R"] => reload(cluster, id),
-        ["systemctl", "stop", units @ ..] | ["systemctl", "disable", "--now", units @ ..] => {
+        ["systemctl", "stop", units @ ..]
+        | ["systemctl", "disable" | "mask", "--now", units @ ..] => {
             units.iter().try_for_each(|unit| stop(cluster, id, unit))
         }
         ["systemctl", "start", units @ ..] | ["systemctl", "enable", "--now", units @ ..] => {
