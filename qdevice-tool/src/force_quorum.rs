@@ -1,14 +1,12 @@
 //! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter answers.
 
 use crate::outcome::{self, problem};
-use crate::{reports, setup};
+use crate::{order, reports, setup};
 use anyhow::bail;
 use libqdevice::base::NodeId;
-use libqdevice::io::ipc_client::{AskError, connect};
 use libqdevice::ipc::Command;
 use libqdevice::report::DeviceReport;
-use std::io::{self, BufRead as _, BufReader, Read, Write as _};
-use tool_common::answer::{Failed, Source, TextRequest};
+use tool_common::answer::TextRequest;
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
@@ -21,7 +19,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
         change.confirm(&danger(&status))?;
         let action = "Cast the vote of the device without an arbiter";
-        let Some(_connection) = change.step(action, || order(daemon))? else {
+        let Some(_connection) = change.step(action, || order::give(daemon, "force-quorum"))? else {
             return Ok(());
         };
         let ordered = reports::status(daemon)?;
@@ -41,19 +39,6 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         })?;
         report_result(&status, change)
     })
-}
-
-/// Sends the order. Until the vote is cast, the daemon drops the order when the returned connection closes.
-fn order(daemon: Source<'_>) -> anyhow::Result<impl Read> {
-    let mut connection = connect(daemon.socket()).map_err(Failed::Connect)?;
-    connection.write_all(b"force-quorum attached\n")?;
-    let (mut reply, mut status) = (BufReader::new(connection), String::new());
-    reply.read_line(&mut status)?;
-    match status.as_str() {
-        "OK\n" => Ok(reply),
-        "" => Err(AskError::NoAnswer.into()),
-        _ => bail!("{}", io::read_to_string(reply)?),
-    }
 }
 
 fn danger(status: &DeviceReport) -> String {

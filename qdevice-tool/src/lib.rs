@@ -9,6 +9,7 @@ mod fixture;
 mod force_quorum;
 mod forecast;
 mod metrics;
+mod order;
 mod outcome;
 mod quorum;
 mod reports;

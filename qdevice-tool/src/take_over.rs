@@ -1,12 +1,10 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
 use crate::outcome::{self, problem};
-use crate::setup;
+use crate::{order, setup};
 use anyhow::bail;
 use libqdevice::base::Vote;
-use libqdevice::ipc::Command;
 use libqdevice::report::{NoTakeOver, check_take_over};
-use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
@@ -30,16 +28,17 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         change.confirm(
             "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.",
         )?;
-        let request = TextRequest::brief(Command::TakeOver);
         let action = "Count the arbiters in corosync.conf without the missing nodes";
-        if change
-            .step(action, || Ok(daemon.text(&request)?))?
-            .is_none()
-        {
+        let Some(_connection) = change.step(action, || order::give(daemon, "take-over"))? else {
             return Ok(());
-        }
-        change.note("Waiting until the votes of the earlier arbiter must have ended.");
-        let status = outcome::wait(daemon, |now| now.quorate && now.cast.vote == Vote::Ack)?;
+        };
+        change.note(
+            "Waiting until the votes of the earlier arbiter must have ended. Ctrl-C cancels the command.",
+        );
+        // A forced vote must not end the wait, because the order would end with it.
+        let status = outcome::wait(daemon, |now| {
+            now.quorate && now.cast.vote == Vote::Ack && check_take_over(now).is_err()
+        })?;
         if !status.quorate || status.cast.vote != Vote::Ack {
             bail!(
                 "The take-over has not brought the vote. {}",

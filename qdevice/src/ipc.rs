@@ -29,6 +29,8 @@ pub(crate) enum Answer {
     Events,
     /// The node must take over. The reply is empty.
     TakeOver,
+    /// The node must start a take-over, and drop it if the connection ends first.
+    TakeOverAttached,
     /// The node must force its vote. The reply is empty.
     ForceQuorum,
     /// The node must force its vote, unless the connection ends first. It stays open until the client closes it.
@@ -60,13 +62,8 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             };
             Reply::ok(text, "Can't get heuristics")
         }
-        Ok(QdeviceRequest::TakeOver) => match check_take_over(&report(state)) {
-            Ok(()) => return Answer::TakeOver,
-            Err(why @ NoTakeOver::Unnecessary(_)) => {
-                Reply::ok(format!("{why}\n"), "Nothing to take over")
-            }
-            Err(why) => Reply::error(&why.to_string()),
-        },
+        Ok(QdeviceRequest::TakeOver) => return if_needed(state, Answer::TakeOver),
+        Ok(QdeviceRequest::TakeOverAttached) => return if_needed(state, Answer::TakeOverAttached),
         Ok(QdeviceRequest::ForceQuorum) => return if_forcible(state, Answer::ForceQuorum),
         Ok(QdeviceRequest::ForceQuorumAttached) => {
             return if_forcible(state, Answer::ForceQuorumAttached);
@@ -82,6 +79,18 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
         Ok(QdeviceRequest::Json(QdeviceJson::Events)) => return Answer::Events,
         Ok(QdeviceRequest::Shutdown) => return Answer::Reply(Reply::done(), Then::Shutdown),
         Err(error) => error.into(),
+    };
+    Answer::Reply(reply, Then::Close)
+}
+
+/// Returns `answer` if a take-over is possible and necessary, and otherwise the reason against it.
+fn if_needed(state: State<'_>, answer: Answer) -> Answer {
+    let reply = match check_take_over(&report(state)) {
+        Ok(()) => return answer,
+        Err(why @ NoTakeOver::Unnecessary(_)) => {
+            Reply::ok(format!("{why}\n"), "Nothing to take over")
+        }
+        Err(why) => Reply::error(&why.to_string()),
     };
     Answer::Reply(reply, Then::Close)
 }

@@ -179,7 +179,7 @@ impl Start<'_> {
             settings,
             readiness: self.readiness,
             resolving: None,
-            forcing: None,
+            order: None,
         };
         let limit = Duration::from_secs(settings.max_cs_try_again.into());
         let ended = match timeout(limit, hub.wait_for_membership()).await {

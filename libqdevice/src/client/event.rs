@@ -29,6 +29,8 @@ pub enum Event {
     AgreementStored(bool),
     /// An administrator wants the arbiters in corosync.conf to count, without the consent of the absent nodes.
     TakeOver,
+    /// The command that has ordered a take-over has ended. A take-over that still waits does not happen.
+    TakeOverAbandoned,
     /// An administrator has confirmed that the absent nodes are off, and wants the vote without an arbiter.
     ///
     /// Ignored unless [`View::check_force`](super::View::check_force) succeeds.

@@ -75,6 +75,8 @@ pub enum QdeviceRequest {
     Heuristics,
     /// Counts the arbiters in corosync.conf without the absent nodes. The C program does not have this request.
     TakeOver,
+    /// Like [`TakeOver`](Self::TakeOver), but the order ends if the client disconnects while it waits.
+    TakeOverAttached,
     /// Casts the vote without an arbiter. The C program does not have this request.
     ForceQuorum,
     /// Like [`ForceQuorum`](Self::ForceQuorum), but the order ends if the client disconnects before the vote is cast.
@@ -103,7 +105,11 @@ impl QdeviceRequest {
         } else if command.eq_ignore_ascii_case(b"heuristics") {
             Ok(Self::Heuristics)
         } else if command.eq_ignore_ascii_case(b"take-over") {
-            Ok(Self::TakeOver)
+            if words.next_word().eq_ignore_ascii_case(b"attached") {
+                Ok(Self::TakeOverAttached)
+            } else {
+                Ok(Self::TakeOver)
+            }
         } else if command.eq_ignore_ascii_case(b"force-quorum") {
             if words.next_word().eq_ignore_ascii_case(b"attached") {
                 Ok(Self::ForceQuorumAttached)

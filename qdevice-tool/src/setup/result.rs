@@ -2,19 +2,18 @@
 
 use super::retry::retry;
 use super::step::Goal;
-use crate::reports;
 use crate::site::{ConfFile, Node, Site, Votequorum, arbiters_of, not_joined};
+use crate::{order, reports};
 use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
-use libqdevice::ipc::Command;
 use libqdevice::report::{
     AwaitedFor, BackingServer, DeviceReport, QuorumView, check_take_over, judge,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tool_common::answer::{Failed, Source, TextRequest};
+use tool_common::answer::{Failed, Source};
 use tool_common::change::Change;
 use tool_common::words::{sentence, verb};
 
@@ -88,7 +87,7 @@ impl<'a> Wait<'a> {
         change.wait_for("Until a vote of the earlier arbiters must have ended");
         let action = "Count the new arbiters without the nodes that are down";
         let state = change.step(action, || {
-            Source::at(&self.socket).text(&TextRequest::brief(Command::TakeOver))?;
+            let _connection = order::give(Source::at(&self.socket), "take-over")?;
             retry(VOTE_TIME, || match self.state()? {
                 State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
                     "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"

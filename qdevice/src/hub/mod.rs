@@ -61,8 +61,8 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) readiness: &'a mut Option<Readiness>,
     /// New configuration while its host names are being resolved.
     pub(crate) resolving: Option<Pin<Box<dyn Future<Output = CmapSnapshot>>>>,
-    /// Connection of the last `force-quorum`, until that command ends. Nothing is sent on it.
-    pub(crate) forcing: Option<mpsc::Sender<String>>,
+    /// Connection of the last `force-quorum` or `take-over`, and the event for its end. Nothing is sent on it.
+    pub(crate) order: Option<(mpsc::Sender<String>, Event)>,
 }
 
 /// How the daemon ended.
@@ -83,8 +83,8 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// The command `force-quorum` has ended.
-    ForcingEnded,
+    /// The command that has given the last order has ended.
+    OrderEnded,
     Link(usize, FromLink),
     Keys(Connector),
     Request(Incoming<HubRequest>),
@@ -127,10 +127,10 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Corosync(event) => self.on_corosync(event).await,
                 Wakeup::Resolved(snapshot) => self.on_config(&snapshot).await,
                 Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
-                Wakeup::ForcingEnded => {
-                    self.forcing = None;
-                    self.handle(Event::ForceAbandoned).await
-                }
+                Wakeup::OrderEnded => match self.order.take() {
+                    Some((_, on_end)) => self.handle(on_end).await,
+                    None => None,
+                },
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
                     self.event_publisher
                         .publish(|builder, events| builder.heuristics(result, events));
@@ -174,9 +174,9 @@ impl<C: Corosync> Hub<'_, C> {
                 None => std::future::pending().await,
             }
         };
-        let forcing_ended = async {
-            match &self.forcing {
-                Some(connection) => connection.closed().await,
+        let order_ended = async {
+            match &self.order {
+                Some((connection, _)) => connection.closed().await,
                 None => std::future::pending().await,
             }
         };
@@ -190,7 +190,7 @@ impl<C: Corosync> Hub<'_, C> {
         tokio::select! {
             biased;
             () = self.signals.received() => Wakeup::Signal,
-            () = forcing_ended => Wakeup::ForcingEnded,
+            () = order_ended => Wakeup::OrderEnded,
             result = self.alarm.reached(deadline) => Wakeup::Timer(result),
             event = self.corosync.next_event() => Wakeup::Corosync(event),
             snapshot = resolved => Wakeup::Resolved(snapshot),

@@ -57,6 +57,13 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
+    /// Accepts an order, and keeps its connection open. The node gets `on_end` when the client closes it.
+    fn attach(&mut self, question: Question, on_end: Event) {
+        let (connection, lines) = mpsc::channel(1);
+        question.answer_lines(lines);
+        self.order = Some((connection, on_end));
+    }
+
     pub(super) async fn answer(&mut self, question: Question) -> Option<Ended> {
         match ipc::answer(self.state(), question.line()) {
             Answer::Reply(reply, then) => question.answer(reply, then),
@@ -73,10 +80,13 @@ impl<C: Corosync> Hub<'_, C> {
                 question.answer(Reply::done(), Then::Close);
                 return self.handle(Event::ForceQuorum).await;
             }
+            Answer::TakeOverAttached => {
+                tell!(Notice, "An administrator requested a take-over");
+                self.attach(question, Event::TakeOverAbandoned);
+                return self.handle(Event::TakeOver).await;
+            }
             Answer::ForceQuorumAttached => {
-                let (connection, lines) = mpsc::channel(1);
-                question.answer_lines(lines);
-                self.forcing = Some(connection);
+                self.attach(question, Event::ForceAbandoned);
                 return self.handle(Event::ForceQuorum).await;
             }
         }

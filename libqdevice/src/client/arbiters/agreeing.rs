@@ -170,6 +170,10 @@ impl Agreeing {
         self.consensus.stop_yielding();
     }
 
+    pub(in crate::client) const fn abandon_take_over(&mut self) {
+        self.take_over_at = None;
+    }
+
     /// Handles a message of the relay.
     pub(in crate::client) fn on_relay(
         &mut self,

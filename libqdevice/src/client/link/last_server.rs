@@ -67,6 +67,10 @@ impl LastServer {
             .get_or_insert((turn.now.after(turn.local.longest_vote()), id));
     }
 
+    pub(super) const fn abandon_take_over(&mut self) {
+        self.take_over = None;
+    }
+
     pub(super) fn take_over_at(&self) -> Option<Time> {
         self.take_over.map(|(at, _)| at)
     }

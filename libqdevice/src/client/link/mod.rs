@@ -195,6 +195,10 @@ impl ServerLink {
         }
     }
 
+    pub(super) const fn abandon_take_over(&mut self) {
+        self.last_server.abandon_take_over();
+    }
+
     fn report_take_over(&mut self, turn: &mut Turn<'_>) {
         let last_server = self.last_server(turn.local);
         if let (true, Some(session)) = (self.is_running(), self.connection.session_mut()) {

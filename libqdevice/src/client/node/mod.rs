@@ -201,6 +201,12 @@ impl Node {
                     }
                     node.servers.each(turn, ServerLink::start_take_over);
                 }
+                Event::TakeOverAbandoned => {
+                    if let Some(agreeing) = &mut node.agreeing {
+                        agreeing.abandon_take_over();
+                    }
+                    node.servers.each(turn, |link, _| link.abandon_take_over());
+                }
                 Event::ForceQuorum => {
                     if let Ok(ring) = forced::check(&node.local, &node.servers, &node.quorum()) {
                         node.forced.order(ring, turn);

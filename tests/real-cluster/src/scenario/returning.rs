@@ -128,6 +128,11 @@ fn with_old_file(stage: &Stage<'_>) -> Result<Outcome> {
         })?;
         cluster.stop_node(3)?;
         wait_for_no_quorum(cluster, &[1])?;
+        let interrupted = "timeout -s INT 3 corosync-qdevice-tool take-over --yes; test $? = 124";
+        shell(cluster, cluster.node(1)?.host(), interrupted)?;
+        // A take-over waits for at most three timeouts.
+        interrupt::pause(cluster.conf().device.timeout * 3)?;
+        wait_for_no_quorum(cluster, &[1])?;
         let asked = Moment::now();
         type_on_node(cluster, 1, "corosync-qdevice-tool take-over --yes")?;
         outcome.add("take-over", wait_for_service(cluster, &[1])?.since(asked));
