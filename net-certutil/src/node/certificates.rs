@@ -1,6 +1,7 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
-use crate::node::join::{Joining, accepted_cluster};
+use crate::node::enrolment::Joining;
+use crate::node::join::accepted_cluster;
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};

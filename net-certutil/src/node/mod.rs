@@ -5,6 +5,7 @@ pub(crate) mod check;
 pub(crate) mod conf_file;
 pub(crate) mod configure;
 pub(crate) mod database;
+mod enrolment;
 mod identity;
 pub(crate) mod join;
 mod probe;

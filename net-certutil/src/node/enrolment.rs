@@ -1,0 +1,371 @@
+//! The exchange in which a node gets a certificate from the server for a token.
+
+use crate::node::identity::NewIdentity;
+use crate::node::probe::{Outcome, Target, probe};
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
+use libqdevice::base::{ClusterName, Millis, unhex};
+use libqdevice::certs::{
+    CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME, Side,
+    TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text, parse_certificate,
+    shell_word,
+};
+use libqdevice::io::clock;
+use libqdevice::io::host_name;
+use libqdevice::tls::Connector;
+use libqdevice::wire::{Hello, JoinMessage};
+use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
+use openssl::x509::{X509, X509Req};
+use std::io;
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::error::Elapsed;
+use tokio::time::{sleep, timeout};
+use tokio_openssl::SslStream;
+
+pub(super) fn target(token: &JoinToken, cluster: &str) -> Target {
+    Target {
+        host: token.host.clone(),
+        port: token.port,
+        cluster: ClusterName::new(cluster.as_bytes()),
+    }
+}
+
+/// An enrolment in progress.
+pub(crate) struct Joining {
+    token: JoinToken,
+    token_key: TokenKey,
+    /// Key of the node. All attempts use the same key, so that the server returns the same
+    /// certificate.
+    key: Key,
+    /// Cluster name in `corosync.conf`, if the node belongs to a cluster.
+    configured: Option<String>,
+    /// Address of the server, for messages.
+    server: String,
+    /// Command that creates another token, without the name of the cluster at its end.
+    new_token: &'static str,
+}
+
+/// Reason why an attempt to enrol failed.
+enum Attempt {
+    /// Another attempt may succeed.
+    Retry(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for Attempt {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<CertError> for Attempt {
+    fn from(error: CertError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<io::Error> for Attempt {
+    fn from(error: io::Error) -> Self {
+        Self::Retry(if error.kind() == io::ErrorKind::UnexpectedEof {
+            "the server closed the connection".to_owned()
+        } else {
+            error.to_string()
+        })
+    }
+}
+
+impl From<Elapsed> for Attempt {
+    fn from(late: Elapsed) -> Self {
+        io::Error::from(late).into()
+    }
+}
+
+impl Joining {
+    pub(super) const fn token(&self) -> &JoinToken {
+        &self.token
+    }
+
+    pub(crate) fn new(
+        token: JoinToken,
+        configured: Option<String>,
+        new_token: &'static str,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            token_key: token.key()?,
+            key: generate_key(KeyKind::P256)?,
+            server: host_text(&token.host, token.port),
+            token,
+            configured,
+            new_token,
+        })
+    }
+
+    /// Gets a certificate, checks that the server accepts it, and stores it. Returns the name of the cluster.
+    pub(crate) fn run(&self, env: &mut Env<'_>) -> Result<String, Failure> {
+        let identity = self.retry(async || self.enrol().await)?;
+        self.check_accepted(&identity)?;
+        let cluster = identity.cluster.clone();
+        identity.store(env, self.configured.as_deref())?;
+        Ok(cluster)
+    }
+
+    /// Checks that the server would enrol this node, without using the token up.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.retry(async || {
+            let (link, ..) = self.begin().await?;
+            link.close().await;
+            Ok(())
+        })
+    }
+
+    /// Repeats an attempt while the server is busy.
+    fn retry<T>(&self, attempt: impl AsyncFn() -> Result<T, Attempt>) -> Result<T, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| Failure::failed(format!("Cannot connect: {error}")))?;
+        let end = clock::now().after(RETRY_TIME);
+        let result = runtime.block_on(async {
+            loop {
+                match attempt().await {
+                    Ok(value) => return Ok(value),
+                    Err(Attempt::Failed(failure)) => return Err(failure),
+                    Err(Attempt::Retry(reason)) if clock::now() >= end => {
+                        return Err(self.unreachable(&reason));
+                    }
+                    Err(Attempt::Retry(_)) => {
+                        let random = libqdevice::certs::random::<1>()?;
+                        sleep(Duration::from_millis(200 + 4 * u64::from(random[0]))).await;
+                    }
+                }
+            }
+        });
+        runtime.shutdown_background();
+        result
+    }
+
+    fn unreachable(&self, reason: &str) -> Failure {
+        let server = &self.server;
+        Failure::failed(format!(
+            "Cannot join through {server}: {reason}. Check that corosync-qnetd runs and that the port is open, \
+             then try again."
+        ))
+        .exiting_with(3)
+    }
+
+    /// Proves the token to its server. Returns the connection, the server's CA and the cluster of the token.
+    async fn begin(&self) -> Result<(Link, X509, String), Attempt> {
+        let mut stream = self.connect().await?;
+        self.ask(&mut stream).await?;
+        let (mut link, authority) = self.handshake(stream).await?;
+        let cluster = self.prove(&mut link).await?;
+        if let Some(configured) = &self.configured {
+            if *configured != cluster {
+                return Err(Failure::failed(format!(
+                    "The token is for cluster \"{}\", but this node belongs to \"{}\" (corosync.conf). If it is new, first \
+                     copy corosync.conf of its cluster to it.",
+                    cluster.escape_debug(),
+                    configured.escape_debug()
+                ))
+                .into());
+            }
+        }
+        Ok((link, authority, cluster))
+    }
+
+    /// Gets a certificate.
+    async fn enrol(&self) -> Result<NewIdentity, Attempt> {
+        let (mut link, authority, cluster) = self.begin().await?;
+        let certificate = self.request(&mut link, &cluster).await?;
+        link.close().await;
+        let identity = NewIdentity {
+            authority,
+            own: Credential {
+                certificate,
+                key: self.key.clone(),
+            },
+            cluster,
+        };
+        if let Some(fault) = identity.fault()? {
+            return Err(self.intercepted(fault).into());
+        }
+        Ok(identity)
+    }
+
+    async fn connect(&self) -> Result<TcpStream, Attempt> {
+        let connect = TcpStream::connect((self.token.host.as_str(), self.token.port));
+        timeout(CONNECT_TIMEOUT, connect)
+            .await
+            .unwrap_or_else(|late| Err(late.into()))
+            .map_err(|error| Attempt::Failed(self.unreachable(&error.to_string())))
+    }
+
+    /// Asks the server to start the enrolment.
+    async fn ask(&self, stream: &mut TcpStream) -> Result<(), Attempt> {
+        let mut header = [0; 6];
+        let exchange = async {
+            stream.write_all(&JoinMessage::Request.frame()).await?;
+            stream.read_exact(&mut header).await
+        };
+        timeout(CONNECT_TIMEOUT, exchange).await??;
+        match JoinMessage::from_number(u16::from_be_bytes([header[0], header[1]])) {
+            Some(JoinMessage::Start) => Ok(()),
+            Some(JoinMessage::Busy) => Err(Attempt::Retry("too many nodes are joining".to_owned())),
+            Some(JoinMessage::NoToken) => Err(self.refused(None).into()),
+            Some(JoinMessage::Request) | None => {
+                let host = &self.token.host;
+                Err(Failure::failed(format!(
+                    "The corosync-qnetd on {host} does not support joining, or runs without TLS. Run there: \
+                     corosync-qnetd-certutil --bundle -n {}",
+                    self.cluster_word()
+                ))
+                .into())
+            }
+        }
+    }
+
+    /// Performs the TLS handshake and checks that the server belongs to the CA of the token.
+    ///
+    /// Ignores the dates of certificates, because the clock of a new node may not be set yet.
+    async fn handshake(&self, stream: TcpStream) -> Result<(Link, X509), Attempt> {
+        let build = || {
+            let mut context = SslContext::builder(SslMethod::tls_client())?;
+            context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
+            // OpenSSL would check the dates. The chain is checked below.
+            context.set_verify(SslVerifyMode::NONE);
+            SslStream::new(Ssl::new(&context.build())?, stream)
+        };
+        let mut stream = build().map_err(|error| CertError::OpenSsl {
+            operation: "configuring TLS",
+            reason: error.to_string(),
+        })?;
+        let connected = timeout(CONNECT_TIMEOUT, Pin::new(&mut stream).connect()).await;
+        connected?.map_err(|error| Attempt::Retry(format!("the TLS handshake failed: {error}")))?;
+        let ssl = stream.ssl();
+        let chain = ssl.peer_cert_chain().into_iter().flatten();
+        let authority = chain
+            .map(ToOwned::to_owned)
+            .find(|one| self.token.is_of(one));
+        let is_server = match (&authority, ssl.peer_certificate()) {
+            (Some(authority), Some(server)) => {
+                let names = certified_names(&server);
+                let fault = chain_fault(&server, std::slice::from_ref(authority), Side::Server)?;
+                names.iter().any(|name| name == SERVER_NAME.as_bytes()) && fault.is_none()
+            }
+            _ => false,
+        };
+        match authority {
+            Some(authority) if is_server => Ok((Link::new(stream), authority)),
+            _ => Err(self
+                .intercepted("it has another certificate authority")
+                .into()),
+        }
+    }
+
+    /// Proves the token to the server, and checks that the server knows it. Returns the cluster of the token.
+    async fn prove(&self, link: &mut Link) -> Result<String, Attempt> {
+        let hello = Hello {
+            id: self.token_key.id,
+            proof: self.token.proof(link.ssl())?,
+        };
+        link.send_line(hello.line()).await?;
+        match link.receive().await? {
+            Welcome::Refused(fault) => Err(self.refused(Some(fault)).into()),
+            Welcome::Proven { proof, cluster } => {
+                let is_proven = match unhex(&proof) {
+                    Some(proof) => self.token_key.accepts_server(&proof, link.ssl())?,
+                    None => false,
+                };
+                if is_proven {
+                    Ok(cluster)
+                } else {
+                    Err(self.intercepted("it does not know the token").into())
+                }
+            }
+        }
+    }
+
+    /// Sends the certificate request and receives the certificate.
+    async fn request(&self, link: &mut Link, cluster: &str) -> Result<X509, Attempt> {
+        let name = CertifiedName::parse(cluster.as_bytes()).map_err(|fault| CertError::Name {
+            name: cluster.to_owned(),
+            fault,
+        })?;
+        let request = Request::new(&name, &self.key)?.to_der()?;
+        let pem = X509Req::from_der(&request)
+            .and_then(|request| request.to_pem())
+            .map_err(|error| CertError::OpenSsl {
+                operation: "encoding the request",
+                reason: error.to_string(),
+            })?;
+        let request = SignMe {
+            node: host_name(),
+            request: String::from_utf8_lossy(&pem).into_owned(),
+        };
+        link.send(&request).await?;
+        match link.receive().await? {
+            Signed::Certificate(pem) => Ok(parse_certificate(pem.as_bytes())?),
+            Signed::Refused(fault) => Err(self.refused(Some(fault)).into()),
+            Signed::Failed(text) => Err(Failure::failed(format!(
+                "{} refused this node: {}",
+                self.server,
+                text.escape_debug()
+            ))
+            .into()),
+        }
+    }
+
+    fn intercepted(&self, why: &str) -> Failure {
+        Failure::failed(format!(
+            "{} is not the server that issued this token, or the connection is intercepted: {why}. Nothing was \
+             changed on this node.",
+            self.server
+        ))
+    }
+
+    /// Returns the error for a token that the server has rejected. `None` means that the server has
+    /// not given a reason.
+    fn refused(&self, fault: Option<TokenFault>) -> Failure {
+        let fault = match fault {
+            None => "has expired, is used up or was revoked",
+            Some(TokenFault::Unknown) => "is unknown or was revoked",
+            Some(TokenFault::Expired) => "has expired",
+            Some(TokenFault::UsedUp) => "is used up: the maximum number of nodes has joined",
+        };
+        Failure::failed(format!(
+            "The token {fault}. Create a new one on {}: {} {}",
+            self.token.host,
+            self.new_token,
+            self.cluster_word()
+        ))
+    }
+
+    fn cluster_word(&self) -> String {
+        shell_word(self.configured.as_deref().unwrap_or("CLUSTER"))
+    }
+
+    /// Checks that the server accepts the new certificate. Connects like the daemon.
+    fn check_accepted(&self, identity: &NewIdentity) -> Result<(), Failure> {
+        let anchors = [identity.authority.clone()];
+        let connector = Connector::new(Some(&identity.own), &anchors, SERVER_NAME)?;
+        let reason = match probe(&target(&self.token, &identity.cluster), &connector) {
+            Ok(Outcome::Accepted { .. }) => return Ok(()),
+            Ok(Outcome::NoTls { .. }) => "it does not use TLS".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(Failure::failed(format!(
+            "{} signed the certificate but does not accept it: {reason}. Nothing was changed on this node.",
+            self.server
+        )))
+    }
+}
+
+/// Maximum time to retry while the server is busy.
+const RETRY_TIME: Millis = Millis(30_000);
+
+/// Maximum time to connect, to get the first reply, and for the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
