@@ -338,6 +338,10 @@ guide_tasks() {
     # The unit of pmxcfs wants corosync.
     check "another unit cannot start the removed node" on node3 'systemd-run --wait -p Wants=corosync.service -p After=corosync.service true &&
         ! pidof corosync'
+    check "its doctor does not bring it back" on node3 'corosync-qdevice-tool doctor | grep "corosync is masked"'
+    check "nor does join" on node3 'corosync-qdevice-tool join --yes 2>&1 | grep "corosync is masked"'
+    check "unless it is unmasked" on node3 'systemctl unmask corosync corosync-qdevice &&
+        corosync-qdevice-tool doctor | grep "systemctl start corosync$"'
     lan_down
 }
 copy_conf() { # NODE...

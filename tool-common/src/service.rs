@@ -46,6 +46,13 @@ impl Service {
         Ok(is_starting || self.is_active()?)
     }
 
+    /// Whether an administrator has forbidden systemd to start the service.
+    pub fn is_masked(self) -> bool {
+        has_systemd()
+            && run("systemctl", &["is-enabled", self.0])
+                .is_ok_and(|output| output.stdout.starts_with(b"masked"))
+    }
+
     /// Finds out when the service starts, compared with another one.
     pub fn start_beside(self, other: Self) -> Result<Start> {
         if !has_systemd() {

@@ -1,5 +1,6 @@
 //! Finds out why corosync does not run on this node or on another one.
 
+use crate::site::{COROSYNC, MASKED_FIX};
 use libqdevice::base::NodeId;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
@@ -11,6 +12,8 @@ use tool_common::doctor::no_permission;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Process {
     Stopped,
+    /// It is stopped, and systemd must not start it.
+    Masked,
     Running,
     /// It may run, because it answers only to root.
     Closed,
@@ -24,6 +27,8 @@ pub(super) fn process() -> Process {
         .and_then(|id| fs::read_to_string(format!("/proc/{}/comm", id.trim())));
     if name.is_ok_and(|name| name == "corosync\n") {
         Process::Running
+    } else if COROSYNC.is_masked() {
+        Process::Masked
     } else {
         Process::Stopped
     }
@@ -36,6 +41,7 @@ pub(super) fn without_answer(process: Process, why: &str) -> Finding {
         Process::Stopped => {
             Finding::error(Code::CorosyncStopped, text, "run systemctl start corosync")
         }
+        Process::Masked => Finding::error(Code::CorosyncStopped, "corosync is masked", MASKED_FIX),
         Process::Running => Finding::error(
             Code::CheckFailed,
             text,

@@ -33,6 +33,10 @@ use libqdevice::base::NodeId;
 use libqdevice::report::QuorumView;
 use std::path::Path;
 
+/// Advice for a node whose corosync is masked.
+pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave it so, and install the machine anew. With its old \
+    corosync.conf, it could be quorate beside the others. Otherwise run systemctl unmask corosync corosync-qdevice";
+
 /// A fact, unless it could not be read.
 pub(crate) type Known<T> = Result<T, Unknown>;
 
@@ -53,6 +57,8 @@ pub(crate) struct Site {
     pub(crate) conf: Known<Option<Conf>>,
     /// `None` while corosync does not run.
     pub(crate) corosync: Known<Option<Corosync>>,
+    /// The guide that removes a node masks the unit of corosync.
+    pub(crate) is_corosync_masked: bool,
     pub(crate) daemon: Daemon,
     /// `None` unless an sbd that depends on the quorum runs, or starts with corosync.
     pub(crate) sbd: Option<Sbd>,
@@ -67,6 +73,7 @@ impl Site {
         Self {
             conf: Conf::look(view),
             corosync,
+            is_corosync_masked: COROSYNC.is_masked(),
             daemon: Daemon::look(socket),
             sbd: Sbd::look(&SbdFiles::default()),
             fencing: Fencing::look(),

@@ -3,7 +3,7 @@
 use super::{addresses, check_cluster_name, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, Node, Site, TWO_NODE};
+use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
@@ -15,6 +15,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
         return enrol_ahead(wish, answers);
     };
+    ensure!(
+        node.corosync.is_some() || !site.is_corosync_masked,
+        "corosync is masked. Fix: {MASKED_FIX}"
+    );
     let mut plan = Plan::new(Goal::Running);
     let algorithm = choose_algorithm(node, wish)?;
     if !node.is_new_machine() {

@@ -3,6 +3,7 @@
 use super::world::{SbdModel, World};
 use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
+use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::wish::{Join, Wish};
 use crate::site::{Process, TWO_NODE};
@@ -166,4 +167,17 @@ fn new_machine_has_no_quorum_to_lose() {
     site.corosync = world.site(0).corosync;
     assert!(site.node().unwrap().unwrap().view().unwrap().quorate);
     assert_eq!(judge(&site, &[Step::RestartCorosync]).unwrap(), [""; 0]);
+}
+
+/// A node that was removed must not get a new certificate.
+#[test]
+fn join_refuses_while_corosync_is_masked() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    switch_off(&mut world, 1);
+    let (mut site, wish) = (world.site(1), join("a", Algorithm::FfSplit));
+    let answers = world.answers(1, &site, &wish);
+    assert!(plan(&site, &wish, &answers).is_ok());
+    site.is_corosync_masked = true;
+    let refusal = plan(&site, &wish, &answers).err().unwrap().to_string();
+    assert!(refusal.starts_with("corosync is masked"), "{refusal}");
 }

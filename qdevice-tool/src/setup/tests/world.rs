@@ -265,6 +265,7 @@ impl World {
                 .loaded
                 .as_ref()
                 .map(|loaded| Corosync::with(self.view(index), loaded))),
+            is_corosync_masked: false,
             daemon: Daemon {
                 settings: QdeviceSettings::default(),
                 process: self.process(node),
