@@ -167,6 +167,9 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
         excluding.is_empty(),
         "corosync runs with {excluding}, which excludes a quorum device until corosync starts again. Fix: {}",
         match node.conf.file {
+            ConfFile::Own if node.site.sbd.is_some() =>
+                "follow the section SBD in cluster-tools.md of the manual. It prepares sbd first, so that you need to stop the \
+                 cluster only once",
             ConfFile::Own =>
                 "stop the cluster on all nodes, including corosync. Then run this command on every node",
             ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared =>
