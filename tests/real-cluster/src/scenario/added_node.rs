@@ -1,13 +1,13 @@
 //! Adds and removes a node with the commands of docs/tasks.md, and splits the cluster between them.
 
 use super::administrator::{
-    enrol_two_nodes, run_tool, section, shell, steps, type_on_host, type_on_node,
+    Step, enrol_two_nodes, run_tool, section, shell, steps, type_on_host, type_on_node,
     watch_for_split_brain,
 };
 use super::doctor::examine;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
-use crate::conf::{CLUSTER, Conf, Device, PLACE, Tls};
+use crate::conf::{CLUSTER, Conf, Device, Tls};
 use anyhow::{Result, ensure};
 use libqdevice::base::{Algorithm, NodeId};
 
@@ -41,34 +41,38 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.configure(three)?;
         let new = cluster.add_node(NodeId(NEW))?;
         new.host().succeed("hostname", &["n3"])?;
-        follow(cluster, "Add a node")?;
+        follow(cluster, &steps(&section("tasks.md", "Add a node")?)?)?;
         cluster.wait_for_all_votes()?;
 
+        let guide = steps(&section("tasks.md", "Remove a node")?)?;
+        let (stop, rest) = guide.split_at(1);
+        ensure!(
+            stop[0].command.starts_with("systemctl mask"),
+            "the removed node can start with its old list"
+        );
+        follow(cluster, stop)?;
+        // The guide refers to "Change `corosync.conf`" for this step.
         for id in [1, 2] {
             cluster.node(id)?.configure(&two)?;
         }
-        follow(cluster, "Remove a node")?;
+        type_on_node(cluster, 1, "corosync-cfgtool -R")?;
+        follow(cluster, rest)?;
         let votes = two.expected_votes();
         cluster
             .votes()
             .settle("two nodes are left", EVENT_TIMEOUT, |now| {
                 now.all(&[1, 2], |s| (s.expected, s.total) == (votes, votes))
             })?;
-        let file = cluster.node(NEW)?.host().outside(PLACE)?;
-        ensure!(
-            !file.exists(),
-            "the removed node can start with its old list"
-        );
         let report = examine(cluster, &["--doctor"])?.stdout;
         ensure!(!report.contains("ERROR"), "{report}");
         Ok(())
     })
 }
 
-/// Runs the commands of a section. While the third node runs, a split follows each of them.
-fn follow(cluster: &mut Cluster, heading: &str) -> Result<()> {
+/// Runs commands of a guide. While the third node runs, a split follows each of them.
+fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<()> {
     let mut token = String::new();
-    for step in steps(&section("tasks.md", heading)?)? {
+    for step in guide {
         let command = step
             .command
             .replace("CLUSTER", CLUSTER)
