@@ -269,6 +269,7 @@ proposed_commands() {
 
     on node1 'systemctl stop corosync'
     solved node1 "$node" 'corosync does not answer'
+    on node1 'systemctl stop corosync-qdevice'
     solved node1 "$node" 'Cannot connect to corosync-qdevice'
     soon "both nodes have the vote" votes 2
 }
