@@ -1,7 +1,7 @@
 //! Partitions that may compete for the vote. The algorithms rank only these.
 
 use super::{Finding, Member, Partition, View};
-use crate::base::{NodeId, VoteReason};
+use crate::base::{NodeId, Quorate, VoteReason};
 use std::collections::BTreeSet;
 
 /// Partition that an algorithm prefers, and why.
@@ -15,9 +15,16 @@ pub(super) struct WinnerLists(Vec<(NodeId, Vec<NodeId>)>);
 
 impl WinnerLists {
     /// Remembers the winners of a decision, and the lists that the connected ones report now.
-    pub(super) fn update(&mut self, finding: &Finding, view: View<'_>) {
+    ///
+    /// `active` is the partition that was chosen last. It may have had no use for the vote then, and serve with it now.
+    pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
+        let is_serving = |(_, member): (NodeId, &Member)| {
+            member.quorate == Some(Quorate::Yes) && member.membership.ids() == active
+        };
         if let Finding::Partition { nodes, .. } = finding {
             self.set_winners(nodes, view);
+        } else if view.members().any(is_serving) {
+            self.set_winners(active, view);
         }
         self.copy_reported_lists(view);
     }

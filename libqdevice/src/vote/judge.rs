@@ -91,7 +91,9 @@ impl Judge {
             Rules::LastMan(last_man) => last_man.judge(votes, now, trigger, view),
             Rules::Test => Ok(test_algorithm::judge(trigger)),
         }?;
-        votes.winner_lists.update(&verdict.finding, view);
+        votes
+            .winner_lists
+            .update(&verdict.finding, &votes.active, view);
         Ok(verdict)
     }
 
@@ -210,7 +212,9 @@ impl Judge {
             Rules::LastMan(last_man) => last_man.decide(&mut self.votes, now, view),
             Rules::Test => Verdict::only(Vote::NoChange),
         };
-        self.votes.winner_lists.update(&verdict.finding, view);
+        self.votes
+            .winner_lists
+            .update(&verdict.finding, &self.votes.active, view);
         verdict
     }
 

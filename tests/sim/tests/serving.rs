@@ -154,3 +154,22 @@ fn node_moves_to_configured_name_with_its_vote() {
     }
     assert!((1..=30).contains(&moves), "{moves} moves");
 }
+
+/// The remaining nodes wait for all when they get the vote, and become quorate only by the reload.
+#[test]
+fn list_of_removed_node_goes_when_the_others_serve() {
+    let faults = vec![
+        (10_000, EVER, EndDevice(1)),
+        (20_000, EVER, EndDevice(2)),
+        (20_500, EVER, Uninstall(2)),
+        (20_600, 1_500, Partition(vec![0, 1, 0])),
+        (21_000, EVER, Edit(Key::RemoveNode(2))),
+        (30_000, EVER, Reload(0)),
+        (40_000, EVER, Crash(1)),
+    ];
+    let plan = Plan {
+        wait_for_all: true,
+        ..plan(FfSplit, 3, 1_000, faults)
+    };
+    assert_eq!(run(&plan).end.quorate, [1]);
+}
