@@ -327,7 +327,7 @@ impl Grant {
         }
     }
 
-    /// Ends a kept vote that has reached its [deadline](Self::deadline) while the server is connected again.
+    /// Ends a kept vote that has reached its [deadline](Self::deadline) while the server knows the node's ring again.
     pub(super) fn expire_with_server(&mut self, turn: &mut Turn<'_>) {
         let is_leased = matches!(self.kept, Some(Kept::Leased(_)));
         if is_leased && matches!(self.state, State::Awaited { .. }) {

@@ -144,7 +144,7 @@ impl ServerLink {
     /// Ends the vote and the connection if their leases have expired. Call this before anything else.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         if self.grant.deadline().is_some_and(|end| end <= turn.now) {
-            if self.is_running() {
+            if self.session().is_some_and(Session::knows_membership) {
                 self.grant.expire_with_server(turn);
             } else {
                 self.grant.end_lease(turn);

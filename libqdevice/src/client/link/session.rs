@@ -30,6 +30,8 @@ pub(in crate::client) struct Session {
     seq: LastSeq,
     /// Ring of the last INIT or membership report. Votes for other rings are ignored.
     reported: RingId,
+    /// Whether the server has answered a report of the membership.
+    knows_membership: bool,
     /// Last reported result of the heuristics.
     heuristics: Heuristics,
     /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node reports every change.
@@ -103,6 +105,7 @@ impl Session {
             pace,
             seq,
             reported,
+            knows_membership: false,
             heuristics,
             running_since,
         };
@@ -155,6 +158,7 @@ impl Session {
             }
             // The next two replies are incomplete without a list kind or a heuristics result.
             Message::NodeListReply(reply) if is_running => {
+                self.knows_membership |= reply.kind == Some(NodeListKind::Membership);
                 let undecided = matches!(reply.vote, Some(Vote::WaitForReply | Vote::AskLater));
                 // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
                 // the old vote stays. The C client stops casting it.
@@ -210,6 +214,11 @@ impl Session {
             is_pushed,
             id,
         }))
+    }
+
+    /// Whether the server knows a ring of this node. Only then does it ask the node before others get the vote.
+    pub(super) const fn knows_membership(&self) -> bool {
+        self.knows_membership
     }
 
     /// Keeps the old heartbeat if the server rejects a new one. Any other error ends the connection.

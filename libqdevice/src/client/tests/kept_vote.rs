@@ -256,6 +256,23 @@ fn votes_against_new_ring_only_when_lease_ends() {
     assert_eq!(bench.cast(), [(OTHER_RING, false)]);
 }
 
+/// A server that does not know the ring of a node gives the vote to others when the lease ends.
+#[test]
+fn reconnected_node_outwaits_lease_only_if_server_knows_its_ring() {
+    for knows_ring in [false, true] {
+        let mut bench = lost();
+        bench.membership(OTHER_RING, &[1]);
+        bench.wait(9_000);
+        reconnect(&mut bench);
+        if knows_ring {
+            let (kind, vote) = (NodeListKind::Membership, Vote::WaitForReply);
+            bench.receive(list_reply(kind, vote, OTHER_RING));
+        }
+        bench.wait(2_000);
+        assert_eq!(bench.cast().contains(&(OTHER_RING, false)), !knows_ring);
+    }
+}
+
 /// The last process was killed, and votequorum still counts its vote.
 #[test]
 fn vote_of_killed_process_stays_for_a_while() {
