@@ -46,12 +46,15 @@ impl Local {
     ///
     /// With `lms`, the proof is that no other partition can become quorate:
     /// - This partition is quorate, and every configured node has announced that it [waits for all](Self::waits_for_all).
-    /// - The absent nodes [cannot be quorate without the vote](Self::withholds_vote), so they lose their quorum.
-    /// - The server gives them no vote until then, because this node has said that it [may keep it](Self::may_keep_vote).
+    /// - At most one node is absent. It [cannot be quorate without the vote](Self::withholds_vote), so it loses its quorum.
+    /// - The server gives it no vote until then, because this node has said that it [may keep it](Self::may_keep_vote).
+    /// - If an old message [ends its wait](Self::has_lost_wait), it casts no vote. Several absent nodes could end one another's
+    ///   wait while their ring forms, and nothing would show that.
     ///
     /// The algorithm `test` needs no proof, because it gives every partition the vote.
     pub(super) fn keeps_vote(&self) -> bool {
-        let is_proved = self.agreed.is_some_and(|agreed| agreed.all_wait_for_all);
+        let is_proved =
+            self.agreed.is_some_and(|agreed| agreed.all_wait_for_all) && self.absent_nodes() <= 1;
         // The proof lags behind a change of votequorum until the end of the call.
         let wait_for_all = if is_proved {
             self.membership.running.wait_for_all
@@ -64,6 +67,30 @@ impl Local {
             "step 4: the server hears of every vote that the node may keep"
         );
         keeps_vote
+    }
+
+    fn absent_nodes(&self) -> usize {
+        let configured = self.config.nodes.ids();
+        configured
+            .filter(|node| !self.membership.nodes.contains(*node))
+            .count()
+    }
+
+    /// Whether this node is alone without quorum and no longer waits for all, although the others may [rely on that](Self::keeps_vote).
+    ///
+    /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
+    /// votequorum begins to wait again.
+    pub(super) fn has_lost_wait(&self) -> bool {
+        let membership = &self.membership;
+        let strategy = self.config.strategy;
+        let may_others_keep_vote = self.waits_for_all()
+            && strategy.vote_when_disconnected(Quorate::Yes, WaitForAll::Yes) == Vote::NoChange;
+        may_others_keep_vote
+            && membership.nodes.ids().count() == 1
+            && self.absent_nodes() > 0
+            && membership.has_ended_wait
+            && !membership.forming
+            && membership.quorate == Quorate::No
     }
 
     /// Whether [`keeps_vote`](Self::keeps_vote) can become true before the next quorum notification.
@@ -117,7 +144,7 @@ impl Local {
 
     /// Whether the vote can make this partition quorate.
     pub(super) fn can_use_vote(&self) -> bool {
-        !self.withholds_vote() && self.membership.can_use_vote(&self.votes)
+        !self.withholds_vote() && !self.has_lost_wait() && self.membership.can_use_vote(&self.votes)
     }
 
     /// Whether the members need the vote of the device to be quorate.

@@ -290,7 +290,12 @@ impl Voter {
     /// Applies the first rule that fits.
     fn choose(&self, backers: &Backers<'_>, turn: &Turn<'_>) -> Choice {
         let is_backed = backers.allow_poll(turn.now) && !self.is_last_poll_better(backers, turn);
-        if is_backed || backers.is_forced {
+        if backers.is_forced {
+            Choice::Cast
+        } else if turn.local.has_lost_wait() && self.cast_at().is_none() {
+            // A vote that is already cast stays: the end of the wait then only precedes the notification of the quorum.
+            Choice::Withdraw
+        } else if is_backed {
             Choice::Cast
         } else if self.is_covered(backers) {
             // The leases outlast the last poll, but not a new one. The next echo reply renews them.

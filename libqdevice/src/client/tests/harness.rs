@@ -14,6 +14,7 @@ use crate::wire::{
     Announcement, Arbiter, Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain,
     PreInitReply, VoteReply,
 };
+use std::collections::BTreeSet;
 
 pub(in crate::client) const RING: RingId = RingId::new(1, 4);
 pub(in crate::client) const OTHER_RING: RingId = RingId::new(1, 8);
@@ -323,12 +324,13 @@ impl Bench {
         self.node = self.node.clone().agreeing(StoredAgreement::default(), 1);
     }
 
-    /// Passes on an announcement of node 2.
+    /// Passes on an announcement of each other node.
     pub(in crate::client) fn hear_waits_for_all(&mut self, wait_for_all: WaitForAll) {
-        self.corosync(Corosync::Group([NodeId(1), NodeId(2)].into()));
+        let nodes: BTreeSet<NodeId> = self.node.config().nodes.ids().collect();
+        self.corosync(Corosync::Group(nodes.clone()));
         let announcement = Announcement {
             number: 1,
-            nodes: [NodeId(1), NodeId(2)].into(),
+            nodes: nodes.clone(),
             wanted: [Arbiter {
                 host: self.node.config().host.clone(),
                 id: None,
@@ -337,10 +339,10 @@ impl Bench {
             waits_for_all: wait_for_all == WaitForAll::Yes,
             ..Announcement::default()
         };
-        self.corosync(Corosync::Announced {
-            node: NodeId(2),
-            text: announcement.to_text(),
-        });
+        for node in nodes.into_iter().skip(1) {
+            let text = announcement.to_text();
+            self.corosync(Corosync::Announced { node, text });
+        }
         self.handle(Event::AgreementStored(true));
     }
 

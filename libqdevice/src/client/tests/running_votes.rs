@@ -163,6 +163,61 @@ fn vote_without_lease_ends_with_its_proof() {
 }
 
 #[test]
+fn vote_has_a_lease_while_two_nodes_are_absent() {
+    for (members, is_kept) in [(&[1, 2][..], true), (&[1], false)] {
+        let mut bench = Bench::init_sent(ClientConfig {
+            strategy: Strategy::of(Algorithm::Lms),
+            nodes: NodeList::of_ids([1, 2, 3]),
+            device_votes: None,
+            ..config()
+        });
+        bench.receive(Message::InitReply(init_reply(2)));
+        bench.start_with(WaitForAll::Yes);
+        bench.corosync(Corosync::Votequorum(RunningVotes {
+            expected_votes: 5,
+            quorum: 3,
+            device_votes: 2,
+            ..running_votes(WaitForAll::Yes)
+        }));
+        bench.take_part();
+        bench.hear_waits_for_all(WaitForAll::Yes);
+        bench.membership(OTHER_RING, members);
+        bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
+        bench.quorum(Quorate::Yes);
+        assert_eq!(keeps_vote(&mut bench), is_kept, "{members:?}");
+    }
+}
+
+/// Returns a node with `lms` that is alone and waits for all nodes. The other one may keep its vote without a lease.
+fn waiting_alone() -> Bench {
+    let mut bench = voting_with_lms(Some(3));
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
+    bench.quorum(Quorate::No);
+    bench.corosync(Corosync::WaitsForAll(true));
+    bench
+}
+
+#[test]
+fn node_casts_no_vote_while_old_message_has_ended_its_wait() {
+    let mut bench = waiting_alone();
+    bench.corosync(Corosync::WaitsForAll(false));
+    bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
+    assert!(!bench.node.view().is_cast());
+    bench.corosync(Corosync::WaitsForAll(true));
+    assert!(bench.node.view().is_cast());
+}
+
+/// cmap may report the end of the wait before votequorum reports the quorum.
+#[test]
+fn cancelled_wait_keeps_cast_vote() {
+    let mut bench = waiting_alone();
+    bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
+    bench.corosync(Corosync::WaitsForAll(false));
+    assert!(bench.node.view().is_cast());
+}
+
+#[test]
 fn waiting_node_has_no_use_for_the_vote() {
     let reported = |quorate, nodes: &[u32]| {
         let mut bench = Bench::init_sent(config());
