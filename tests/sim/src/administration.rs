@@ -6,6 +6,7 @@
 use crate::extra::Extra;
 use crate::file::{Key, OldQuorum};
 use crate::invariants::may_keep;
+use crate::plain::RING_TIMES;
 use crate::plan::{Fault, FaultKind, Plan, SecondAddress};
 use crate::rng::Rng;
 use libqdevice::base::{Algorithm, TieBreaker, TlsSupport};
@@ -14,12 +15,10 @@ use votequorum::Conf;
 const FOR_GOOD: u64 = u64::MAX;
 /// Time within which new nodes agree on their arbiter, in milliseconds.
 const FIRST_AGREEMENT: u64 = 10_000;
-/// `token` and `consensus` together, in milliseconds: by default, as crmsh sets them, and as guides for clouds do.
-const RING_TIMES: [u64; 4] = [6_600, 11_000, 22_000, 66_000];
 
 impl Plan {
     /// Returns the plan of a seed with random settings, programs and faults, nodes that boot while they are cut off, and
-    /// changes by administrators.
+    /// changes by administrators. A fifth of the plans are [plain](Self::is_plain).
     #[must_use]
     pub fn with_administration(seed: u64) -> Self {
         let mut rng = Rng::new(seed.wrapping_mul(0xa076_1d64_78bd_642f) ^ 0x6262);
@@ -45,11 +44,17 @@ impl Plan {
         if rng.chance(20) {
             plan = plan.with(&[Extra::CServers]);
         }
+        if rng.chance(25) {
+            plan.token = RING_TIMES[rng.index(RING_TIMES.len())];
+        }
+        let is_plain = rng.chance(20);
         let mut script = Script { plan, rng, at: 0 };
-        script.draw_votes();
         let begin = script.rng.between(5_000, 50_000);
         script.at = begin;
-        script.add_procedure();
+        if !is_plain {
+            script.draw_votes();
+            script.add_procedure();
+        }
         let end = script.at;
         if script.rng.chance(35) {
             script.add_settled_split(end);
@@ -65,7 +70,11 @@ impl Plan {
         let Script {
             mut plan, mut rng, ..
         } = script;
-        plan.draw_settings(&mut rng);
+        if is_plain {
+            plan.make_plain();
+        } else {
+            plan.draw_settings(&mut rng);
+        }
         if rng.chance(30) {
             plan.let_faults_last(&mut rng);
         }
@@ -248,8 +257,19 @@ impl Script {
         let file = self.plan.file();
         let key = Key::AddDevice(file.device.and_then(|it| it.votes), file.expected_votes);
         self.plan.old_quorum = Some(self.draw_old_quorum());
+        if self.plan.c_nodes == 0 && self.rng.chance(50) {
+            return self.join_each_node();
+        }
         self.step(FOR_GOOD, FaultKind::Edit(key));
         self.apply_file();
+    }
+
+    fn join_each_node(&mut self) {
+        self.plan.votes = None;
+        let servers: Vec<usize> = (0..self.plan.servers).collect();
+        for node in 0..self.plan.nodes {
+            self.step(FOR_GOOD, FaultKind::Join(node, servers.clone()));
+        }
     }
 
     fn remove_device(&mut self) {

@@ -61,6 +61,10 @@ impl Plan {
     pub(crate) fn has_c_handover(&self) -> bool {
         !self.c_servers.is_empty() || server_settings(self).vote_handover == Handover::AtOnce
     }
+
+    pub(crate) fn hands_over_like_c(&self, server: usize) -> bool {
+        self.c_servers.contains(&server) || server_settings(self).vote_handover == Handover::AtOnce
+    }
 }
 
 /// Returns the cmap keys of the first node at the beginning.

@@ -41,7 +41,8 @@ impl World {
         self.nodes[node].device.client = Some(program);
         self.add_connections(node);
         let node_state = &mut self.nodes[node];
-        node_state.restart_correction(self.now);
+        node_state.device.started_at = self.now;
+        node_state.device.has_old_vote = node_state.casts();
         node_state.device.incarnation += 1;
         node_state.device.forming_since = None;
         node_state.device.has_missed_claim =

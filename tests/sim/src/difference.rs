@@ -48,7 +48,7 @@ pub enum Difference {
     EarlyAtCServer,
     /// votequorum stops waiting for the vote before the server has given up a dead node.
     ShortSyncTimeout,
-    /// A node was added, and corosync expects the vote of the device sooner than with the C programs.
+    /// A node was added or has booted, and corosync expects the vote of the device sooner than with the C programs.
     EarlierReload,
 }
 
@@ -243,17 +243,20 @@ impl World {
         }
     }
 
-    /// Returns whether a node was added, and a partition without a server has the votes that its corosync expected after the reload.
+    /// Returns whether a partition without a server has the votes that its corosync expected after a reload for a new node,
+    /// or after the boot of a member.
     fn lacks_newly_expected_vote(&self) -> bool {
         let adds_node = |fault: &Fault| matches!(fault.kind, FaultKind::Edit(Key::AddNode(_)));
         let lacks_vote = |members: &Vec<usize>| {
             let votequorum = &self.nodes[members[0]].votequorum;
-            members
-                .iter()
-                .all(|&node| self.heard_servers(&self.nodes[node]) == 0)
+            let has_booted = members.iter().any(|&node| self.nodes[node].started_at > 0);
+            (has_booted || self.plan.faults.iter().any(adds_node))
+                && members
+                    .iter()
+                    .all(|&node| self.heard_servers(&self.nodes[node]) == 0)
                 && are_quorate_at_start(votequorum.conf(), |id| votequorum.members().contains(&id))
         };
-        self.plan.faults.iter().any(adds_node) && self.partitions.iter().any(lacks_vote)
+        self.partitions.iter().any(lacks_vote)
     }
 
     /// Returns whether a node has just reconnected, so that it hears of a node that does not wait for all before its vote is renewed.
@@ -346,10 +349,13 @@ impl World {
     }
 
     /// Returns whether a node has a new server that has never given it the vote, and some node is not connected.
-    fn has_absent_node_at_new_server(&self) -> bool {
+    pub(crate) fn has_absent_node_at_new_server(&self) -> bool {
         let has_new_server = |(index, node): (usize, &Node)| {
+            // Before the first agreement, each of several servers is new to a node that has had the vote of another one.
+            let has_several_new = node.list.len() > 1 && !node.has_agreed();
             node.list.iter().any(|&name| {
-                name >= self.plan.servers && !self.arbiters[node.arbiter(name)].has_backed(index)
+                let is_new = name >= self.plan.servers || has_several_new;
+                is_new && !self.arbiters[node.arbiter(name)].has_backed(index)
             })
         };
         let is_absent = |node: &Node| node.is_installed && self.heard_servers(node) == 0;

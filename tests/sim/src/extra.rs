@@ -4,7 +4,7 @@ use crate::plan::{Fault, FaultKind, Plan, RENAMED};
 use crate::rng::Rng;
 
 /// Kind of faults that a campaign can add.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Extra {
     /// Administrators change the list of servers on each node at any time. In the end all nodes have the same one.
     Lists,
@@ -31,21 +31,6 @@ pub enum Extra {
 }
 
 impl Extra {
-    /// All kinds, with their names on the command line.
-    pub const ALL: [(&'static str, Self); 11] = [
-        ("lists", Self::Lists),
-        ("steps", Self::Steps),
-        ("take-overs", Self::TakeOvers),
-        ("timeouts", Self::Timeouts),
-        ("flaps", Self::Flaps),
-        ("ragged", Self::Ragged),
-        ("rings", Self::Rings),
-        ("c-nodes", Self::CNodes),
-        ("c-servers", Self::CServers),
-        ("wait-for-all", Self::WaitForAll),
-        ("burst", Self::Burst),
-    ];
-
     /// Kinds under which every rule holds.
     pub const USUAL: [Self; 5] = [
         Self::Flaps,
@@ -54,14 +39,6 @@ impl Extra {
         Self::CNodes,
         Self::WaitForAll,
     ];
-
-    /// Returns the kind with this name.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        let mut all = Self::ALL.into_iter();
-        all.find(|(known, _)| *known == name)
-            .map(|(_, extra)| extra)
-    }
 }
 
 impl Plan {

@@ -34,24 +34,10 @@ pub enum Flaw {
     SilentGroup,
     /// A node does not notice that its votequorum runs with `wait_for_all`.
     WaitForAllUnnoticed,
-}
-
-impl Flaw {
-    /// All flaws except `None`.
-    pub const ALL: [Self; 14] = [
-        Self::SkippedRound,
-        Self::IgnoredRing,
-        Self::LongLease,
-        Self::KeptVote,
-        Self::LostVote,
-        Self::EarlyTimeout,
-        Self::OldVoteAtStart,
-        Self::ForgottenGrant,
-        Self::IgnoredKeptVote,
-        Self::ShortRecovery,
-        Self::ExchangedTimes,
-        Self::ForgottenClusters,
-        Self::SilentGroup,
-        Self::WaitForAllUnnoticed,
-    ];
+    /// After 10 s, and from the beginning of the last fault on, every poll is in favour.
+    UnbackedVote,
+    /// A node cannot poll for 30 ms after a resume, or after an old message has restored its vote.
+    LateCorrection,
+    /// votequorum waits a tenth longer for the next poll than its timeouts allow.
+    LongDeviceTimer,
 }

@@ -2,7 +2,6 @@
 
 use crate::invariants::{Checked, Rule, broken};
 use crate::link::Link;
-use crate::node::Node;
 use crate::world::World;
 use libqdevice::base::{Algorithm, RingId};
 
@@ -57,7 +56,7 @@ impl World {
         // The qdevice cannot know of a notification that is still under way, or that came before its start.
         let is_informed = node.notified_at < self.now && !node.device.has_missed_claim;
         let claims_by_vote =
-            node.claims_quorum && (node.votequorum.is_syncing() || needs_vote(node));
+            node.claims_quorum && (node.votequorum.is_syncing() || node.needs_vote());
         let must_wait = self.has_one_own_server() && !self.is_stuck(index);
         if !must_wait || !has_nack || !is_informed || !claims_by_vote {
             return Ok(());
@@ -75,16 +74,4 @@ impl World {
     pub(crate) fn has_one_own_server(&self) -> bool {
         self.plan.all_servers() == 1 && !self.plan.has_c_handover()
     }
-}
-
-/// Returns whether the members of a node's ring have too few votes without the device.
-fn needs_vote(node: &Node) -> bool {
-    let votequorum = &node.votequorum;
-    let members = votequorum.members().iter();
-    let votes: u32 = members
-        .filter_map(|id| Some(votequorum.info(*id)?.node_votes))
-        .sum();
-    votequorum
-        .info(node.id)
-        .is_some_and(|info| votes < info.quorum)
 }

@@ -24,6 +24,8 @@ pub enum Rule {
     CountedWithdrawal,
     /// Without heuristics, the server does not take the vote from the only partition that is quorate.
     ServingKeepsVote,
+    /// A limit applies only in a world that has its cause.
+    Cause,
     /// The server sends ACK only after all NACKs of the round are confirmed.
     LosersFirst,
     /// A node casts the vote only for a ring for which the server sent ACK. With several servers, it

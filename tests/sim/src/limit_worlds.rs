@@ -5,10 +5,11 @@ use crate::file::{Key, OldQuorum, Votes};
 use crate::flaw::Flaw;
 use crate::limit::Limit;
 use crate::plan::FaultKind::{
-    Crash, Cut, Edit, ExpectVotes, KillDevice, KillServer, List, Partition, Pause, Reload,
-    ReplaceServers, ResetForServer, Suspend,
+    Crash, Cut, Edit, EndDevice, ExpectVotes, KillDevice, KillServer, List, Partition, Pause,
+    Reload, ReplaceServers, ResetForServer, Suspend,
 };
 use crate::plan::{Fault, FaultKind, Plan};
+use crate::world::Outcome;
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, Test, TwoNodeLms};
 
 const EVER: u64 = u64::MAX;
@@ -27,9 +28,17 @@ impl Limit {
             seed,
             ..self.world_with(seed * 100)
         };
-        let occurs = |plan: &Plan| simulate(plan, Flaw::None).limits.contains(&self);
-        let mut plans = (0..100).map(with_shift);
-        plans.find(occurs).unwrap_or_else(|| with_shift(0))
+        (0..100)
+            .map(with_shift)
+            .find(|plan| self.occurs_in(&simulate(plan, Flaw::None)))
+            .unwrap_or_else(|| with_shift(0))
+    }
+
+    /// Returns whether a world has needed this limit, and has had the split brain that it allows.
+    #[must_use]
+    pub fn occurs_in(self, outcome: &Outcome) -> bool {
+        outcome.limits.contains(&self)
+            && (self.excuse().serve.is_none() || outcome.times.two_serve > 0)
     }
 
     /// Returns the world with one fault later by `shift` milliseconds.
@@ -40,7 +49,7 @@ impl Limit {
         let other_server = (later, EVER, ReplaceServers { node: 1, count: 1 });
         match self {
             Self::CArbiter => two(FfSplit, [split, cut(later, 0)]).with_c_programs(),
-            Self::CNodeWithOtherArbiter => Plan {
+            Self::CWithOtherArbiter => Plan {
                 c_nodes: 2,
                 spare_servers: 1,
                 ..two(
@@ -59,14 +68,11 @@ impl Limit {
                 )
             },
             Self::CNodeWithoutArbiter => Plan {
-                c_nodes: 3,
-                ..world(
+                c_nodes: 2,
+                wait_for_all: true,
+                ..two(
                     Lms,
-                    3,
-                    [
-                        cut(FIRST, 0),
-                        (35_000 + shift, EVER, Partition(vec![0, 1, 1])),
-                    ],
+                    [cut(FIRST, 0), (35_000 + shift, EVER, Partition(vec![0, 1]))],
                 )
             },
             Self::CNodeReset => Plan {
@@ -204,9 +210,9 @@ impl Limit {
                 FfSplit,
                 4,
                 [
-                    cut(FIRST, 1),
-                    cut(FIRST, 2),
-                    cut(FIRST, 3),
+                    (FIRST, EVER, EndDevice(1)),
+                    (FIRST, EVER, EndDevice(2)),
+                    (FIRST, EVER, EndDevice(3)),
                     cut(LATER, 0),
                     (LATER, EVER, Partition(vec![0, 1, 1, 1])),
                 ],
@@ -225,13 +231,49 @@ impl Limit {
                     ],
                 )
             },
-            Self::RestoredVote => two(
-                FfSplit,
-                [
-                    (FIRST, 12_000, deaf(1)),
-                    (20_000 + shift, EVER, Partition(vec![0, 1])),
-                ],
-            ),
+            Self::Resume => two(FfSplit, [split, (later, 20_000, Suspend(0))]),
+            Self::CNodeSuspend => Plan {
+                c_nodes: 2,
+                ..two(FfSplit, [split, (later, 40_000, Suspend(0)), cut(later, 0)])
+            },
+            // The daemon of node 2 is away while the server decides.
+            Self::CArbiterWithLms => Plan {
+                c_servers: vec![0],
+                ..world(
+                    Lms,
+                    4,
+                    [
+                        (FIRST, EVER, Partition(vec![0, 0, 1, 1])),
+                        (FIRST + 400, 19_000 + shift, KillDevice(1)),
+                    ],
+                )
+            },
+            // Node 2 gets the vote back without the token. Its daemon is killed before the next ring.
+            Self::UncorrectedVote => Plan {
+                token: 6_600,
+                ..two(
+                    FfSplit,
+                    [
+                        (FIRST, 12_000, deaf(1)),
+                        (21_900, EVER, Partition(vec![0, 1])),
+                        (later, 50_000, KillDevice(1)),
+                    ],
+                )
+            },
+            // Node 3 gets the vote back without the token. It is not quorate yet, so it confirms its NACK at once.
+            Self::RestoredVote => Plan {
+                token: 6_600,
+                latency: (0, 0),
+                ..world(
+                    Lms,
+                    4,
+                    [
+                        (5_000, EVER, Crash(3)),
+                        (30_000, 20_000, deaf(2)),
+                        (49_900, EVER, Partition(vec![0, 0, 1, 1])),
+                    ],
+                )
+            },
             Self::NoDeadPeerDetection => Plan {
                 server_settings: "dpd_enabled=off".into(),
                 c_nodes: 1,

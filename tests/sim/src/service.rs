@@ -114,7 +114,7 @@ impl World {
     pub(crate) fn check_handover(&mut self) -> Checked {
         let is_due = |(at, _): &mut (u64, _)| self.now > *at + HANDOVER_TIME;
         match self.useless_handover.take_if(is_due) {
-            Some((_, Some(limit))) if !self.serves() => drop(self.limits.insert(limit)),
+            Some((_, Some(limit))) if !self.serves() => self.excuse_outage(limit),
             Some((at, None)) if !self.serves() => {
                 let how = format!(
                     "nobody serves after a server took the vote at {at}, while all others waited for all"
@@ -130,51 +130,28 @@ impl World {
     ///
     /// That is only known while every node can reach our servers. [`Rule::BesideC`] judges all other clusters.
     pub(crate) fn check_stable(&mut self) -> Checked {
-        let has_split_brain = self.has_split_brain();
         self.is_unserved |= !self.serves();
-        self.is_split |= has_split_brain;
+        self.is_split |= self.has_split_brain();
         if !self.serves() && self.has_undetected_peer() {
-            self.limits.insert(Limit::NoDeadPeerDetection);
+            self.excuse_outage(Limit::NoDeadPeerDetection);
         }
-        let can_get_vote = |node: &Node| {
-            let running = node
-                .list
-                .iter()
-                .filter(|&&name| self.arbiters[node.arbiter(name)].runs());
-            node.votequorum.conf().device.is_some()
-                // The C program may keep a connection that is dead, or on which TCP retransmits only after minutes.
-                && !self.has_stalled_c_link(node)
-                && !node.has_old_quorum()
-                && node.list == self.nodes[0].list
-                && running.count() * 2 > node.list.len()
-        };
-        // The check of overlaps has judged a split brain already.
-        let is_off = |node: &Node| node.is_installed && !node.runs();
-        let may_lack_consent = self.plan.spare_servers > 0 && self.nodes.iter().any(is_off);
-        // A server cannot know that such a node is off, and that it has given up the vote.
-        let may_be_kept_by_c = self.plan.algorithm == Algorithm::TwoNodeLms
-            && self.nodes[..self.plan.c_nodes].iter().any(is_off);
-        if has_split_brain
-            || may_lack_consent
-            || may_be_kept_by_c
-            || self.plan.has_lasting_fault()
-            || !self.plan.c_servers.is_empty()
-            || !self
-                .nodes
-                .iter()
-                .filter(|node| node.runs())
-                .all(can_get_vote)
-        {
+        if let Some(skip) = self.skip() {
+            self.skipped = Some(skip);
             return Ok(());
         }
         let checked = self.check_winner();
         match (&checked, self.limit_of_service()) {
             (Err(_), Some(limit)) => {
-                self.limits.insert(limit);
+                self.excuse_outage(limit);
                 Ok(())
             }
             _ => checked,
         }
+    }
+
+    fn excuse_outage(&mut self, limit: Limit) {
+        assert!(limit.excuse().allows_outage, "{limit:?} allows no outage");
+        self.limits.insert(limit);
     }
 
     /// Returns whether a server without dead peer detection still has a connection without a lease that has ended or is silent.
@@ -195,21 +172,6 @@ impl World {
         links.any(|link| self.nodes[link.node].id == node.id && is_dead(link))
     }
 
-    fn has_stalled_c_link(&self, node: &Node) -> bool {
-        let is_stalled = |link: &Link| {
-            let mut waiting = link.up.queue.iter().chain(&link.down.queue);
-            link.is_silent()
-                || waiting.any(|(arrival, _)| *arrival > self.now + self.longest_round_trip())
-        };
-        let mut connections = node.device.connections.iter();
-        node.device.ours().is_none()
-            && connections.any(|one| {
-                one.link
-                    .and_then(|number| self.links.get(&number))
-                    .is_some_and(is_stalled)
-            })
-    }
-
     /// Returns the limit that can keep the vote from the partition that deserves it.
     fn limit_of_service(&self) -> Option<Limit> {
         let arbiter = |node: &Node| Some(node.device.connections.first()?.arbiter);
@@ -224,7 +186,7 @@ impl World {
             // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
             Some(Limit::DifferentVotes)
         } else if self.plan.c_nodes > 0 && uses_several {
-            Some(Limit::CNodeWithOtherArbiter)
+            Some(Limit::CWithOtherArbiter)
         } else if self.plan.c_nodes > 0
             && self
                 .partitions

@@ -2,7 +2,7 @@
 
 use crate::config::{server_settings, settings};
 use crate::device::TIMEOUT;
-use crate::plan::Plan;
+use crate::plan::{Fault, FaultKind, Plan};
 use crate::world::RECOVERY_TIME;
 use libqdevice::base::{Millis, vote_times};
 
@@ -46,6 +46,22 @@ impl Plan {
     pub(crate) fn time_to_detect_dead_node(&self, timeout: u64) -> u64 {
         let coefficient = server_settings(self).dpd_interval_coefficient;
         coefficient.times(self.heartbeat(timeout))
+    }
+
+    /// Returns the longest heartbeat that any node can announce.
+    pub(crate) fn longest_heartbeat(&self) -> Millis {
+        let usual = self.heartbeat(self.longest_timeout());
+        let is_slow = |fault: &Fault| {
+            matches!(
+                fault.kind,
+                FaultKind::Slow { .. } | FaultKind::Congested { .. }
+            )
+        };
+        if self.faults.iter().any(is_slow) {
+            vote_times::slow_heartbeat(usual)
+        } else {
+            usual
+        }
     }
 
     fn heartbeat(&self, timeout: u64) -> Millis {

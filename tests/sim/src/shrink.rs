@@ -1,6 +1,6 @@
 //! Reduces a plan to the fewest faults and settings with which something still happens.
 
-use crate::campaign::judge;
+use crate::campaign::{judge, simulate};
 use crate::flaw::Flaw;
 use crate::plan::{FaultKind, Plan};
 use crate::world::Outcome;
@@ -12,6 +12,9 @@ impl Plan {
     #[must_use]
     pub fn shrunk(&self) -> Self {
         let first = judge(self, Flaw::None);
+        if let Some(without) = self.failing_without_cause() {
+            return without.shrunk();
+        }
         let rule = |outcome: &Outcome| outcome.violation.as_ref().map(|(_, broken)| broken.rule);
         shrink(self, |plan| {
             let outcome = judge(plan, Flaw::None);
@@ -25,6 +28,18 @@ impl Plan {
                 outcome.limits.is_superset(&first.limits)
             }
         })
+    }
+
+    /// Returns the plan without the cause of a limit, if only that one breaks a rule.
+    fn failing_without_cause(&self) -> Option<Self> {
+        let outcome = simulate(self, Flaw::None);
+        if outcome.violation.is_some() {
+            return None;
+        }
+        let limits = outcome.limits.into_iter();
+        limits
+            .filter_map(|limit| limit.without_cause(self))
+            .find(|without| without != self && judge(without, Flaw::None).violation.is_some())
     }
 }
 

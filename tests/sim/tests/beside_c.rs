@@ -2,7 +2,7 @@
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use sim::invariants::Rule;
-use sim::{Difference, Fault, FaultKind, Flaw, Key, Plan, Votes, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Key, OldQuorum, Plan, Votes, judge};
 
 const FOR_EVER: u64 = u64::MAX;
 
@@ -139,4 +139,53 @@ fn earlier_reload_expects_the_lost_vote() {
         expected: None,
     });
     assert_shows(&plan, Difference::EarlierReload);
+}
+
+/// Node 3 has rebooted and expects three votes. It joins node 1, which is still quorate only with our programs.
+#[test]
+fn rebooted_node_expects_the_kept_vote() {
+    let cut = |node| FaultKind::Cut {
+        node,
+        up: true,
+        down: true,
+    };
+    let mut faults = vec![
+        (14_000, FOR_EVER, FaultKind::Partition(vec![1, 1, 0])),
+        (26_500, 6_300, FaultKind::RestartServer),
+        (32_500, FOR_EVER, cut(0)),
+        (32_500, FOR_EVER, cut(2)),
+        (32_500, FOR_EVER, FaultKind::Partition(vec![0, 1, 0])),
+    ];
+    let without_reboot = judge(&world(FfSplit, 3, &faults), Flaw::None);
+    assert_eq!(without_reboot.end.difference, None);
+    faults.insert(0, (14_000, 2_600, FaultKind::Crash(2)));
+    assert_shows(&world(FfSplit, 3, &faults), Difference::EarlierReload);
+}
+
+/// The nodes get two arbiters while they are apart. Node 2 has had the vote of only one when its daemon restarts.
+#[test]
+fn arbiter_is_new_until_first_agreement() {
+    let second = |kind| FaultKind::Only(vec![1], Box::new(kind));
+    let mut faults = vec![
+        (4_200, 30_000, second(FaultKind::CrashServer)),
+        (10_000, 21_700, FaultKind::Crash(1)),
+        (12_500, FOR_EVER, FaultKind::Partition(vec![1, 0, 2])),
+        (
+            25_000,
+            FOR_EVER,
+            FaultKind::Edit(Key::AddDevice(None, None)),
+        ),
+        (38_200, 2_000, FaultKind::Crash(0)),
+        (38_700, 1, FaultKind::RestartDevice(1)),
+        (71_000, FOR_EVER, FaultKind::Crash(2)),
+    ];
+    let with_two_servers = |faults: &[_]| Plan {
+        servers: 2,
+        old_quorum: Some(OldQuorum::AutoTieBreaker(votequorum::TieBreaker::Lowest)),
+        ..world(Lms, 3, faults)
+    };
+    assert_shows(&with_two_servers(&faults), Difference::NewServer);
+    faults.last_mut().unwrap().1 = 2_000;
+    let all_connected = judge(&with_two_servers(&faults), Flaw::None);
+    assert!(all_connected.end.is_served, "{all_connected:?}");
 }

@@ -1,33 +1,117 @@
 //! The limits in `docs/split-brain.md` and the exceptions of the checks are one list.
 
-use sim::{Difference, Flaw, Limit, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, judge};
 
 const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
 
 #[test]
-fn document_lists_the_limits_of_the_checks() {
-    // The last cell of each row has the name, as in `dead-daemon`.
-    let mut documented: Vec<&str> = SPLIT_BRAIN
+fn document_has_the_results_and_bounds_of_the_checks() {
+    // The second cell of a row has the results, and the last one the name.
+    let mut documented: Vec<(&str, String)> = SPLIT_BRAIN
         .lines()
-        .filter_map(|line| line.strip_suffix(" |")?.rsplit_once("| "))
-        .map(|(_, cell)| cell.trim_matches('`'))
-        .filter(|&cell| cell != "Name")
+        .filter(|line| line.starts_with("| ") && !line.ends_with("| Name |"))
+        .map(|line| {
+            let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
+            (
+                cells[cells.len() - 1].trim_matches('`'),
+                cells[1].to_owned(),
+            )
+        })
         .collect();
     documented.sort_unstable();
-    let mut checked = Limit::ALL.map(Limit::name);
+    let mut checked = Limit::ALL.map(|limit| (limit.name(), limit.results()));
     checked.sort_unstable();
     assert_eq!(documented, checked);
 }
 
 #[test]
-fn each_limit_occurs_in_its_world() {
+fn world_inside_each_limit_passes() {
     for limit in Limit::ALL {
         let plan = limit.world();
         let outcome = judge(&plan, Flaw::None);
-        assert!(outcome.limits.contains(&limit), "{limit:?}: {plan}");
+        assert!(limit.occurs_in(&outcome), "{limit:?}: {plan}");
         assert_eq!(outcome.violation, None, "{limit:?}: {plan}");
     }
+}
+
+/// Returns a bug that takes the world of a limit just outside of it.
+///
+/// With a bound, the result then lasts longer. Without one, it also occurs without the cause.
+const fn bug_outside(limit: Limit) -> Flaw {
+    match limit {
+        Limit::Resume | Limit::RestoredVote => Flaw::LateCorrection,
+        Limit::Suspend | Limit::LongTimeout | Limit::DeadDaemon | Limit::CNodeWithoutArbiter => {
+            Flaw::LongDeviceTimer
+        }
+        Limit::PausedMachine | Limit::CArbiter => Flaw::KeptVote,
+        Limit::CNodeSuspend
+        | Limit::CNodeReset
+        | Limit::MajorityWithoutArbiter
+        | Limit::LateNotification => Flaw::LongLease,
+        Limit::UncorrectedVote => Flaw::OldVoteAtStart,
+        Limit::TestAlgorithm
+        | Limit::Overruled
+        | Limit::OtherAgreement
+        | Limit::TwoArbiters
+        | Limit::RefusedDevice
+        | Limit::DifferentVotes
+        | Limit::FewExpectedVotes
+        | Limit::KeptVote
+        | Limit::CWithOtherArbiter
+        | Limit::CNodeIgnoresVotes
+        | Limit::CNodeAfterRestart
+        | Limit::CArbiterWithLms => Flaw::UnbackedVote,
+        Limit::LateReport => Flaw::WaitForAllUnnoticed,
+        Limit::NoDeadPeerDetection => Flaw::LostVote,
+    }
+}
+
+#[test]
+fn world_outside_each_limit_fails() {
+    for limit in Limit::ALL {
+        let mut plan = limit.world();
+        if limit == Limit::LateReport {
+            // The servers prefer the other partition long after it has lost its quorum.
+            plan.faults.remove(0);
+            plan.faults.extend([1, 2].map(|node| Fault {
+                at: 70_000,
+                duration: 60_000,
+                kind: FaultKind::FailingHeuristics(node),
+            }));
+            (plan.heuristics, plan.faults_end) = (true, 130_000);
+            assert_eq!(judge(&plan, Flaw::None).violation, None);
+        }
+        let violation = judge(&plan, bug_outside(limit)).violation;
+        assert!(violation.is_some(), "{limit:?}: {plan}");
+    }
+}
+
+/// The C server is in the plan, but no node uses it.
+#[test]
+fn unused_cause_excuses_nothing() {
+    let plan = Plan {
+        spare_servers: 1,
+        c_servers: vec![1],
+        ..Limit::Resume.world()
+    };
+    let (_, violation) = judge(&plan, Flaw::KeptVote).violation.unwrap();
+    assert!(violation.how.starts_with("node 1 "), "{violation}");
+}
+
+/// A plain world has none of the causes, so only corosync's own messages can let two partitions serve in it.
+#[test]
+fn plain_worlds_have_no_cause_of_split_brain() {
+    let plans = (0..500).map(Plan::with_administration);
+    let plain: Vec<Plan> = plans.filter(Plan::is_plain).collect();
+    assert!(plain.len() > 50, "{}", plain.len());
+    let may_serve = |limit: &Limit| limit.results().starts_with("serve");
+    let mut possible: Vec<Limit> = Limit::ALL.into_iter().filter(may_serve).collect();
+    possible.retain(|limit| {
+        let mut plans = plain.iter();
+        plans.any(|plan| limit.without_cause(plan).as_ref() != Some(plan))
+    });
+    assert_eq!(possible, [Limit::RestoredVote, Limit::UncorrectedVote]);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Limits whose worlds have two partitions that serve, and need nothing that a replay lacks.
 const LIMITS: [Limit; 8] = [
     Limit::CArbiter,
-    Limit::CNodeWithOtherArbiter,
+    Limit::CWithOtherArbiter,
     Limit::CNodeAfterRestart,
     Limit::DifferentVotes,
     Limit::RefusedDevice,
