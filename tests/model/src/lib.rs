@@ -1,10 +1,8 @@
 //! Model checker that visits every state that small clusters can reach.
 //!
 //! [`small`] checks the real cores of client and server, which implement `Clone` and `Hash` for
-//! this purpose. [`c_rules`] shows errors in the timing of the C programs. Clock drift and slow
-//! messages are tested only in the simulator.
+//! this purpose. Clock drift, slow messages and the C programs are tested only in the simulator.
 
-pub mod c_rules;
 mod checker;
 mod drive;
 mod small;

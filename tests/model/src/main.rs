@@ -1,24 +1,26 @@
 //! Checks all clusters with `cargo run --profile campaign -p model` and prints the number of states.
-//!
-//! The first argument limits the states of a cluster. The second one selects the clusters whose names contain it.
 
+use clap::Parser;
 use libqdevice::base::{Algorithm, Handover};
-use model::{Small, c_rules, killed, search, worlds};
+use model::{Small, killed, search, worlds};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
 
+/// Visits every state of small clusters
+#[derive(Debug, Parser)]
+struct Arguments {
+    /// Most states of one cluster
+    #[arg(default_value_t = 20_000_000)]
+    limit: usize,
+    /// Checks only the clusters whose names contain this text
+    #[arg(value_name = "NAME", default_value = "")]
+    part: String,
+}
+
 #[expect(clippy::disallowed_methods, reason = "prints the duration")]
 fn main() -> ExitCode {
-    let limit = match std::env::args().nth(1).map(|word| word.parse()) {
-        None => 20_000_000,
-        Some(Ok(limit)) => limit,
-        Some(Err(error)) => {
-            eprintln!("The limit of states is not a number: {error}. Usage: model [LIMIT [NAME]]");
-            return ExitCode::FAILURE;
-        }
-    };
-    let part = std::env::args().nth(2).unwrap_or_default();
+    let Arguments { limit, part } = Arguments::parse();
     let names: BTreeSet<&str> = Algorithm::ALL
         .into_iter()
         .flat_map(worlds)
@@ -57,7 +59,7 @@ fn main() -> ExitCode {
         }
         println!("{:<18} {total} states in total", algorithm.title());
     }
-    show_c(limit);
+    show_c_handover(limit);
     if sound {
         ExitCode::SUCCESS
     } else {
@@ -65,22 +67,13 @@ fn main() -> ExitCode {
     }
 }
 
-/// Prints the errors in the rules of the C programs.
-fn show_c(limit: usize) {
+/// Prints how `vote_handover=c` leads to split brain.
+fn show_c_handover(limit: usize) {
     let Small { name, size, .. } = killed(Algorithm::FfSplit, Handover::AtOnce);
     if let Some((how, path)) = search(&size, limit).counterexample {
         println!(
             "With vote_handover=c, {name}: {how}\n    {}",
             path.join("\n    ")
         );
-    }
-    if let Some((how, path)) = search(&c_rules::C_PROGRAMS, limit).counterexample {
-        println!(
-            "C programs, 2 nodes split: {how} after {} steps",
-            path.len()
-        );
-    }
-    if let Some(votes) = c_rules::c_lms_tie_breaker(4, 1) {
-        println!("C programs, lms, 2 of 4 nodes with the tie-breaker: {votes:?}");
     }
 }
