@@ -17,6 +17,10 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 /// Runs a node until its daemon exits. `args` starts with the program name.
 ///
 /// Reads cluster events from stdin, writes reports to stdout and the daemon's log to stderr.
+#[expect(
+    clippy::missing_panics_doc,
+    reason = "clap checks the required options"
+)]
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let matches = match command().try_get_matches_from(args) {
         Ok(matches) => matches,
@@ -37,7 +41,8 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         .unwrap_or_default()
         .copied()
         .collect();
-    let corosync = FakeCorosync::new(keys(&matches), nodes, read_cluster_events());
+    let id = *matches.get_one("node").expect("the option is required");
+    let corosync = FakeCorosync::new(keys(&matches), id, &nodes, read_cluster_events());
     let code = runtime.block_on(daemon(corosync, &options(&matches), None));
     runtime.shutdown_background();
     code
@@ -46,7 +51,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn command() -> Command {
     Command::new("fake-node")
         .about("Runs corosync-qdevice with a simulated corosync that reads cluster events from stdin")
-        .after_help("Events: ring 1/8 sees 1 2 | quorum yes 1 2 | expected 3 | nodes 1 2 3 |\n        set KEY VALUE | lose token | lose votequorum |\n        lose cmap | freeze")
+        .after_help("Events: ring 1/8 sees 1 2 | nodes 1 2 3 | set KEY VALUE |\n        lose token | lose votequorum | lose cmap | freeze")
         .arg(needed("node", "Id of this node").value_parser(value_parser!(u32)))
         .arg(
             needed("nodes", "Ids of all nodes, separated by commas")

@@ -1,11 +1,12 @@
 //! Simulated corosync. Reads cluster events from stdin and prints the votes of the device.
 
+mod cluster;
 mod order;
-mod votequorum;
 
 pub use order::ClusterEvent;
 
 use crate::report::{Report, ReportKind};
+use cluster::{Cluster, Outcome};
 use corosync_qdevice::corosync::{
     Corosync, CsError, Event, FollowFault, LeaveFault, MasterWins, Poll, RegisterFault,
     Registration, Service,
@@ -16,13 +17,12 @@ use rustix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Write;
 use tokio::sync::mpsc::UnboundedReceiver;
-use votequorum::{Outcome, Votequorum};
 
 /// Simulated corosync.
 #[derive(Debug)]
 pub struct FakeCorosync {
     keys: BTreeMap<String, CmapValue>,
-    votequorum: Votequorum,
+    cluster: Cluster,
     cluster_events: UnboundedReceiver<ClusterEvent>,
     events: VecDeque<Event>,
     frozen: bool,
@@ -39,12 +39,13 @@ impl FakeCorosync {
     #[must_use]
     pub fn new(
         keys: BTreeMap<String, CmapValue>,
-        nodes: Vec<u32>,
+        id: u32,
+        nodes: &[u32],
         cluster_events: UnboundedReceiver<ClusterEvent>,
     ) -> Self {
         let mut this = Self {
             keys,
-            votequorum: Votequorum::default(),
+            cluster: Cluster::new(id, nodes),
             cluster_events,
             events: VecDeque::new(),
             frozen: false,
@@ -55,7 +56,7 @@ impl FakeCorosync {
         this
     }
 
-    fn set_nodes(&mut self, nodes: Vec<u32>) {
+    fn set_nodes(&mut self, nodes: &[u32]) {
         self.keys.retain(|key, _| !key.starts_with("nodelist."));
         for (index, node) in nodes.iter().enumerate() {
             let key = |name| format!("nodelist.node.{index}.{name}");
@@ -63,35 +64,25 @@ impl FakeCorosync {
                 .insert(key("name"), CmapValue::from(format!("node{node}").as_str()));
             self.keys.insert(key("nodeid"), CmapValue::U32(*node));
         }
-        if self.votequorum.nodes.is_empty() {
-            self.votequorum = Votequorum::of(nodes);
-        } else {
-            self.votequorum.nodes = nodes;
-        }
     }
 
     fn handle_event(&mut self, cluster_event: ClusterEvent) {
         match cluster_event {
             ClusterEvent::Ring { ring, members } => {
-                let outcome = self.votequorum.form(ring, members);
+                let outcome = self.cluster.form(ring, &members);
                 self.take(outcome);
             }
-            ClusterEvent::Quorum { quorate, members } => {
-                let outcome = self.votequorum.declare(quorate, &members);
-                self.take(outcome);
-            }
-            ClusterEvent::Expected(votes) => self.events.push_back(Event::ExpectedVotes(votes)),
             ClusterEvent::Nodes(nodes) => {
-                self.set_nodes(nodes);
-                let expected = self.votequorum.expected_votes();
+                self.set_nodes(&nodes);
                 self.events.push_back(Event::Config(self.configuration()));
-                self.events.push_back(Event::ExpectedVotes(expected));
+                let outcome = self.cluster.reload(&nodes);
+                self.take(outcome);
             }
             ClusterEvent::Set { key, value } => {
                 self.keys.insert(key, CmapValue::from(value.as_str()));
                 self.events.push_back(Event::Config(self.configuration()));
             }
-            ClusterEvent::LoseToken => self.votequorum.lose_token(),
+            ClusterEvent::LoseToken => self.cluster.lose_token(),
             ClusterEvent::Lose(service) => self.events.push_back(Event::Lost(service)),
             ClusterEvent::Freeze => {
                 self.frozen = true;
@@ -124,7 +115,7 @@ impl Corosync for FakeCorosync {
     async fn register(&mut self, _: &str) -> Result<Registration, RegisterFault> {
         report(ReportKind::Registered);
         Ok(Registration {
-            expected_votes: self.votequorum.expected_votes(),
+            expected_votes: self.cluster.expected_votes(),
             has_vote: false,
         })
     }
@@ -150,7 +141,7 @@ impl Corosync for FakeCorosync {
         if self.frozen {
             return std::future::pending().await;
         }
-        let (result, outcome) = self.votequorum.poll(poll);
+        let (result, outcome) = self.cluster.poll(poll);
         self.take(outcome);
         result
     }
@@ -161,7 +152,7 @@ impl Corosync for FakeCorosync {
             // Reported because a reply is now outstanding.
             return report(ReportKind::Frozen);
         }
-        let (result, outcome) = self.votequorum.poll(poll);
+        let (result, outcome) = self.cluster.poll(poll);
         self.take(outcome);
         self.again = Some(result);
     }

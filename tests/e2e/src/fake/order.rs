@@ -1,6 +1,6 @@
 use crate::report::ring;
 use corosync_qdevice::corosync::Service;
-use libqdevice::base::{Quorate, RingId};
+use libqdevice::base::RingId;
 use std::str::FromStr;
 
 /// Cluster event, read from a line of stdin.
@@ -13,15 +13,6 @@ pub enum ClusterEvent {
         /// Ids of the members.
         members: Vec<u32>,
     },
-    /// `quorum yes 1 2`: votequorum reports this quorum state, regardless of the votes.
-    Quorum {
-        /// Whether the partition is quorate.
-        quorate: Quorate,
-        /// Ids of the reported members.
-        members: Vec<u32>,
-    },
-    /// `expected 3`: the number of expected votes changes.
-    Expected(u32),
     /// `nodes 1 2 3`: the node list changes.
     Nodes(Vec<u32>),
     /// `set KEY VALUE`: a text key of corosync.conf changes.
@@ -51,15 +42,6 @@ impl FromStr for ClusterEvent {
                 ring: ring(name)?,
                 members: numbers(members)?,
             }),
-            ["quorum", "yes", members @ ..] => Ok(Self::Quorum {
-                quorate: Quorate::Yes,
-                members: numbers(members)?,
-            }),
-            ["quorum", "no", members @ ..] => Ok(Self::Quorum {
-                quorate: Quorate::No,
-                members: numbers(members)?,
-            }),
-            ["expected", votes] => Ok(Self::Expected(number(votes)?)),
             ["nodes", nodes @ ..] => Ok(Self::Nodes(numbers(nodes)?)),
             ["set", key, value @ ..] => Ok(Self::Set {
                 key: (*key).to_owned(),
@@ -94,14 +76,6 @@ mod tests {
             Ok(ClusterEvent::Ring {
                 ring,
                 members: vec![1, 2]
-            })
-        );
-        let quorate = Quorate::No;
-        assert_eq!(
-            "quorum no 1".parse(),
-            Ok(ClusterEvent::Quorum {
-                quorate,
-                members: vec![1]
             })
         );
         assert_eq!("lose cmap".parse(), Ok(ClusterEvent::Lose(Service::Cmap)));

@@ -204,10 +204,11 @@ fn of_a_node() {
     save(&mut browser, "phone", PHONE);
 
     testbed.kill_arbiter().unwrap();
+    testbed
+        .until_cast(&[1, 2], RingId::new(1, 4), false)
+        .unwrap();
     testbed.send_event(1, "ring 1/12 sees 1").unwrap();
-    testbed.send_event(1, "quorum no 1").unwrap();
     testbed.send_event(2, "ring 2/12 sees 2").unwrap();
-    testbed.send_event(2, "quorum no 2").unwrap();
     browser.until("document.getElementById('quorum').textContent === 'No quorum'");
     browser.until("document.getElementById('why').textContent.includes('This node is not')");
     record_answers(&testbed, &[1]);
