@@ -17,6 +17,7 @@ mod plot;
 mod server;
 
 use anyhow::{Context as _, Result, ensure};
+use clap::builder::RangedU64ValueParser;
 use clap::{Arg, ArgMatches, Command, value_parser};
 use clock::{MILLISECOND, Micros};
 use figures::Figures;
@@ -110,6 +111,7 @@ fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figu
 }
 
 fn command() -> Command {
+    let positive = || RangedU64ValueParser::<usize>::new().range(1..);
     let path = |name, default: &'static str| {
         Arg::new(name)
             .long(name)
@@ -129,14 +131,14 @@ fn command() -> Command {
                 .long("clients")
                 .default_value("100,1000")
                 .value_delimiter(',')
-                .value_parser(value_parser!(usize))
+                .value_parser(positive())
                 .help("Number of clients, two per cluster"),
         )
         .arg(
             Arg::new("rounds")
                 .long("rounds")
                 .default_value("3")
-                .value_parser(value_parser!(usize))
+                .value_parser(positive())
                 .help("Number of measurements per program"),
         )
         .arg(

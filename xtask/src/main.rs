@@ -1,6 +1,6 @@
 //! Developer commands of this repository: `cargo xtask COMMAND`.
 //!
-//! This package has no dependencies, so that it can install what the other packages need.
+//! This package needs no system library, so that it can install what the other packages need.
 
 mod circles;
 mod contents;
@@ -23,67 +23,112 @@ mod skips;
 mod third_party;
 mod version;
 
+use clap::{Args, Parser, ValueEnum};
 use results::{Results, ScenarioReader, TestReader};
 use run::{Background, Outcome, beside_xtask, cargo, cargo_command};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-const USAGE: &str = "\
-usage: cargo xtask COMMAND
+/// Developer commands of this repository
+#[derive(Debug, PartialEq, Eq, Parser)]
+#[command(bin_name = "cargo xtask")]
+enum Task {
+    /// Set up and run a demo: a cluster gets its vote, splits and heals
+    Demo,
+    /// Set up and run the tests of CI; with a NAME or options of cargo test, only those tests
+    Test {
+        /// Arguments of cargo test
+        #[arg(value_name = "NAME", allow_hyphen_values = true)]
+        words: Vec<String>,
+        /// Arguments of the tests
+        #[arg(value_name = "OPTION", last = true)]
+        options: Vec<String>,
+    },
+    /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
+    Nightly {
+        /// Run only these parts or groups of parts
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
+        /// Only show the parts
+        #[arg(long)]
+        list: bool,
+    },
+    /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
+    Gates,
+    /// Install the oldest supported Rust with micromamba or rustup, and check the code with it
+    OldestRust,
+    /// Test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
+    #[command(disable_help_flag = true)]
+    Cluster {
+        #[arg(allow_hyphen_values = true)]
+        words: Vec<String>,
+    },
+    /// Install pcs, and test it and crmsh with our certificate programs
+    Callers,
+    /// Regenerate the manual pages and completions from options and settings
+    Man,
+    /// Create the release tarball of the last commit, with all crates, in target/dist
+    Dist,
+    /// Build and test packages in clean root directories (needs root; up to an hour)
+    Packages {
+        kind: PackageKind,
+        /// Skip the tests
+        #[arg(long)]
+        build_only: bool,
+    },
+    /// Build signed repositories for apt and dnf in target/repository (needs root)
+    Repository {
+        /// Key of gpg; README.md shows how to create it
+        key: String,
+    },
+    /// Build the files that a release publishes, in target/release-files, and install from them (needs root and cargo-deny)
+    Release(ReleaseOptions),
+    /// Install the packages that the tests and the demo need; without root, list them
+    Setup,
+}
 
-  demo     set up and run a demo: a cluster gets its vote, splits and heals
-  test     set up and run the tests of CI; with a NAME or options of cargo test, only those tests
-  nightly  set up and run the long campaigns and the other runs with C programs (needs root; takes hours);
-           with NAMEs, only those parts; --list shows the parts
-  gates    check formatting, lints, layers, file sizes and more; no set-up, no tests
-  oldest-rust  install the oldest supported Rust with micromamba or rustup, and check the code with it
-  cluster  test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
-  callers  install pcs, and test it and crmsh with our certificate programs
-  man      regenerate the manual pages and completions from options and settings
-  dist     create the release tarball of the last commit, with all crates, in target/dist
-  packages build and test packages in clean root directories: deb, rpm or container (needs root; up to an hour);
-           --build-only skips the tests
-  repository KEY  build signed repositories for apt and dnf in target/repository, with this key of gpg (needs root)
-  release  build the files that a release publishes, in target/release-files, and install from them (needs root and
-           cargo-deny); --build-only skips the installation, --names-only only adds the public names (tests/released)
-  setup    install the packages that the tests and the demo need; without root, list them
-";
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum PackageKind {
+    Deb,
+    Rpm,
+    Container,
+}
+
+#[derive(Debug, PartialEq, Eq, Args)]
+struct ReleaseOptions {
+    /// Skip the installation
+    #[arg(long)]
+    build_only: bool,
+    /// Only add the public names (tests/released)
+    #[arg(long)]
+    names_only: bool,
+}
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
     let root = workspace_root();
-    // `cluster` has commands of its own and explains them itself.
-    let asks = |word: &String| word == "--help" || word == "-h";
-    if words.iter().any(asks) && words.first().is_none_or(|first| first != "cluster") {
-        print!("{}", help(words.first().map_or("", String::as_str)));
-        return ExitCode::SUCCESS;
-    }
-    let outcome = match words.first().map(String::as_str) {
-        Some("demo") => demo::run(&root),
-        Some("test") => match test(&root, &words[1..]) {
+    let outcome = match Task::parse() {
+        Task::Demo => demo::run(&root),
+        Task::Test { words, options } => match test(&root, &test_arguments(words, options)) {
             Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
-        Some("nightly") => match nightly::run(&root, &words[1..]) {
+        Task::Nightly { names, list: true } => nightly::list(&root, &names),
+        Task::Nightly { names, list: false } => match nightly::run(&root, &names) {
             Ok(code) => return code,
             Err(why) => Err(why),
         },
-        Some("gates") => return conclude(gates(&root)),
-        Some("oldest-rust") => {
+        Task::Gates => return conclude(gates(&root)),
+        Task::OldestRust => {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
         }
-        Some("cluster") => cluster(&root, &words[1..]),
-        Some("callers") => callers(&root),
-        Some("man") => cargo(&root, &["run", "-q", "-p", "manuals"]),
-        Some("dist") => dist(&root),
-        Some("packages") => packages(&root, &words[1..]),
-        Some("repository") => repository(&root, &words[1..]),
-        Some("release") => release(&root, &words[1..]),
-        Some("setup") => setup::install_or_name(&setup::ALL),
-        _ => {
-            print!("{USAGE}");
-            return ExitCode::FAILURE;
-        }
+        Task::Cluster { words } => cluster(&root, &words),
+        Task::Callers => callers(&root),
+        Task::Man => cargo(&root, &["run", "-q", "-p", "manuals"]),
+        Task::Dist => dist(&root),
+        Task::Packages { kind, build_only } => packages(&root, kind, build_only),
+        Task::Repository { key } => repository(&root, &key),
+        Task::Release(options) => release(&root, &options),
+        Task::Setup => setup::install_or_name(&setup::ALL),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -94,17 +139,13 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns the part of the usage text about a command, or all of it.
-fn help(command: &str) -> String {
-    let is_start = |line: &str| line.starts_with("  ") && !line.starts_with("   ");
-    let mut lines = USAGE.lines();
-    let is_wanted = |line: &&str| is_start(line) && line.split_whitespace().next() == Some(command);
-    let Some(first) = lines.find(is_wanted) else {
-        return USAGE.to_owned();
-    };
-    let rest = lines.take_while(|line| !is_start(line));
-    let text: Vec<&str> = std::iter::once(first).chain(rest).map(str::trim).collect();
-    format!("cargo xtask {}\n", text.join("\n  "))
+/// Returns the arguments of `cargo test`, with the `--` that clap has removed.
+fn test_arguments(mut words: Vec<String>, options: Vec<String>) -> Vec<String> {
+    if !options.is_empty() {
+        words.push("--".into());
+        words.extend(options);
+    }
+    words
 }
 
 /// Returns the directory of the top `Cargo.toml`, relative to this package's source.
@@ -244,26 +285,16 @@ fn dist(root: &Path) -> Outcome {
 }
 
 /// Builds packages of the last commit from the tarball and tests them.
-fn packages(root: &Path, words: &[String]) -> Outcome {
-    let (kind, only) = match words {
-        [kind] => (kind, "0"),
-        [kind, option] if option == "--build-only" => (kind, "1"),
-        _ => return Err("packages: name one of deb, rpm or container".into()),
-    };
-    let needs: &[&[setup::Need]] = match kind.as_str() {
-        "deb" if only == "1" => &[setup::DEB],
-        "deb" => &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING],
-        "rpm" => &[setup::BUILD, setup::RUNNING, setup::RPM],
-        "container" => &[setup::BUILD, setup::RUNNING],
-        _ => {
-            return Err(format!(
-                "packages: unknown kind {kind}; use deb, rpm or container"
-            ));
-        }
+fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
+    let (name, needs): (_, &[&[setup::Need]]) = match kind {
+        PackageKind::Deb if build_only => ("deb", &[setup::DEB]),
+        PackageKind::Deb => ("deb", &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING]),
+        PackageKind::Rpm => ("rpm", &[setup::BUILD, setup::RUNNING, setup::RPM]),
+        PackageKind::Container => ("container", &[setup::BUILD, setup::RUNNING]),
     };
     require_namespaces("packages")?;
     setup::install_or_name(needs)?;
-    let subject = if kind == "container" {
+    let subject = if kind == PackageKind::Container {
         let mut build = vec!["build", "--release"];
         build.extend(["-p", "corosync-qnetd", "-p", "corosync-qnetd-tool"]);
         build.extend(["-p", "corosync-net-certutil"]);
@@ -272,16 +303,15 @@ fn packages(root: &Path, words: &[String]) -> Outcome {
     } else {
         dist::make(root)?.path
     };
-    let mut trial = package_script(root, kind)?;
-    trial.arg(subject).env("BUILD_ONLY", only);
-    run::status_of(trial, kind)
+    let mut trial = package_script(root, name)?;
+    trial
+        .arg(subject)
+        .env("BUILD_ONLY", if build_only { "1" } else { "0" });
+    run::status_of(trial, name)
 }
 
 /// Builds the packages of the last commit, and makes signed repositories of them.
-fn repository(root: &Path, words: &[String]) -> Outcome {
-    let [key] = words else {
-        return Err("repository: name one key of gpg; README.md shows how to create it".into());
-    };
+fn repository(root: &Path, key: &str) -> Outcome {
     require_namespaces("repository")?;
     setup::install_or_name(&[setup::DEB, setup::SIGNING])?;
     // A key that cannot sign must fail before the long build.
@@ -320,11 +350,11 @@ fn require_namespaces(command: &str) -> Outcome {
 }
 
 /// Builds everything that a release publishes from the last commit, and installs from it.
-fn release(root: &Path, words: &[String]) -> Outcome {
+fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
     require_namespaces("release")?;
     setup::install_or_name(&[setup::BUILD, setup::RUNNING])?;
     add_names(root)?;
-    if words.iter().any(|word| word == "--names-only") {
+    if options.names_only {
         return Ok(());
     }
     // The tarball contains the last commit.
@@ -347,7 +377,7 @@ fn release(root: &Path, words: &[String]) -> Outcome {
     let mut collect = script(root, "dist/release.sh")?;
     collect.args([&tarball.path, &bill, &files]);
     run::status_of(collect, "release")?;
-    if words.iter().any(|word| word == "--build-only") {
+    if options.build_only {
         return Ok(());
     }
     setup::install_or_name(&[setup::RELEASE_TRIALS, setup::SIGNING])?;
@@ -439,18 +469,35 @@ fn lints(root: &Path, results: &mut Results) {
 mod tests {
     use super::*;
 
+    fn parse(line: &str) -> Result<Task, clap::Error> {
+        Task::try_parse_from(["xtask"].into_iter().chain(line.split(' ')))
+    }
+
     #[test]
-    fn help_shows_one_command() {
-        let packages = help("packages");
-        assert!(
-            packages.starts_with("cargo xtask packages build"),
-            "{packages}"
-        );
-        assert!(
-            packages.ends_with("--build-only skips the tests\n"),
-            "{packages}"
-        );
-        assert!(help("setup").contains("without root, list them"));
-        assert_eq!(help("--help"), USAGE);
+    fn rejects_unknown_arguments() {
+        assert!(parse("release --build-only").is_ok());
+        for line in [
+            "release --build",
+            "gates all",
+            "packages",
+            "nightly --lists",
+        ] {
+            assert!(parse(line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn passes_arguments_on_unchanged() {
+        for line in ["vote", "--test a b -- --exact", "-- --nocapture", "a -- b"] {
+            let Ok(Task::Test { words, options }) = parse(&format!("test {line}")) else {
+                panic!("{line}");
+            };
+            assert_eq!(test_arguments(words, options).join(" "), line);
+        }
+        for line in ["--help", "help", "run --jobs 6 --help"] {
+            let words = line.split(' ').map(String::from).collect();
+            let task = parse(&format!("cluster {line}")).unwrap();
+            assert_eq!(task, Task::Cluster { words });
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! The parts are the rows of a table in `tests/README.md`, so the document cannot differ from what runs.
 
 use crate::results::{self, Results};
-use crate::run::{lines_of, step};
+use crate::run::{Outcome, lines_of, step};
 use crate::{machine, setup};
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,20 +21,24 @@ struct Part<'a> {
     command: &'a str,
 }
 
-/// Runs the parts that `words` select, or lists them with `--list`.
-pub(crate) fn run(root: &Path, words: &[String]) -> Result<ExitCode, String> {
-    let text = fs::read_to_string(root.join(TABLE)).map_err(|e| format!("{TABLE}: {e}"))?;
-    let words = words.iter().map(String::as_str);
-    let (list, names): (Vec<&str>, Vec<&str>) = words.partition(|word| *word == "--list");
-    let parts = select(&parts(&text)?, &names)?;
-    if !list.is_empty() {
-        for Part { name, command } in parts {
-            println!("{name:<20} {command}");
-        }
-        return Ok(ExitCode::SUCCESS);
-    }
+/// Runs the parts with these names, or all parts.
+pub(crate) fn run(root: &Path, names: &[String]) -> Result<ExitCode, String> {
+    let text = read_table(root)?;
+    let parts = select(&parts(&text)?, names)?;
     setup::install_or_name(&setup::ALL)?;
     Ok(run_parts(root, &parts).conclude_strictly())
+}
+
+/// Prints the parts that [`run`] would run.
+pub(crate) fn list(root: &Path, names: &[String]) -> Outcome {
+    for Part { name, command } in select(&parts(&read_table(root)?)?, names)? {
+        println!("{name:<20} {command}");
+    }
+    Ok(())
+}
+
+fn read_table(root: &Path) -> Result<String, String> {
+    fs::read_to_string(root.join(TABLE)).map_err(|e| format!("{TABLE}: {e}"))
 }
 
 /// Reads the table below [`HEADING`]. Rejects a row that is not a part, because it would never run.
@@ -56,8 +60,9 @@ fn parts(text: &str) -> Result<Vec<Part<'_>>, String> {
 }
 
 /// Returns the parts with one of these names, or all parts without a name.
-fn select<'a>(parts: &[Part<'a>], names: &[&str]) -> Result<Vec<Part<'a>>, String> {
-    for name in names {
+fn select<'a>(parts: &[Part<'a>], names: &[impl AsRef<str>]) -> Result<Vec<Part<'a>>, String> {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    for name in &names {
         if !parts.iter().any(|part| part.is_named(name)) {
             return Err(format!(
                 "nightly: there is no part {name}. Fix: cargo xtask nightly --list shows the parts"
@@ -164,7 +169,7 @@ mod tests {
     #[test]
     fn selects_by_name_or_group() {
         let all = [part("sim-a", ""), part("sim-b", ""), part("simple", "")];
-        assert_eq!(select(&all, &[]).unwrap(), all);
+        assert_eq!(select(&all, &[""; 0]).unwrap(), all);
         assert_eq!(select(&all, &["sim"]).unwrap(), all[..2]);
         assert_eq!(select(&all, &["simple", "sim-b"]).unwrap(), all[1..]);
         assert!(select(&all, &["sim", "si"]).is_err());

@@ -1,8 +1,9 @@
 //! Server that does hardly any work: it answers every message at once and gives every node the vote.
 //!
-//! No server that speaks the protocol can cost much less. Takes the arguments of `corosync-qnetd` and ignores all but the port.
+//! No server that speaks the protocol can cost much less.
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
+use clap::Parser;
 use libqdevice::base::{TlsSupport, Vote};
 use libqdevice::wire::{Deframer, InitReply, Message, NodeListKind, NodeListReply, PreInitReply};
 use mio::net::{TcpListener, TcpStream};
@@ -11,9 +12,29 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixDatagram;
 
+/// The options with which the benchmark starts `corosync-qnetd`
+#[derive(Debug, Parser)]
+struct Arguments {
+    /// Address to listen on
+    #[arg(short = 'l')]
+    address: Ipv4Addr,
+    /// Port to listen on
+    #[arg(short)]
+    port: u16,
+    /// Ignored
+    #[arg(short = 'f')]
+    _foreground: bool,
+    /// Ignored
+    #[arg(short = 's')]
+    _tls: Option<String>,
+    /// Ignored
+    #[arg(short = 'S')]
+    _settings: Option<String>,
+}
+
 fn main() -> Result<()> {
-    let port = std::env::args().skip_while(|word| word != "-p").nth(1);
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port.context("no port")?.parse()?));
+    let Arguments { address, port, .. } = Arguments::parse();
+    let address = SocketAddr::from((address, port));
     let mut listener = TcpListener::bind(address)?;
     // Lengthens the queue of waiting connections.
     rustix::net::listen(&listener, 4096)?;

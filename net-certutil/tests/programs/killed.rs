@@ -70,7 +70,9 @@ impl Operation {
 
 fn kills() -> usize {
     let wanted = std::env::var("CERTUTIL_KILLS").ok();
-    wanted.and_then(|wanted| wanted.parse().ok()).unwrap_or(3)
+    wanted.map_or(3, |kills| {
+        kills.parse().expect("CERTUTIL_KILLS is a number")
+    })
 }
 
 /// Returns a random duration up to `longest`.

@@ -1,7 +1,7 @@
 //! `differential`: runs random scenarios on the C server and ours and compares the replies.
 
-use anyhow::{Context, bail};
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use anyhow::{Context, bail, ensure};
+use clap::Parser;
 use differential::plan::{self, Malformed, ScenarioOptions};
 use differential::run::{Failure, Programs, ServerPool, Statistics, shrink};
 use differential::servers::Program;
@@ -10,8 +10,31 @@ use libqdevice::base::Algorithm;
 use std::ops::Range;
 use std::process::ExitCode;
 
+/// Run random scenarios on the C corosync-qnetd and ours in lockstep and compare the replies
+#[derive(Debug, Parser)]
+struct Arguments {
+    /// Algorithm: ffsplit, test, 2nodelms, lms or all
+    #[arg(long, default_value = "ffsplit")]
+    algorithm: String,
+    /// Range of seeds, FROM..TO without TO
+    #[arg(long, default_value = "0..100", value_parser = seeds)]
+    seeds: Range<u64>,
+    /// Clients also send malformed messages
+    #[arg(long)]
+    malformed: bool,
+    /// Compare the C server with itself and expect no difference
+    #[arg(long)]
+    twins: bool,
+    /// Run the scenario in this file instead
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "show"])]
+    replay: Option<String>,
+    /// Print the scenario of this seed and exit
+    #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
+    show: Option<u64>,
+}
+
 fn main() -> ExitCode {
-    match run(&arguments().get_matches()) {
+    match run(&Arguments::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -21,59 +44,20 @@ fn main() -> ExitCode {
     }
 }
 
-fn arguments() -> Command {
-    let option = |name: &'static str| Arg::new(name).long(name);
-    Command::new("differential")
-        .about(
-            "Run random scenarios on the C corosync-qnetd and ours in lockstep and compare the replies",
-        )
-        .arg(
-            option("algorithm")
-                .default_value("ffsplit")
-                .help("Algorithm: ffsplit, test, 2nodelms, lms or all"),
-        )
-        .arg(
-            option("seeds")
-                .default_value("0..100")
-                .help("Range of seeds, FROM..TO without TO"),
-        )
-        .arg(
-            option("malformed")
-                .action(ArgAction::SetTrue)
-                .help("Clients also send malformed messages"),
-        )
-        .arg(
-            option("twins")
-                .action(ArgAction::SetTrue)
-                .help("Compare the C server with itself and expect no difference"),
-        )
-        .arg(
-            option("replay")
-                .value_name("FILE")
-                .help("Run the scenario in this file instead"),
-        )
-        .arg(
-            option("show")
-                .value_name("SEED")
-                .help("Print the scenario of this seed and exit"),
-        )
-}
-
 /// Runs the command. Returns whether all scenarios passed.
-fn run(matches: &ArgMatches) -> anyhow::Result<bool> {
-    let text = |name: &str| matches.get_one::<String>(name).map(String::as_str);
-    let malformed = if matches.get_flag("malformed") {
+fn run(arguments: &Arguments) -> anyhow::Result<bool> {
+    let malformed = if arguments.malformed {
         Malformed::Yes
     } else {
         Malformed::No
     };
-    let algorithms = algorithms(text("algorithm").context("--algorithm has a default")?)?;
-    if let Some(seed) = text("show") {
+    let algorithms = algorithms(&arguments.algorithm)?;
+    if let Some(seed) = arguments.show {
         for algorithm in algorithms {
             print!(
                 "{}",
                 plan::scenario(
-                    seed.parse()?,
+                    seed,
                     ScenarioOptions {
                         algorithm,
                         malformed
@@ -83,11 +67,10 @@ fn run(matches: &ArgMatches) -> anyhow::Result<bool> {
         }
         return Ok(true);
     }
-    let mut pool = ServerPool::new(programs(matches.get_flag("twins"))?);
-    if let Some(file) = text("replay") {
+    let mut pool = ServerPool::new(programs(arguments.twins)?);
+    if let Some(file) = &arguments.replay {
         return replay(&mut pool, file);
     }
-    let seeds = seeds(text("seeds").context("--seeds has a default")?)?;
     let (mut passed, mut failed) = (0, 0);
     for algorithm in algorithms {
         let (good, bad) = run_seeds(
@@ -96,7 +79,7 @@ fn run(matches: &ArgMatches) -> anyhow::Result<bool> {
                 algorithm,
                 malformed,
             },
-            seeds.clone(),
+            arguments.seeds.clone(),
         )?;
         passed += good;
         failed += bad;
@@ -136,7 +119,12 @@ fn seeds(text: &str) -> anyhow::Result<Range<u64>> {
     let (from, to) = text
         .split_once("..")
         .context("invalid seeds, expected FROM..TO")?;
-    Ok(from.parse()?..to.parse()?)
+    let seeds = from.parse()?..to.parse()?;
+    ensure!(
+        !seeds.is_empty(),
+        "the range has no seed; TO is not part of it"
+    );
+    Ok(seeds)
 }
 
 /// Runs all seeds for one algorithm. Returns the numbers of passed and failed scenarios.
@@ -196,4 +184,18 @@ fn replay(pool: &mut ServerPool, file: &str) -> anyhow::Result<bool> {
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_seeds_that_would_run_nothing() {
+        let parse = |seeds| Arguments::try_parse_from(["differential", "--seeds", seeds]);
+        assert_eq!(parse("5..6").unwrap().seeds, 5..6);
+        for seeds in ["5..5", "2000..0", "0..2_000", "5"] {
+            assert!(parse(seeds).is_err(), "{seeds}");
+        }
+    }
 }

@@ -10,6 +10,9 @@
 
 pub mod authority;
 pub mod fake;
+mod named_program;
 pub mod node;
 pub mod report;
 pub mod stage;
+
+pub use named_program::run_named_program;

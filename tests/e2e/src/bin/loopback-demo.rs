@@ -6,30 +6,31 @@
 //! node. Their tools are `loopback-demo qnetd-tool` and `loopback-demo qdevice-tool`.
 
 use anyhow::{Context, Result, ensure};
+use clap::Parser;
 use corosync_qdevice_tool::Votequorum;
 use e2e::report::ReportKind;
 use e2e::stage::{LEFT, Programs, RIGHT, TOGETHER, TestEvent, Testbed, VoteState};
 use libqdevice::base::{Millis, RingId, Time};
 use libqdevice::io::clock;
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::mpsc::Sender;
 
+/// Shows how two nodes get the vote of an arbiter, lose contact and reconnect
+#[derive(Debug, Parser)]
+struct Arguments {}
+
 fn main() -> ExitCode {
-    let args: Vec<OsString> = std::env::args_os().collect();
-    match args.get(1).and_then(|part| part.to_str()) {
-        Some("qnetd") => qnetd::main(args.into_iter().skip(1)),
-        Some("qnetd-tool") => corosync_qnetd_tool::run(args.into_iter().skip(1)),
-        Some("qdevice-tool") => corosync_qdevice_tool::run(args.into_iter().skip(1), votequorum()),
-        Some("node") => e2e::node::main(args.into_iter().skip(1)),
-        _ => match show() {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("\n{error:#}");
-                ExitCode::FAILURE
-            }
-        },
+    if let Some(code) = e2e::run_named_program(votequorum()) {
+        return code;
+    }
+    Arguments::parse();
+    match show() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("\n{error:#}");
+            ExitCode::FAILURE
+        }
     }
 }
 
