@@ -29,7 +29,7 @@ fn read(file: &'static str) -> Vec<Frame> {
         .lines()
         .enumerate()
         .filter(|(_, line)| !line.starts_with('#'));
-    lines
+    let frames: Vec<Frame> = lines
         .filter_map(|(number, line)| {
             let (from, hex) = line.split_once(' ')?;
             let place = format!("{file} line {}", number + 1);
@@ -39,7 +39,9 @@ fn read(file: &'static str) -> Vec<Frame> {
                 place,
             })
         })
-        .collect()
+        .collect();
+    assert!(!frames.is_empty(), "{file} has no frame");
+    frames
 }
 
 fn bytes_of(hex: &str) -> Vec<u8> {

@@ -190,6 +190,7 @@ mod tests {
         let first_cells = symptoms
             .lines()
             .filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+        assert_ne!(first_cells.clone().count(), 0);
         for word in first_cells.flat_map(|(cell, _)| cell.split("`, `")) {
             let is_code = word
                 .chars()

@@ -111,7 +111,9 @@ fn references_name_existing_pages() {
     for page in &here {
         let text = fs::read_to_string(page).unwrap();
         let see = text.split_once(".SH SEE ALSO").unwrap().1;
-        for reference in see.lines().filter_map(|line| line.strip_prefix(".BR ")) {
+        let references = see.lines().filter_map(|line| line.strip_prefix(".BR "));
+        assert_ne!(references.clone().count(), 0, "{}", page.display());
+        for reference in references {
             let reference = reference.trim_end_matches(',');
             let (name, section) = reference.split_once(" (").unwrap();
             let file = format!("{name}.{}", section.trim_end_matches(')'));

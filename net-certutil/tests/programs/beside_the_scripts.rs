@@ -188,6 +188,7 @@ fn server_files_get_owner_of_directory() {
     assert_eq!(ours.files("qnetd/nssdb"), theirs.files("qnetd/nssdb"));
     assert_eq!(ours.files("qnetd"), theirs.files("qnetd"));
     let owned = ours.files("qnetd/nssdb");
+    assert!(!owned.is_empty());
     assert!(
         owned.values().all(|file| file.contains(" 4711:4712 ")),
         "{owned:?}"

@@ -34,7 +34,7 @@ fn lists_all_certificates() {
     assert_eq!(field("in_use"), [false, true, false]);
     assert_eq!(field("file")[2], "cluster-c.crt");
     assert_eq!(field("clusters")[2], json("[\"c\"]"));
-    assert!(field("days_left")[2].as_i64() > Some(36000));
+    assert!(field("days_left")[2].as_i64().unwrap() > 36000);
     // NSS's own tool prints the same fingerprint.
     let listing = host.run_ok("certutil", &["-L", "-d", NODE_DB, "-n", "Cluster Cert"]);
     let theirs: String = listing.split_whitespace().collect();

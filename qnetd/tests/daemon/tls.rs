@@ -140,12 +140,10 @@ fn logs_why_client_certificate_is_rejected() {
     daemon.wait_for_log("(CN=alpha) is not signed by an authority of this server");
     let mut client = env.after_starttls("alpha");
     client.stream.write_all(b"no hello of anybody").unwrap();
-    assert!(
-        client
-            .stream
-            .read_to_end(&mut Vec::new())
-            .map_or(true, |_| true)
-    );
+    // The server may reset the connection, because it has not read everything.
+    if let Err(error) = client.stream.read_to_end(&mut Vec::new()) {
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
+    }
     daemon.wait_for_log("the client does not speak TLS");
     let text = env.ask("security\n");
     assert!(text.contains("Failed TLS handshakes:\t\t3\n"), "{text}");

@@ -218,9 +218,9 @@ fn shutdown_and_signal_withdraw_vote_first() {
         assert_eq!(testbed.ask(1, "shutdown").unwrap(), "");
         assert_eq!(testbed.end_of(1).unwrap().code(), Some(0));
         testbed.until_cast(&[2], RIGHT, true).unwrap();
+        let withdrawn = moment(&testbed, 1, ReportKind::CastAgainst(LEFT)).unwrap();
         assert!(
-            moment(&testbed, 1, ReportKind::CastAgainst(LEFT))
-                < moment(&testbed, 2, ReportKind::CastFor(RIGHT)),
+            withdrawn < moment(&testbed, 2, ReportKind::CastFor(RIGHT)).unwrap(),
             "node 2 voted before node 1 had withdrawn its vote"
         );
 

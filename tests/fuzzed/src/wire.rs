@@ -70,7 +70,9 @@ pub fn hello(data: &[u8]) {
 /// Parses what another node says about its arbiters. Formatting and parsing the result again must not change it.
 pub fn announcement(data: &[u8]) {
     if let Some(announcement) = Announcement::from_text(data) {
-        let again = Announcement::from_text(&announcement.to_text());
-        assert!(again.is_none_or(|again| again == announcement));
+        let text = announcement.to_text();
+        // The text gains the fields that `data` leaves out, so it may become too long.
+        let expected = (text.len() <= wire::MAX_TEXT).then_some(announcement);
+        assert_eq!(Announcement::from_text(&text), expected);
     }
 }

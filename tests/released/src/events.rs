@@ -169,12 +169,15 @@ mod tests {
     fn signals_have_released_arguments() {
         let released = include_str!("../names/018da59.txt");
         let is_released = |event: &Event| event.kind != EventKind::ForceChanged;
+        let mut signals = 0;
         for event in events(0).into_iter().filter(is_released) {
             let record = Record::new(Source::Qnetd, 1, 1, event);
             if let Some((member, arguments)) = signal(&record) {
                 let line = format!(" signal {member}{}\n", arguments.signature());
                 assert!(released.contains(&line), "{line}");
+                signals += 1;
             }
         }
+        assert_ne!(signals, 0);
     }
 }

@@ -230,6 +230,7 @@ fn assert_lists(side: Side, recorded: &str) {
     let recorded = json(recorded);
     let [today, recorded] =
         [&today, &recorded].map(|list| list["certificates"].as_array().unwrap());
+    assert!(!recorded.is_empty());
     for old in recorded {
         let is_same = |new: &&Value| new["fingerprint"] == old["fingerprint"];
         let new = today.iter().find(is_same).unwrap();

@@ -51,10 +51,7 @@ mod tests {
         assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
         assert_eq!(found[0].code, Code::HookRefused);
         test_support::script::apply(found[0].remedy.as_deref());
-        assert!(
-            check_hooks(dir.path())
-                .iter()
-                .all(|one| one.code == Code::Passed)
-        );
+        let codes: Vec<Code> = check_hooks(dir.path()).iter().map(|one| one.code).collect();
+        assert_eq!(codes, [Code::Passed; 3]);
     }
 }

@@ -295,6 +295,7 @@ fn votes_stay_within_their_cluster() {
     );
     bench.send(2, config(&[1, 2]));
     let actions = bench.send(2, membership(RING, &[1, 2]));
+    assert!(!actions.is_empty());
     assert!(
         actions.iter().all(|action| matches!(
             action,

@@ -79,7 +79,7 @@ fn partition_signals_have_order_and_reason() {
     let lost = vote(2, "nack", "[2,8]", &["tie-breaker"]);
     let seen = server.until("the vote of node 1", |seen| seen.iter().any(&won));
     assert!(
-        seen.iter().position(&lost) < seen.iter().position(&won) && seen.iter().any(lost),
+        seen.iter().take_while(|signal| !won(signal)).any(lost),
         "{seen:#?}"
     );
     let signals = |member| seen.iter().filter(move |signal| signal.member == member);
@@ -122,8 +122,11 @@ fn partition_signals_have_order_and_reason() {
             .any(|signal| signal.member == "NodeDisconnected")
     });
     let lines: Vec<String> = seen.iter().map(|signal| signal.line(2)).collect();
-    let at = |start: &str| lines.iter().position(|line| line.starts_with(start));
-    assert!(at("InterfacesRemoved").is_some(), "{lines:#?}");
+    let at = |start: &str| {
+        let found = lines.iter().position(|line| line.starts_with(start));
+        found.unwrap_or_else(|| panic!("{start} is not in {lines:#?}"))
+    };
+    at("InterfacesRemoved");
     assert!(
         at("VoteChanged loopback 2") < at("NodeDisconnected loopback 2"),
         "{lines:#?}"

@@ -81,7 +81,7 @@ fn check_server(cluster: &mut Cluster, bus: &BusWithPolkit, outcome: &mut Outcom
     let all = received(&mut bus_monitor, "return of the vote to node 2", |seen| {
         let lost = seen.iter().rposition(|one| is_vote(one, 2, "nack"));
         let back = seen.iter().rposition(|one| is_vote(one, 2, "ack"));
-        lost.is_some() && back > lost
+        lost.zip(back).is_some_and(|(lost, back)| lost < back)
     })?;
     check_order(&all)?;
     let at = |goal: &str, is_so: &dyn Fn(&Heard) -> bool| {
@@ -174,7 +174,8 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
         .context("no signal has an event number")?;
     let came = lines.until(SHORT_TIMEOUT, |seen| {
         seen.iter()
-            .any(|line| line["sequence"].as_u64() >= Some(last))
+            .filter_map(|line| line["sequence"].as_u64())
+            .any(|number| number >= last)
     });
     ensure!(came, "--watch did not print event {last}");
     let received: BTreeSet<u64> = all.iter().filter_map(Heard::sequence).collect();
@@ -267,8 +268,8 @@ fn of_node(cluster: &Cluster) -> Result<()> {
     let all = received(&mut bus_monitor, "quorum and vote in the end", |seen| {
         let lost = seen.iter().position(|one| quorum(one, "inquorate"));
         let voted = seen.iter().rposition(|one| is_vote(one, 2, "ack"));
-        lost.is_some_and(|lost| {
-            voted > Some(lost) && seen[lost..].iter().any(|one| quorum(one, "quorate"))
+        lost.zip(voted).is_some_and(|(lost, voted)| {
+            voted > lost && seen[lost..].iter().any(|one| quorum(one, "quorate"))
         })
     })?;
     check_order(&all)?;
