@@ -169,4 +169,48 @@ mod tests {
         let lost = Reason::CorosyncLost("Can't dispatch cmap messages".to_owned());
         assert_eq!(repeats(Notice::Ended(lost)), Repeats::Written);
     }
+
+    #[test]
+    fn journal_fields_name_vote_ring_and_reason() {
+        use crate::base::RingId;
+        use crate::report::ForcedEnd;
+
+        let (ring, why) = (RingId::new(1, 4), ForcedEnd::Refused);
+        let (nack, refused) = (Vote::Nack, Some(ServerLoss::Refused.word()));
+        for (notice, expected) in [
+            (
+                Notice::ForceCast(ring),
+                (Some("ack"), Some(ring), Some("forced")),
+            ),
+            (
+                Notice::ForceEnded { ring, why },
+                (None, Some(ring), Some(why.word())),
+            ),
+            (
+                Notice::VoteForOldRing { vote: nack, ring },
+                (Some("nack"), Some(ring), None),
+            ),
+            (Notice::Hint("later"), (None, None, refused)),
+            (
+                Notice::Ended(Reason::InitRefused(17)),
+                (None, None, refused),
+            ),
+            (
+                Notice::Ended(Reason::ShutdownRequested),
+                (None, None, Some("shutdown")),
+            ),
+        ] {
+            let (_, facts) = notice.facts();
+            assert_eq!((facts.vote, facts.ring, facts.reason), expected, "{notice}");
+        }
+        let (from, to) = (Heuristics::Pass, Heuristics::Fail);
+        let changed = Notice::HeuristicsChanged { from, to };
+        assert_eq!(changed.facts().1.heuristics, Some("fail"));
+    }
+
+    #[test]
+    fn only_notices_of_a_link_name_a_server() {
+        assert!(Notice::NotEncrypted.is_of_server());
+        assert!(!Notice::JoiningEnded.is_of_server());
+    }
 }

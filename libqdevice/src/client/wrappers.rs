@@ -215,7 +215,7 @@ impl ServerSet {
 mod tests {
     use super::*;
     use crate::base::NodeList;
-    use crate::client::tests::harness::{RING, config, config_with_servers, node};
+    use crate::client::tests::harness::{Bench, RING, config, config_with_servers, node};
     use crate::client::{Corosync, summary};
 
     const NOW: Time = Time::from_millis(1_000);
@@ -260,5 +260,31 @@ mod tests {
         assert!(text(&servers).contains("Membership node list:\t1\n"));
         assert_eq!(servers.clients()[2].config().host, "c");
         assert_eq!(summary(&servers), "0 of 3 servers back the vote, voting no");
+    }
+
+    #[test]
+    fn server_set_acts_like_node() {
+        let state = |set: &ServerSet| {
+            (
+                set.is_combined(),
+                set.is_cast(),
+                set.reaches_majority(),
+                set.backing(),
+            )
+        };
+        let voting = ServerSet::of(Bench::voting().node);
+        assert_eq!(state(&voting), (false, true, true, (1, 1)));
+
+        let mut node = node(config_with_servers(&["a", "b", "c"]), start(), 7);
+        node.handle(NOW, membership(), &mut Vec::new());
+        let mut set = ServerSet::of(node.clone());
+        assert_eq!(state(&set), (true, false, false, (0, 3)));
+        assert!(set.suffice(|server| server > 0) && !set.suffice(|server| server == 0));
+        let (mut actions, mut expected) = (Vec::new(), Vec::new());
+        set.handle_link(NOW, 1, Link::Up, &mut actions);
+        node.handle_link(NOW, 1, Link::Up, &mut expected);
+        set.handle_timeout(set.next_deadline().unwrap(), &mut actions);
+        node.handle_timeout(node.next_deadline().unwrap(), &mut expected);
+        assert_eq!((actions, set.node), (expected, node));
     }
 }

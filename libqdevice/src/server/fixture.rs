@@ -1,6 +1,8 @@
 //! Test support for the server core.
 
-use super::{Action, ClientCertificate, Event, PeerId, QnetdSettings, Server, ServerConfig};
+use super::{
+    Action, ClientCertificate, Event, Notice, PeerId, QnetdSettings, Server, ServerConfig,
+};
 use crate::base::{Fingerprint, NodeId, NodeList, RingId, Time, Vote};
 use crate::settings::Settings;
 use crate::wire::{
@@ -42,6 +44,27 @@ impl Bench {
         self.server
             .handle(Time::from_millis(self.now), event, &mut out);
         without_log(out)
+    }
+
+    /// Handles an event. Returns the log notices.
+    pub(super) fn notices(&mut self, event: Event) -> Vec<Notice> {
+        let (now, mut out) = (Time::from_millis(self.now), Vec::new());
+        self.server.handle(now, event, &mut out);
+        let notice = |action| {
+            let Action::Tell(notice) = action else {
+                return None;
+            };
+            Some(notice)
+        };
+        out.into_iter().filter_map(notice).collect()
+    }
+
+    /// Handles a message. Returns the log notices.
+    pub(super) fn notices_after(&mut self, peer: u64, message: Message) -> Vec<Notice> {
+        self.notices(Event::Received {
+            peer: PeerId(peer),
+            message: Ok(message),
+        })
     }
 
     /// Advances the clock, then handles expired deadlines. Returns the actions without log notices.

@@ -503,4 +503,15 @@ mod tests {
         assert_eq!(memory.cluster_name(), name);
         assert_eq!(memory.vote_state(Time::default(), Millis(100)), vote_state);
     }
+
+    #[test]
+    fn undated_file_gets_its_time_once() {
+        let undated = Memory::from_text(br#"{"version": 1, "clusters": []}"#).unwrap();
+        let dated = undated.or_saved("first", Time::from_millis(5));
+        let dated = dated.or_saved("second", Time::from_millis(9));
+        assert_eq!(
+            (dated.boot_id(), dated.saved_at().as_millis()),
+            ("first", 5)
+        );
+    }
 }

@@ -179,3 +179,21 @@ const fn rejection_text(objection: ReportFault) -> &'static str {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_has_word_and_kind() {
+        let describe = |cause: Cause| (cause.key(), cause.is_auth_failure());
+        assert_eq!(describe(Cause::Revoked), ("revoked", true));
+        assert_eq!(describe(Cause::Silent(Millis(1))), ("silent", false));
+    }
+
+    #[test]
+    fn refused_report_says_what_is_wrong() {
+        let text = Refusal::ReportFault(ReportFault::EmptyConfig).to_string();
+        assert!(text.contains("empty config node list"), "{text}");
+    }
+}

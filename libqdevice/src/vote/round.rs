@@ -944,4 +944,73 @@ mod tests {
             assert_eq!(granted(&round).len(), usize::from(accepted));
         }
     }
+
+    #[test]
+    fn first_report_of_last_server_counts() {
+        let mut round = Round::default();
+        round.note_same_server();
+        assert!(!round.note_other_server());
+        assert!(!round.awaits_nodes());
+    }
+
+    #[test]
+    fn outstanding_grant_ends_at_its_time() {
+        let (round, _) = apart();
+        assert!(round.has_outstanding_grant(at(9), NodeId(1)));
+        assert!(!round.has_outstanding_grant(at(10), NodeId(1)));
+    }
+
+    #[test]
+    fn knows_nodes_that_have_confirmed_a_nack() {
+        let (mut round, members) = (recovering(), halves());
+        open_half(&mut round, &members, 1);
+        round.confirm(NOW, NodeId(3), 1, &members);
+        assert_eq!(round.known(), Known::Nodes(ids(&[3])));
+        assert_eq!(Round::default().known(), Known::All);
+    }
+
+    /// The others have left the ring of node 1, so they have got the vote before its grant has ended for everybody.
+    #[test]
+    fn kept_vote_is_refused_after_handover() {
+        let (mut round, old) = (Round::default(), cluster(2, 0));
+        open(&mut round, &old, &[1, 2]);
+        let (moved, apart) = (NOW, at(10));
+        round.remove(NodeId(1), Departure::Until(Until { moved, apart }));
+        let mut members = cluster(2, 1);
+        members.remove(&NodeId(1));
+        assert_eq!(open(&mut round, &members, &[2]), [(2, 2, Vote::Ack)]);
+        assert!(!round.reclaim(NOW, NodeId(1), &old[&NodeId(1)]));
+        assert_eq!(granted(&round), [2]);
+    }
+
+    /// Returns a round after a start, in which only the grant of `node` for the ring 1.1 is known. It expires at 20 ms.
+    fn recovering_with_grant_of(node: u32) -> Round {
+        let grant = Grant {
+            ring: RingId::new(1, 1),
+            nodes: ids(&[node]),
+        };
+        let until = at(20).into();
+        let grants = [(NodeId(node), OutstandingGrant { grant, until })].into();
+        Round::with_grants(grants, Some(at(10)), Known::default())
+    }
+
+    #[test]
+    fn vote_for_another_ring_does_not_end_recovery() {
+        let mut round = recovering_with_grant_of(1);
+        assert!(!round.reclaim(NOW, NodeId(1), &halves()[&NodeId(1)]));
+        assert_eq!(round.known(), Known::default());
+    }
+
+    #[test]
+    fn removed_node_keeps_only_a_known_grant() {
+        let (mut round, mut members) = (recovering_with_grant_of(9), halves());
+        members.retain(|id, _| id.0 > 2);
+        open_half(&mut round, &members, 3);
+        for member in members.values_mut() {
+            member.config = NodeList::of_ids(2..=4).into();
+        }
+        open_half(&mut round, &members, 3);
+        let holders = round.outstanding_grants().keys().map(|node| node.0);
+        assert_eq!(holders.collect::<Vec<_>>(), [2, 3, 4, 9]);
+    }
 }

@@ -516,12 +516,16 @@ mod tests {
             self.nodes[*to].hear(from, text.clone());
         }
 
+        fn deliver_all(&mut self) {
+            while let Some(message) = self.sent.first().cloned() {
+                self.deliver(&message);
+            }
+        }
+
         /// Delivers all messages and takes all steps.
         fn settle(&mut self) {
             loop {
-                while let Some(message) = self.sent.first().cloned() {
-                    self.deliver(&message);
-                }
+                self.deliver_all();
                 if !(0..self.nodes.len()).any(|node| self.step(node)) {
                     return;
                 }
@@ -700,5 +704,100 @@ mod tests {
                 cluster.check();
             }
         }
+    }
+
+    #[test]
+    fn other_list_may_be_judged_apart_until_agreement() {
+        let may_be_apart = |wanted, sets| {
+            let mut cluster = Cluster::new(&[&["a"], &[wanted]], sets);
+            cluster.deliver_all();
+            cluster.nodes[0].may_be_judged_apart()
+        };
+        assert!(may_be_apart("b", &[]));
+        assert!(!may_be_apart("a", &[]));
+        assert!(!may_be_apart("b", &[&["a"]]));
+    }
+
+    #[test]
+    fn ignores_old_and_own_announcements() {
+        let mut cluster = Cluster::new(&[&["a"], &["a"]], &[]);
+        let old = cluster.nodes[1].own.clone();
+        cluster.want(1, &["b"]);
+        cluster.deliver_all();
+        let before = cluster.nodes[0].clone();
+        for sender in [1, 2] {
+            cluster.nodes[0].hear(NodeId(sender), old.clone());
+            assert_eq!(cluster.nodes[0], before);
+        }
+    }
+
+    #[test]
+    fn knows_all_nodes_when_each_has_announced_itself() {
+        let mut cluster = Cluster::new(&[&["a"], &["a"]], &[]);
+        assert!(!cluster.nodes[0].knows_all_nodes());
+        cluster.deliver_all();
+        assert!(cluster.nodes[0].knows_all_nodes());
+    }
+
+    #[test]
+    fn different_steps_with_one_number_are_joined() {
+        let mut cluster = Cluster::new(&[&["b"], &["c"]], &[&["a"], &["b"]]);
+        cluster.nodes[1].own.agreement.sets[1] = set(&["c"]);
+        cluster.announce(1);
+        cluster.deliver_all();
+        for node in &cluster.nodes {
+            let sets = node.next().unwrap().sets;
+            assert_eq!(sets, [set(&["a"]), set(&["b"]), set(&["c"])]);
+        }
+    }
+
+    #[test]
+    fn is_settled_only_without_any_change() {
+        let is_settled_after = |change: fn(&mut Cluster)| {
+            let mut cluster = Cluster::new(&[&["a"], &["a"]], &[&["a"]]);
+            change(&mut cluster);
+            cluster.announce(1);
+            cluster.deliver_all();
+            cluster.nodes[0].is_settled()
+        };
+        assert!(is_settled_after(|_| ()));
+        assert!(!is_settled_after(|cluster| cluster.want(1, &["b"])));
+        assert!(!is_settled_after(|cluster| cluster.nodes[1]
+            .own
+            .agreement
+            .step += 1));
+        assert!(!is_settled_after(|cluster| cluster.nodes[0]
+            .own
+            .agreement
+            .former =
+            ["b".into()].into()));
+    }
+
+    #[test]
+    fn report_says_why_change_waits_for_node() {
+        let awaited_after = |change: fn(&mut Announcement)| {
+            let mut cluster = Cluster::new(&[&["b"], &["b"]], &[&["a"]]);
+            change(&mut cluster.nodes[1].own);
+            cluster.announce(1);
+            cluster.deliver_all();
+            let awaited = cluster.nodes[0].report().unwrap().awaited;
+            awaited
+                .iter()
+                .map(|one| (one.node.0, one.reason))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(awaited_after(|_| ()), []);
+        assert_eq!(
+            awaited_after(|two| two.cannot_store = true),
+            [(2, AwaitedFor::Disk)]
+        );
+        assert_eq!(
+            awaited_after(|two| two.wanted = set(&["a"])),
+            [(2, AwaitedFor::Configuration)]
+        );
+        assert_eq!(
+            awaited_after(|two| two.is_ready = false),
+            [(2, AwaitedFor::NewServers)]
+        );
     }
 }

@@ -282,4 +282,12 @@ mod tests {
             Err("heuristics.interval must be valid number in range <1000,3600000>".to_owned())
         );
     }
+
+    #[test]
+    fn most_commands_are_allowed() {
+        let (plan, _) = plan(&[("mode", "on".into()), ("exec_a", "/bin/true".into())]);
+        let mut plan = plan.unwrap();
+        plan.disable_if_invalid(1, &mut Vec::new());
+        assert_eq!(plan.mode, HeuristicsMode::On);
+    }
 }

@@ -764,4 +764,49 @@ pub(super) mod tests {
         assert_eq!(read(&wrong).unwrap_err(), ConfigFault::NotValid(key));
         assert_eq!(read(&wrong[1..]).unwrap_err(), ConfigFault::NoNodes);
     }
+
+    #[test]
+    fn warns_about_even_number_of_servers() {
+        assert_eq!(
+            with("host", "a,b").unwrap().notices,
+            [Notice::EvenNumberOfServers(2)]
+        );
+        assert_eq!(with("host", "a,b,c").unwrap().notices, []);
+    }
+
+    #[test]
+    fn heartbeat_at_its_limit_is_not_logged() {
+        let settings = QdeviceSettings {
+            net_heartbeat_interval_max: Millis(8_000),
+            ..QdeviceSettings::default()
+        };
+        let config = ClientConfig::from_cmap(&cmap(&[]), &settings).unwrap();
+        assert_eq!(
+            (config.heartbeat, config.notices),
+            (Millis(8_000), Vec::new())
+        );
+    }
+
+    #[test]
+    fn expected_votes_count_unless_they_are_tracked() {
+        let expected = |tracking| {
+            let keys = [
+                ("quorum.expected_votes", Some(CmapValue::U32(5))),
+                (
+                    "quorum.expected_votes_tracking",
+                    Some(CmapValue::U8(tracking)),
+                ),
+            ];
+            read(&keys).unwrap().expected_votes
+        };
+        assert_eq!((expected(0), expected(1)), (Some(5), None));
+    }
+
+    #[test]
+    fn reads_wait_for_all() {
+        for (value, expected) in [(0, WaitForAll::No), (1, WaitForAll::Yes)] {
+            let config = read(&[("quorum.wait_for_all", Some(CmapValue::U8(value)))]);
+            assert_eq!(config.unwrap().wait_for_all, expected);
+        }
+    }
 }

@@ -269,4 +269,27 @@ mod tests {
         assert!(!same_nodes(&two, &three));
         assert!(!same_nodes(&three, &two));
     }
+
+    #[test]
+    fn reads_votes_and_addresses_of_a_file() {
+        let file =
+            b"nodelist {\nnode {\nnodeid: 4\nquorum_votes: 3\nring0_addr: a\nring7_addr: b\n}\n}\n";
+        let cmap = CmapSnapshot::from(&crate::corosync_conf::CorosyncConf::parse(file));
+        assert_eq!(node_votes(&cmap), [(NodeId(4), 3)].into());
+        assert_eq!(
+            node_addresses(&cmap),
+            ["a", "b"].map(|address| (NodeId(4), address.to_owned()))
+        );
+    }
+
+    #[test]
+    fn position_must_be_a_number() {
+        let keys = [
+            "nodelist.node.0.nodeid",
+            "nodelist.node..nodeid",
+            "nodelist.node.x.nodeid",
+        ];
+        let cmap = cmap(&keys.map(|key| (key, CmapValue::U32(1))));
+        assert_eq!(positions(&cmap).collect::<Vec<_>>(), ["0"]);
+    }
 }

@@ -423,3 +423,147 @@ impl Grant {
 fn is_quorum_at_stake(local: &Local) -> bool {
     local.membership.quorate == Quorate::Yes && local.needs_device()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::tests::harness::{Bench, OTHER_RING};
+    use crate::client::turn::Agreed;
+
+    const NOW: Time = Time::from_millis(1_000);
+    const LEASE: Lease = Lease::new(Millis(8_000), NOW);
+
+    /// Returns the facts of a quorate node in a cluster of two nodes.
+    fn quorate_with(members: &[u32]) -> Local {
+        let mut bench = Bench::connecting();
+        bench.membership(OTHER_RING, members);
+        bench.node.view().local.clone()
+    }
+
+    /// Returns the grant after these votes of the server.
+    fn after(votes: &[Vote], local: &Local) -> Grant {
+        let mut grant = Grant::new();
+        for &vote in votes {
+            grant.on_vote(vote, &mut Turn::new(NOW, local, &mut Vec::new()));
+        }
+        grant
+    }
+
+    fn disconnected(
+        mut grant: Grant,
+        now: Time,
+        lease: Option<Lease>,
+        local: &Local,
+    ) -> (Vote, Option<Time>) {
+        let actions = &mut Vec::new();
+        grant.on_disconnect(
+            Next::Retry,
+            lease,
+            None,
+            &mut Turn::new(now, local, actions),
+        );
+        (grant.vote(), grant.deadline())
+    }
+
+    #[test]
+    fn disconnect_keeps_only_what_quorum_needs() {
+        let (alone, whole) = (quorate_with(&[1]), quorate_with(&[1, 2]));
+        let left = |votes, local| disconnected(after(votes, local), NOW, Some(LEASE), local);
+        let end = Some(LEASE.end());
+        assert_eq!(left(&[Vote::Ack], &alone), (Vote::Ack, end));
+        assert_eq!(left(&[], &alone), (Vote::WaitForReply, end));
+        assert_eq!(left(&[], &whole), (Vote::Nack, None));
+        assert_eq!(left(&[Vote::Nack], &alone), (Vote::Nack, None));
+        assert_eq!(
+            left(&[Vote::Nack, Vote::WaitForReply], &alone),
+            (Vote::Nack, None)
+        );
+    }
+
+    #[test]
+    fn earlier_lease_outlasts_disconnect_until_its_end() {
+        let local = quorate_with(&[1]);
+        let mut grant = Grant::new();
+        grant.take_over(LEASE, &mut Turn::new(NOW, &local, &mut Vec::new()));
+        let vote_at =
+            |millis| disconnected(grant.clone(), Time::from_millis(millis), None, &local).0;
+        assert_eq!((vote_at(12_199), vote_at(12_200)), (Vote::Ack, Vote::Nack));
+    }
+
+    #[test]
+    fn ack_after_nack_counts_again() {
+        let local = quorate_with(&[1]);
+        let grant = after(&[Vote::Ack, Vote::Nack, Vote::Ack], &local);
+        assert!(grant.backing(Some(LEASE), &local).allows_poll(NOW));
+    }
+
+    #[test]
+    fn nack_for_old_ring_counts_only_after_ack() {
+        let local = quorate_with(&[1]);
+        let undecided = Backing::Awaited { has_grant: false };
+        for (first, backing) in [(Vote::Ack, Backing::Against), (Vote::Nack, undecided)] {
+            let mut grant = after(&[first], &local);
+            grant.on_membership();
+            grant.on_vote(Vote::Nack, &mut Turn::new(NOW, &local, &mut Vec::new()));
+            assert_eq!(grant.backing(Some(LEASE), &local), backing);
+        }
+    }
+
+    #[test]
+    fn short_lease_limits_polls_only_while_it_grows() {
+        let backing = |members, announced: Option<u32>| {
+            let (local, mut lease) = (quorate_with(members), Lease::new(Millis(2_000), NOW));
+            if let Some(heartbeat) = announced {
+                lease.announce(Millis(heartbeat), 5, NOW);
+            }
+            after(&[Vote::Ack], &local).backing(Some(lease), &local)
+        };
+        assert_eq!(backing(&[1], Some(8_000)), Backing::Leased { limit: NOW });
+        assert_eq!(backing(&[1], Some(1_500)), Backing::Unleased);
+        assert_eq!(backing(&[1], None), Backing::Unleased);
+        assert_eq!(backing(&[1, 2], Some(8_000)), Backing::Unleased);
+    }
+
+    #[test]
+    fn new_ring_ends_only_the_kept_lease() {
+        let (local, actions) = (quorate_with(&[1]), &mut Vec::new());
+        let (mut leased, mut inherited) = (Grant::new(), Grant::new());
+        leased.take_over(LEASE, &mut Turn::new(NOW, &local, actions));
+        inherited.inherit(&mut Turn::new(NOW, &local, actions));
+        leased.on_membership();
+        inherited.on_membership();
+        assert_eq!(leased.deadline(), None);
+        assert_eq!(inherited.deadline(), Some(Time::from_millis(13_000)));
+    }
+
+    fn unleased(local: &Local) -> Grant {
+        Grant {
+            kept: Some(Kept::Unleased),
+            ..after(&[Vote::Ack], local)
+        }
+    }
+
+    #[test]
+    fn unleased_vote_ends_without_proof() {
+        let local = quorate_with(&[1]);
+        let mut grant = unleased(&local);
+        grant.expire_unproved(&mut Turn::new(NOW, &local, &mut Vec::new()));
+        assert_eq!(grant.vote(), Vote::Nack);
+    }
+
+    #[test]
+    fn other_server_ends_unleased_vote_of_agreed_one() {
+        let mut bench = Bench::connecting();
+        bench.take_part();
+        let mut local = bench.node.view().local.clone();
+        for (on_servers, vote) in [(true, Vote::Nack), (false, Vote::Ack)] {
+            local.agreed = local.agreed.map(|agreed| Agreed {
+                on_servers,
+                ..agreed
+            });
+            let mut grant = unleased(&local);
+            grant.on_other_server(&mut Turn::new(NOW, &local, &mut Vec::new()));
+            assert_eq!(grant.vote(), vote);
+        }
+    }
+}

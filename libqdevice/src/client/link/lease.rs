@@ -282,4 +282,21 @@ mod tests {
         assert_eq!(lease.end(), at(11_200));
         assert!(!lease.may_shorten());
     }
+
+    #[test]
+    fn late_process_counts_as_suspended() {
+        let mut lease = lease(8_000);
+        lease.start_echo(at(1_000));
+        assert_eq!(lease.expiry(at(11_699)), Some(Reason::EchoTimeout));
+        assert_eq!(lease.expiry(at(11_700)), Some(Reason::Overslept(11_700)));
+    }
+
+    #[test]
+    fn change_lasts_until_it_is_answered() {
+        let mut lease = lease(8_000);
+        lease.announce(Millis(2_000), 5, at(0));
+        assert!(lease.is_changing());
+        lease.on_confirmed(Some(5));
+        assert!(!lease.is_changing());
+    }
 }

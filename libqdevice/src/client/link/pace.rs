@@ -94,3 +94,30 @@ impl State {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::tests::harness::config;
+
+    #[test]
+    fn replies_are_late_beyond_three_quarters_of_window() {
+        for (round_trip, is_slow) in [(900, false), (901, true)] {
+            let mut pace = Pace::default();
+            for _ in 0..2 {
+                pace.on_reply(round_trip, Time::default(), &config());
+            }
+            assert_eq!(pace.is_slow(), is_slow);
+        }
+    }
+
+    #[test]
+    fn link_stays_slow_for_one_slow_lease() {
+        let mut pace = Pace::default();
+        pace.continue_slow(Time::default(), &config());
+        for (now, is_slow) in [(13_999, true), (14_000, false)] {
+            pace.on_reply(0, Time::from_millis(now), &config());
+            assert_eq!(pace.is_slow(), is_slow);
+        }
+    }
+}

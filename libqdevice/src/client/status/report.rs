@@ -308,4 +308,18 @@ mod tests {
         };
         assert_eq!(failure(&bench), expected, "not the timeout that followed");
     }
+
+    #[test]
+    fn history_has_calendar_times() {
+        let wall = |at: Time| Moment(at.as_millis() + 5);
+        let report = device_report(&Bench::voting().node, Heading::of("test", Moment(0)), &wall);
+        assert_eq!(report.history.last().unwrap().at_ms, Moment(1_005));
+        assert!(report.server.keep_active_partition);
+    }
+
+    #[test]
+    fn failed_tls_is_a_cause() {
+        let reason = Reason::LinkLost(LinkFault::TlsFailed(String::new()));
+        assert_eq!(failure_cause(&reason), Some(FailureCause::Tls));
+    }
 }

@@ -3,6 +3,7 @@ use crate::client::tests::harness::confirmation;
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, init_reply, list_reply, vote_info,
 };
+use crate::client::turn::Turn;
 use crate::client::{
     Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason,
 };
@@ -407,4 +408,29 @@ fn rejected_last_poll_is_not_repeated() {
     bench.actions();
     bench.corosync(Corosync::CastFailed(CastFault::OldRing));
     assert_eq!(bench.cast(), []);
+}
+
+#[test]
+fn poll_is_recent_for_a_quarter_of_the_timeout() {
+    let bench = Bench::voting();
+    let view = bench.node.view();
+    let is_recent_after = |millis| {
+        let (now, actions) = (bench.time().after(Millis(millis)), &mut Vec::new());
+        view.voter
+            .has_cast_recently(&Turn::new(now, view.local, actions))
+    };
+    assert!(is_recent_after(2_499));
+    assert!(!is_recent_after(2_500));
+}
+
+#[test]
+fn history_of_single_server_has_only_its_votes() {
+    let mut bench = Bench::voting();
+    bench.membership(OTHER_RING, &[1, 2]);
+    bench.wait(1_000);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+    assert_eq!(
+        bench.report().history.pop().unwrap().new,
+        Vote::WaitForReply
+    );
 }

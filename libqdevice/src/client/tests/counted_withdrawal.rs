@@ -3,8 +3,9 @@
 use super::harness::{
     Bench, OTHER_RING, config, confirmation, init_reply, init_reply_without, vote_info,
 };
-use crate::base::{Quorate, RingId, Vote};
-use crate::client::Action;
+use crate::base::{Millis, Quorate, RingId, Vote};
+use crate::client::{Action, CastFault, Corosync};
+use crate::vote::WaitForAll;
 use crate::wire::{InitReply, Message, OptType};
 
 const NEXT_RING: RingId = RingId::new(1, 100);
@@ -81,4 +82,71 @@ fn stuck_ring_confirms_before_sync_timeout() {
     assert!(!confirms(&mut bench, 2));
     bench.wait_with_server(1);
     assert!(confirms(&mut bench, 2));
+}
+
+/// No echo is due when the time ends.
+#[test]
+fn stuck_ring_has_its_own_timer() {
+    let mut bench = serving(server_with_leases());
+    bench.wait_with_server(333);
+    bench.membership(NEXT_RING, &[1, 2]);
+    bench.wait_with_server(111);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    bench.wait_with_server(19_889);
+    assert!(confirms(&mut bench, 2));
+}
+
+#[test]
+fn stuck_ring_still_waits_for_busy_corosync() {
+    let mut bench = serving(server_with_leases());
+    bench.membership(NEXT_RING, &[1, 2]);
+    bench.wait_with_server(20_333);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    bench.actions();
+    bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
+    assert_eq!(
+        bench.node.next_deadline(),
+        Some(bench.time().after(Millis(100)))
+    );
+    bench.wait(100);
+    assert!(confirms(&mut bench, 2));
+}
+
+/// The driver skips the goodbye if the poll before it fails.
+#[test]
+fn goodbye_follows_a_poll_even_without_vote() {
+    let mut bench = serving(server_with_leases());
+    bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
+    bench.wait(11_199);
+    bench.actions();
+    bench.wait(1);
+    let actions = bench.actions();
+    let is_expected = matches!(
+        actions[..],
+        [Action::Cast { vote: false, .. }, Action::SendGoodbye(_), ..]
+    );
+    assert!(is_expected, "{actions:?}");
+}
+
+#[test]
+fn end_of_wait_for_all_is_reported_only_with_leases() {
+    for (server, reports) in [(server_with_leases(), 1), (init_reply(2), 0)] {
+        let mut bench = serving(server);
+        bench.start_with(WaitForAll::Yes);
+        bench.quorum(Quorate::No);
+        bench.actions();
+        bench.corosync(Corosync::WaitsForAll(false));
+        assert_eq!(bench.sent().len(), reports);
+    }
+}
+
+#[test]
+fn quorum_report_has_time_for_a_new_ring() {
+    let mut bench = serving(server_with_leases());
+    bench.config_mut().ring_time = Millis(6_600);
+    bench.quorum(Quorate::Yes);
+    let Some(Message::NodeList(report)) = bench.sent().pop() else {
+        panic!("no report");
+    };
+    assert_eq!(report.ring_time, Some(Millis(6_600)));
 }

@@ -93,7 +93,7 @@ fn reconnect_delays_are_random() {
     let delays: std::collections::BTreeSet<u64> = (0..200).map(delay).collect();
     assert!(delays.len() > 150);
     assert!(delays.iter().all(|delay| *delay < 4_500));
-    assert!(delays.first() < Some(&300) && delays.last() > Some(&4_200));
+    assert!(*delays.first().unwrap() < 300 && *delays.last().unwrap() > 4_200);
 }
 
 #[test]
@@ -352,4 +352,26 @@ fn only_lms_retries_after_permanent_refusal() {
         assert_eq!(ends, algorithm == Algorithm::FfSplit);
         assert_eq!(bench.is_backing_off(), !ends);
     }
+}
+
+#[test]
+fn late_events_of_closed_connection_are_ignored() {
+    use crate::wire::{Malformed, SendFault};
+
+    for event in [
+        Link::Received(Err(Malformed::UnknownType(99))),
+        Link::SendFailed(SendFault::QueueFull),
+        Link::Down(LinkFault::Closed),
+    ] {
+        let mut bench = Bench::backing_off();
+        bench.link(event);
+        assert_eq!(bench.notices(), []);
+    }
+}
+
+#[test]
+fn close_after_first_reply_is_not_silence() {
+    let mut bench = Bench::init_sent(config());
+    bench.link(Link::Down(LinkFault::Closed));
+    assert_eq!(bench.reason(), Some(Reason::LinkLost(LinkFault::Closed)));
 }

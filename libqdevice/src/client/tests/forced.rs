@@ -3,9 +3,10 @@
 use crate::base::{Quorate, RingId, TlsSupport, Vote, VoteReason};
 use crate::client::tests::agreeing_node::{Node, agreed_on};
 use crate::client::tests::harness::{
-    Bench, OTHER_RING, RING, config, confirmation, init_reply, preinit_reply, vote_info,
+    Bench, OTHER_RING, RING, config, confirmation, init_reply, preinit_reply, running_votes,
+    vote_info,
 };
-use crate::client::{Action, Corosync, Event, Link, VoteFacts};
+use crate::client::{Action, Corosync, Event, Link, RunningVotes, VoteFacts};
 use crate::report::NoForce;
 use crate::vote::WaitForAll;
 use crate::wire::Message;
@@ -91,7 +92,9 @@ fn new_ring_ends_it() {
     bench.membership(OTHER_RING, &[1, 2]);
     bench.membership(RingId::new(1, 12), &[1]);
     bench.wait(2 * WAIT);
-    assert!(bench.cast().iter().all(|(_, vote)| !vote));
+    let polls = bench.cast();
+    assert_eq!(polls.last(), Some(&(RingId::new(1, 12), false)));
+    assert!(polls.iter().all(|(_, vote)| !vote));
 }
 
 #[test]
@@ -181,4 +184,44 @@ fn cancels_wait_for_all_after_poll_until_quorate() {
     bench.quorum(Quorate::Yes);
     bench.wait(5_000);
     assert!(!cancels(&mut bench));
+}
+
+#[test]
+fn quorum_by_the_vote_may_be_forced() {
+    let mut bench = alone(WaitForAll::No);
+    bench.quorum(Quorate::Yes);
+    assert_eq!(bench.node.view().check_force(), Ok(()));
+}
+
+#[test]
+fn wait_for_all_is_cancelled_half_a_second_after_poll() {
+    let mut bench = alone(WaitForAll::Yes);
+    bench.corosync(Corosync::Votequorum(RunningVotes {
+        device_votes: 2,
+        ..running_votes(WaitForAll::Yes)
+    }));
+    bench.handle(Event::ForceQuorum);
+    bench.wait(WAIT + 499);
+    bench.quorum(Quorate::No);
+    assert!(!bench.actions().contains(&Action::CancelWaitForAll));
+    bench.wait(1);
+    assert!(bench.actions().contains(&Action::CancelWaitForAll));
+}
+
+#[test]
+fn abandoned_order_is_not_in_history() {
+    let mut bench = alone(WaitForAll::No);
+    let before = bench.report().history;
+    bench.handle(Event::ForceQuorum);
+    bench.handle(Event::ForceAbandoned);
+    assert_eq!(bench.report().history, before);
+}
+
+#[test]
+fn summary_says_that_vote_is_forced() {
+    let summary = crate::client::summary(&forced().node);
+    assert!(
+        summary.ends_with("voting yes, forced by an administrator"),
+        "{summary}"
+    );
 }

@@ -1,19 +1,20 @@
 //! The agreement through the process group of corosync.
 
 use super::agreeing_node::{Node, agreed_on, set};
-use super::harness::config_with_servers;
-use crate::base::{NodeId, Vote};
-use crate::client::{Corosync, Event, PROCESS_GROUP, StoredAgreement};
+use super::harness::{Bench, OTHER_RING, config_with_servers, preinit_reply, report_of};
+use crate::base::{NodeId, NodeList, TlsSupport, Vote};
+use crate::client::{Corosync, Event, Link, PROCESS_GROUP, StoredAgreement};
 use crate::report::{AwaitedFor, AwaitedNode};
-use crate::wire::{Announcement, Message, Relay};
+use crate::vote::WaitForAll;
+use crate::wire::{Announcement, LeaseUpdate, Message, Relay};
 
-fn join(node: &mut Node, members: &[u32]) {
+pub(super) fn join(node: &mut Node, members: &[u32]) {
     let members = members.iter().copied().map(NodeId).collect();
     node.handle(Event::Corosync(Corosync::Group(members)));
 }
 
 /// Lets the other node announce the same as this one, but for a change.
-fn hear(node: &mut Node, change: impl FnOnce(&mut Announcement)) {
+pub(super) fn hear(node: &mut Node, change: impl FnOnce(&mut Announcement)) {
     let mut texts = node.texts.iter();
     let own = texts.rfind(|(server, _)| *server == PROCESS_GROUP).unwrap();
     node.number += 1;
@@ -131,4 +132,103 @@ fn change_names_node_that_cannot_store() {
     node.is_disk_full = false;
     node.stay_connected(11);
     assert!(!node.texts.last().unwrap().1.cannot_store);
+}
+
+/// A node that has never announced itself may run the C program, whose vote lasts longer.
+#[test]
+fn longest_vote_is_shorter_if_all_nodes_are_known() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    join(&mut node, &[1, 2]);
+    assert_eq!(node.servers.view().local.longest_vote().0, 26_400);
+    hear(&mut node, |_| {});
+    assert_eq!(node.servers.view().local.longest_vote().0, 15_000);
+}
+
+#[test]
+fn names_servers_unless_only_the_configured_one_counts() {
+    let names_servers = |host, id| {
+        let mut node = Node::new(&[host], agreed_on(&[&[("a", 5)]]));
+        node.connect(0, id);
+        let view = node.servers.view();
+        assert_eq!(view.agreement().unwrap().servers, ["a"]);
+        assert_eq!(view.peers().unwrap().with_other_names(), []);
+        view.names_servers()
+    };
+    assert!(!names_servers("a", 5));
+    assert!(names_servers("a", 6));
+    assert!(names_servers("b", 6));
+}
+
+#[test]
+fn announces_name_and_runs_only_while_lists_differ() {
+    let mut node = second_node(12);
+    hear(&mut node, |one| {
+        (one.wanted, one.runs) = (set(&[("a", 5)]), [9].into());
+    });
+    let own = node.texts.last().unwrap().1.clone();
+    assert_eq!(
+        (own.cluster.as_str(), own.has_agreed_arbiters),
+        ("demo", true)
+    );
+    assert_eq!(own.runs, [9].into());
+    hear(&mut node, |_| {});
+    assert_eq!(node.texts.last().unwrap().1.runs, [].into());
+}
+
+#[test]
+fn is_ready_with_more_than_half_of_new_arbiters() {
+    let mut node = Node::new(&["b", "c"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 6);
+    assert!(!node.texts.last().unwrap().1.is_ready);
+    node.connect(1, 7);
+    assert!(node.texts.last().unwrap().1.is_ready);
+}
+
+/// With `wait_for_all`, a node may keep its vote for longer than its lease.
+#[test]
+fn init_promises_leases_only_without_wait_for_all() {
+    use WaitForAll::{No, Yes};
+
+    for (configured, running, promises) in [(No, No, true), (Yes, No, false), (No, Yes, false)] {
+        let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+        join(&mut node, &[1, 2]);
+        hear(&mut node, |_| {});
+        let mut bench = Bench::new(config_with_servers(&["a"]));
+        bench.node = node.servers;
+        bench.start_with(running);
+        bench.config_mut().wait_for_all = configured;
+        bench.link(Link::Up);
+        bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+        let Some(Message::Init(init)) = bench.sent().pop() else {
+            panic!("no INIT");
+        };
+        assert_eq!(init.lease, promises.then_some(LeaseUpdate::OnAllNodes));
+    }
+}
+
+#[test]
+fn report_has_announcements_of_members_only() {
+    let report = |members: &[u32], change: fn(&mut Announcement)| {
+        let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+        let (ring, nodes) = (OTHER_RING, NodeList::of_ids(members.iter().copied()));
+        node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+        join(&mut node, &[1, 2]);
+        hear(&mut node, change);
+        let report = report_of(&node.servers);
+        (
+            report.storage.map(|storage| storage.failing),
+            report.reaching.unwrap(),
+        )
+    };
+    let (both, two) = (&[1, 2], vec![NodeId(2)]);
+    assert_eq!(report(both, |_| ()), (None, vec![]));
+    assert_eq!(
+        report(both, |one| one.cannot_store = true),
+        (Some(two.clone()), vec![])
+    );
+    assert_eq!(report(&[1], |one| one.cannot_store = true), (None, vec![]));
+    assert_eq!(
+        report(both, |one| one.wanted = set(&[("b", 6)])),
+        (None, two)
+    );
 }

@@ -448,6 +448,11 @@ impl Bench {
         self.out.drain(..).filter_map(poll).collect()
     }
 
+    /// Whether the vote is cast, and no poll since the last call has withdrawn it. Drops all actions.
+    pub(in crate::client) fn has_kept_vote(&mut self) -> bool {
+        self.cast().iter().all(|&(_, vote)| vote) && matches!(self.last_poll(), Some((_, true)))
+    }
+
     /// Returns why the connection or the daemon ended since the last call.
     pub(in crate::client) fn reason(&mut self) -> Option<Reason> {
         self.notices().into_iter().find_map(|notice| {

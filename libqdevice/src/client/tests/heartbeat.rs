@@ -183,3 +183,79 @@ fn heartbeat_is_confirmed_before_first_reports() {
     let lease = bench.server().session().unwrap().lease();
     assert_eq!(lease.terms().0, Millis(16_000));
 }
+
+/// Answers the next echo request after this time. Returns the heartbeats that the node then announces.
+fn after_reply(bench: &mut Bench, round_trip: u64) -> Vec<Millis> {
+    bench.actions();
+    let request = (0..2_000).find_map(|_| {
+        bench.wait(1);
+        bench.sent().pop()
+    });
+    let Some(Message::EchoRequest(echo)) = request else {
+        panic!("{request:?}");
+    };
+    bench.now += round_trip;
+    bench.receive(Message::EchoReply(echo));
+    announced(bench).into_iter().map(|(_, to)| to).collect()
+}
+
+#[test]
+fn short_heartbeat_needs_four_round_trips() {
+    assert_eq!(after_reply(&mut admitted(), 500), [SHORT]);
+    assert_eq!(after_reply(&mut admitted(), 501), []);
+}
+
+#[test]
+fn only_second_late_reply_changes_heartbeat() {
+    for mut bench in [admitted(), with_short_heartbeat()] {
+        assert_eq!(after_reply(&mut bench, 1_000), []);
+        assert_eq!(after_reply(&mut bench, 1_000), [Millis(10_000)]);
+    }
+}
+
+#[test]
+fn only_slow_heartbeat_is_logged() {
+    let is_logged = |bench: &mut Bench| {
+        bench
+            .notices()
+            .iter()
+            .any(|one| matches!(one, Notice::SlowLink { .. }))
+    };
+    let mut bench = with_short_heartbeat();
+    bench.membership(OTHER_RING, &[1]);
+    assert!(!is_logged(&mut bench));
+    let mut bench = admitted();
+    after_reply(&mut bench, 1_000);
+    bench.wait(1_000);
+    bench.echo(2);
+    assert!(is_logged(&mut bench));
+}
+
+#[test]
+fn same_quorum_keeps_short_heartbeat() {
+    let mut bench = with_short_heartbeat();
+    bench.quorum(Quorate::Yes);
+    assert_eq!(announced(&mut bench), []);
+}
+
+#[test]
+fn refused_usual_heartbeat_is_not_a_slow_one() {
+    let mut bench = with_short_heartbeat();
+    bench.membership(OTHER_RING, &[1]);
+    let (seq, _) = announced(&mut bench)[0];
+    let error = Some(ReplyErrorCode::InvalidHeartbeatInterval.number());
+    bench.receive(Message::ServerError(ServerError { seq, error }));
+    assert_eq!(bench.notices(), [Notice::HeartbeatRefused]);
+}
+
+/// A partition that needs the vote asks for a longer heartbeat only when the cluster changes.
+#[test]
+fn echo_announces_longer_heartbeat_only_in_whole_ring() {
+    for (members, expected) in [(&[1, 2][..], &[Millis(9_000)][..]), (&[1], &[])] {
+        let mut bench = Bench::voting();
+        bench.membership(OTHER_RING, members);
+        bench.quorum(Quorate::Yes);
+        bench.config_mut().heartbeat = Millis(9_000);
+        assert_eq!(after_reply(&mut bench, 0), expected);
+    }
+}

@@ -1,10 +1,11 @@
-use crate::base::{Heuristics, Millis, Quorate, RingId, TlsSupport, Vote};
+use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId, TlsSupport, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, config_with_heuristics, init_reply,
     init_reply_without, preinit_reply, vote_info,
 };
 use crate::client::{
-    Action, ClusterConfig, Corosync, Event, HeuristicsMode, Link, LinkFault, Reason, VoteFacts,
+    Action, ClusterConfig, Corosync, Event, HeuristicsMode, Link, LinkFault, Notice, Reason,
+    VoteFacts,
 };
 use crate::wire::{HeuristicsReport, Message, NodeListKind, OptType};
 
@@ -342,4 +343,63 @@ fn short_merge_during_heuristics_costs_no_quorum() {
     bench.actions();
     bench.membership(RingId::new(1, 12), &[1]);
     assert_eq!(bench.cast(), []);
+}
+
+/// Checks that the next run starts after the regular interval. Returns its number.
+fn next_regular_run(bench: &mut Bench) -> u32 {
+    bench.actions();
+    bench.wait_with_server(u64::from(bench.node.config().heuristics.interval.0) - 1);
+    assert_eq!(started(bench), None);
+    bench.wait_with_server(1);
+    started(bench).unwrap().0
+}
+
+#[test]
+fn interval_counts_from_last_regular_or_membership_result() {
+    let mut bench = running(HeuristicsMode::On);
+    let run = next_regular_run(&mut bench);
+    bench.wait_with_server(3_000);
+    pass(&mut bench, run);
+    let run = next_regular_run(&mut bench);
+    pass(&mut bench, run);
+    bench.wait_with_server(3_000);
+    bench.membership(OTHER_RING, &[1, 2]);
+    pass(&mut bench, run + 1);
+    next_regular_run(&mut bench);
+}
+
+#[test]
+fn only_changes_in_regular_runs_are_logged() {
+    let mut bench = running(HeuristicsMode::On);
+    let mut is_logged = |event, run, result| {
+        bench.handle(event);
+        bench.handle(Event::Heuristics { run, result });
+        let notices = bench.notices();
+        notices
+            .iter()
+            .any(|one| matches!(one, Notice::HeuristicsChanged { .. }))
+    };
+    assert!(!is_logged(Event::HeuristicsRequested, 3, Heuristics::Pass));
+    assert!(is_logged(Event::HeuristicsRequested, 4, Heuristics::Fail));
+    let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1]));
+    let membership = Event::Corosync(Corosync::Membership { ring, nodes });
+    assert!(!is_logged(membership, 5, Heuristics::Pass));
+}
+
+#[test]
+fn request_before_first_membership_starts_no_run() {
+    let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::On));
+    bench.handle(Event::HeuristicsRequested);
+    assert_eq!(bench.actions(), []);
+}
+
+#[test]
+fn new_ring_waits_for_its_run_after_quick_failure() {
+    let mut bench = running(HeuristicsMode::On);
+    bench.handle(Event::HeuristicsRequested);
+    fail(&mut bench, 3);
+    bench.actions();
+    bench.membership(OTHER_RING, &[1]);
+    assert_eq!(bench.sent(), []);
+    assert!(bench.node.view().heuristics.last_outcome().is_none());
 }

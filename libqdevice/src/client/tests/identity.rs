@@ -211,6 +211,8 @@ fn no_attempt_accepts_server_with_other_id() {
 fn hung_handshake_at_other_address_ends_in_time() {
     let mut node = moving_node();
     node.link(0, Link::Up);
+    let deadline = node.servers.view().servers[0].next_deadline().unwrap();
+    assert_eq!(deadline.as_millis(), node.now + 4_000);
     node.wait(4_000);
     node.connect(0, Arbiter::NO_IDENTITY);
     assert!(is_connected(&node) && node.has_reported_vote);

@@ -135,7 +135,7 @@ fn vote_stays_until_lease_ends() {
     let mut bench = lost();
     // An echo was answered up to 1 s ago; the lease is 11.2 s long.
     bench.wait(10_100);
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
     bench.wait(1_100);
     assert_eq!(bench.cast(), [(RING, false)]);
 }
@@ -190,7 +190,7 @@ fn reconnected_node_reports_kept_vote() {
     assert_eq!(bench.server().vote(), Vote::Ack);
     bench.receive(list_reply(NodeListKind::Membership, Vote::Ack, RING));
     bench.wait_with_server(30_000);
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn votes_against_at_once_if_quorum_is_safe() {
 fn quorum_notification_keeps_vote() {
     let mut bench = lost();
     bench.quorum(Quorate::Yes);
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
 }
 
 #[test]
@@ -362,7 +362,7 @@ fn refused_node_keeps_vote_until_lease_ends() {
         ..init_reply(0)
     };
     bench.receive(Message::InitReply(refusal));
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
     bench.wait(11_200);
     assert_eq!(bench.cast().last(), Some(&(RING, false)));
 }
@@ -453,7 +453,7 @@ fn restart_keeps_vote() {
     bench.wait(300);
     bench.membership(RING, &[1]);
     bench.quorum(Quorate::Yes);
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
     bench.link(Link::Up);
     bench.receive(preinit_reply(1, TlsSupport::Unsupported));
     accept(&mut bench, 2);
@@ -520,8 +520,7 @@ fn kept_lease_allows_no_poll_with_longer_timeout() {
 }
 
 /// The other node has been off since it ran the C program, so the nodes have no agreement.
-#[test]
-fn take_over_ends_wait_of_new_server() {
+fn at_new_server() -> Bench {
     let start = StartFacts {
         last_server: Some(5),
         ..StartFacts::default()
@@ -532,6 +531,12 @@ fn take_over_ends_wait_of_new_server() {
     bench.receive(preinit_reply(1, TlsSupport::Unsupported));
     accept_by(Some(6), &mut bench, 2);
     assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::OtherServer));
+    bench
+}
+
+#[test]
+fn take_over_ends_wait_of_new_server() {
+    let mut bench = at_new_server();
     assert_eq!(crate::report::check_take_over(&bench.report()), Ok(()));
     bench.handle(Event::TakeOver);
     bench.wait_with_server(26_399);
@@ -539,4 +544,94 @@ fn take_over_ends_wait_of_new_server() {
     bench.wait_with_server(1);
     assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::SameServer));
     assert!(!bench.report().link.replaces_server);
+}
+
+#[test]
+fn abandoned_take_over_keeps_last_server() {
+    let mut bench = at_new_server();
+    bench.handle(Event::TakeOver);
+    bench.handle(Event::TakeOverAbandoned);
+    bench.wait_with_server(26_400);
+    assert!(bench.report().link.replaces_server);
+}
+
+#[test]
+fn new_ring_connects_within_100_ms() {
+    let mut bench = lost();
+    bench.membership(OTHER_RING, &[1]);
+    bench.actions();
+    bench.wait(100);
+    assert!(bench.actions().contains(&Action::Connect));
+}
+
+/// Anybody may have sent a refusal before the handshake has verified the server.
+#[test]
+fn only_verified_server_ends_kept_vote_by_refusal() {
+    let mut bench = lost();
+    bench.config_mut().tls = TlsSupport::Required;
+    bench.wait(600);
+    bench.link(Link::Up);
+    let seq = bench.sent().last().unwrap().seq().unwrap();
+    bench.receive(preinit_reply(seq, TlsSupport::Unsupported));
+    assert!(bench.is_backing_off());
+    assert!(bench.server().has_kept_lease());
+
+    let mut bench = lost();
+    let seq = send_init(&mut bench);
+    bench.receive(Message::InitReply(InitReply {
+        max_request_size: Some(1),
+        ..init_reply(seq)
+    }));
+    assert!(!bench.server().has_grant());
+}
+
+#[test]
+fn failed_handshake_keeps_reason_of_lost_vote() {
+    let reason = |mut bench: Bench| {
+        bench.wait(11_200);
+        bench.report().history.pop().unwrap().reason
+    };
+    let mut bench = lost();
+    bench.wait(600);
+    bench.link(Link::Up);
+    bench.receive(confirmation(1));
+    assert_eq!(reason(bench), reason(lost()));
+}
+
+/// The lease allows a poll for 1200 ms after the request.
+#[test]
+fn late_echo_reply_is_renewed_at_once() {
+    let sends_echo = |bench: &mut Bench| {
+        bench
+            .sent()
+            .iter()
+            .any(|one| matches!(one, Message::EchoRequest(_)))
+    };
+    let reply_after = |millis: u64, mut bench: Bench| {
+        bench.wait(1_000 + millis);
+        bench.actions();
+        bench.echo(1);
+        bench
+    };
+    assert!(!sends_echo(&mut reply_after(1_200, Bench::voting())));
+    assert!(sends_echo(&mut reply_after(1_201, Bench::voting())));
+    let mut undecided = reply_after(1_201, Bench::running());
+    assert!(!sends_echo(&mut undecided));
+    undecided.receive(vote_info(1, Vote::Ack, RING));
+    assert!(sends_echo(&mut undecided));
+}
+
+#[test]
+fn stalled_connection_stays_without_relay() {
+    let mut bench = Bench::init_sent(config());
+    accept(&mut bench, 2);
+    bench.link(Link::Stalled);
+    assert!(bench.server().is_running());
+}
+
+#[test]
+fn counts_connections() {
+    let mut bench = lost();
+    reconnect(&mut bench);
+    assert_eq!(bench.server().log().connects(), 2);
 }

@@ -169,7 +169,8 @@ fn changed_node_list_keeps_vote_until_server_decides() {
     let reply = |vote| list_reply(NodeListKind::ChangedConfig, vote, RING);
     bench.receive(reply(Vote::WaitForReply));
     bench.wait_with_server(20_000);
-    assert!(bench.cast().iter().all(|&(_, vote)| vote));
+    assert!(bench.has_kept_vote());
+    assert_eq!(bench.server().vote(), Vote::Ack);
     bench.receive(reply(Vote::Nack));
     assert_eq!(bench.cast(), [(RING, false)]);
 }
@@ -210,4 +211,16 @@ fn device_without_votes_ends_daemon_with_error() {
         facts: no_device_votes(),
     });
     assert!(matches!(bench.reason(), Some(Reason::StrategyRefused(_))));
+}
+
+#[test]
+fn short_heartbeat_must_be_shorter() {
+    for (short, expected) in [(7_999, Some(Millis(7_999))), (8_000, None)] {
+        let mut config = config();
+        config.reload(ClusterConfig {
+            short_heartbeat: Some(Millis(short)),
+            ..cluster_config()
+        });
+        assert_eq!(config.short_heartbeat, expected);
+    }
 }

@@ -72,3 +72,19 @@ fn killed_daemon_keeps_agreement() {
     }
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
 }
+
+#[test]
+fn outsiders_are_watched_in_formed_ring_with_group() {
+    for (is_formed, group, deadline) in [(true, 1, 3_000), (false, 1, 11_000), (true, 3, 11_000)] {
+        let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+        let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1, 2]));
+        node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+        node.handle(Event::Corosync(Corosync::Group([NodeId(group)].into())));
+        if is_formed {
+            report_quorum(&mut node, Quorate::Yes);
+        }
+        // Without outsiders, the next deadline is that of the repeated announcement.
+        let next = node.servers.view().agreeing.unwrap().next_deadline();
+        assert_eq!(next.unwrap().as_millis(), deadline);
+    }
+}

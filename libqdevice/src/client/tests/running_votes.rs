@@ -160,6 +160,11 @@ fn vote_without_lease_ends_with_its_proof() {
     bench.actions();
     bench.hear_waits_for_all(WaitForAll::No);
     assert_eq!(bench.cast(), [(RING, false)]);
+    assert_eq!(
+        bench.server().vote(),
+        Vote::Nack,
+        "a new proof must not bring it back"
+    );
 }
 
 #[test]

@@ -2,13 +2,13 @@
 
 use crate::base::{NodeList, Quorate, RingId, Time, TlsSupport, Vote};
 use crate::client::tests::harness::{
-    OTHER_RING, RING, config_with_servers, init_reply, node, preinit_reply, vote_info,
+    OTHER_RING, RING, config_with_servers, init_reply, node, preinit_reply, report_of, vote_info,
 };
 use crate::client::{Action, Corosync, Event, LeftVote, Link, LinkFault, Node, StartFacts};
 use crate::wire::{Echo, Message, OptType};
 
 /// A node with three servers, all connected. No server has decided yet.
-fn node_with_three_servers() -> Node {
+pub(super) fn node_with_three_servers() -> Node {
     let mut servers = node_with_servers(["a", "b", "c"], None);
     enter(&mut servers, RING);
     for server in 0..3 {
@@ -66,7 +66,7 @@ fn receive_at(millis: u64, servers: &mut Node, server: usize, link: Link) -> Vec
 }
 
 /// Passes a vote of a server. Returns the vote that is cast, if any, and whether the confirmation follows it.
-fn decide(servers: &mut Node, server: usize, vote: Vote) -> (Option<bool>, bool) {
+pub(super) fn decide(servers: &mut Node, server: usize, vote: Vote) -> (Option<bool>, bool) {
     let ring = servers.view().local.membership.ring();
     let message = vote_info(1, vote, ring);
     let actions = receive(servers, server, Link::Received(Ok(message)));
@@ -83,7 +83,7 @@ fn decide(servers: &mut Node, server: usize, vote: Vote) -> (Option<bool>, bool)
     let confirmation = actions.iter().position(confirmed);
     (
         cast_vote(&actions),
-        confirmation.is_some() && confirmation > cast,
+        confirmation.is_some_and(|confirmation| cast.is_none_or(|cast| cast < confirmation)),
     )
 }
 
@@ -296,4 +296,17 @@ fn waiting_servers_keep_vote_only_with_grant() {
     assert_eq!(decide(&mut servers, 0, Vote::WaitForReply).0, None);
     assert_eq!(decide(&mut servers, 2, Vote::WaitForReply).0, None);
     assert_eq!(decide(&mut servers, 1, Vote::Nack), (Some(false), true));
+}
+
+#[test]
+fn history_has_the_vote_of_the_majority() {
+    let mut servers = node_with_three_servers();
+    let votes = |servers: &Node| -> Vec<Vote> {
+        let history = report_of(servers).history;
+        history.iter().map(|change| change.new).collect()
+    };
+    decide(&mut servers, 0, Vote::Ack);
+    assert_eq!(votes(&servers), [Vote::Nack]);
+    decide(&mut servers, 1, Vote::Ack);
+    assert_eq!(votes(&servers), [Vote::Nack, Vote::Ack]);
 }

@@ -1,10 +1,11 @@
-use crate::base::{Heuristics, NodeList, Quorate, Vote};
+use crate::base::{Heuristics, NodeList, Quorate, TlsSupport, Vote};
 use crate::client::tests::harness::{
-    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, vote_info,
+    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, preinit_reply,
+    vote_info,
 };
 use crate::client::{Action, CastFault, Corosync, Event, HeuristicsMode, Link, Reason};
 use crate::wire::{
-    Echo, HeuristicsReply, Malformed, Message, NodeListKind, NodeListReply, Options, Plain,
+    Echo, HeuristicsReply, Malformed, Message, NodeListKind, NodeListReply, Options, Plain, Relay,
     SendFault, ServerError, VoteReply,
 };
 
@@ -340,4 +341,39 @@ fn messages_without_connection_are_ignored() {
     bench.link(Link::Up);
     bench.handle(Event::Link(Link::SendFailed(SendFault::QueueFull)));
     assert_eq!(bench.actions(), []);
+}
+
+#[test]
+fn rejects_replies_to_unsent_reports_and_unknown_relay() {
+    for message in [
+        Message::AskForVoteReply(VoteReply::default()),
+        Message::NodeListReply(NodeListReply::default()),
+        Message::HeuristicsChangeReply(HeuristicsReply::default()),
+        Message::Relay(Relay::default()),
+    ] {
+        // The first reports wait for the second run.
+        let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::On));
+        bench.membership(RING, &[1, 2]);
+        let (run, result) = (1, Heuristics::Pass);
+        bench.handle(Event::Heuristics { run, result });
+        bench.link(Link::Up);
+        bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+        bench.receive(Message::InitReply(init_reply(2)));
+        let kind = message.msg_type();
+        bench.receive(message);
+        assert_eq!(bench.reason(), Some(Reason::Unexpected(kind)));
+    }
+}
+
+#[test]
+fn server_without_id_is_remembered_after_its_ack() {
+    for (vote, is_remembered) in [(Vote::Ack, true), (Vote::Nack, false)] {
+        let mut bench = Bench::running();
+        bench.take_part();
+        bench.receive(vote_info(1, vote, RING));
+        assert_eq!(
+            bench.actions().contains(&Action::RememberServer(u64::MAX)),
+            is_remembered
+        );
+    }
 }

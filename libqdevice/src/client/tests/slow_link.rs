@@ -72,7 +72,10 @@ impl LastNode {
         let Message::SetOption(options) = request else {
             return None;
         };
-        if options.heartbeat <= Some(self.longest_heartbeat) {
+        if options
+            .heartbeat
+            .is_none_or(|heartbeat| heartbeat <= self.longest_heartbeat)
+        {
             return Some(Message::SetOptionReply(options));
         }
         Some(Message::ServerError(ServerError {

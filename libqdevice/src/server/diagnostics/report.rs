@@ -426,4 +426,38 @@ mod tests {
         later.server.history.too_many_clients = 5;
         assert_eq!(with.server, later.server);
     }
+
+    #[test]
+    fn counts_nodes_votes_and_disconnects() {
+        let mut bench = two_nodes();
+        bench.admit(3, "L", 1);
+        assert_eq!(bench.server.connected(), (2, 3));
+        bench.send(1, membership(RingId::new(1, 12), &[1]));
+        bench.send(2, membership(RingId::new(2, 12), &[2]));
+        bench.handle(Event::Gone { peer: PeerId(2) });
+        let cluster = bench.server.parts.clusters.named(&"K".into()).unwrap();
+        let counts = cluster.summary().history.counts();
+        assert_eq!(counts.votes_sent.nack, 1);
+        let disconnects: Vec<_> = counts.disconnects.into_iter().collect();
+        assert_eq!(disconnects, [("closed".to_owned(), 1)]);
+    }
+
+    #[test]
+    fn counts_clients_without_required_tls() {
+        let mut bench = Bench::with(ServerConfig {
+            tls: crate::base::TlsSupport::Required,
+            ..ServerConfig::default()
+        });
+        bench.connect_named(1, "K");
+        bench.send(1, crate::wire::Message::Init(init(1)));
+        assert_eq!(
+            bench.server.history.auth_failures,
+            [("tls-required", 1)].into()
+        );
+    }
+
+    #[test]
+    fn cursor_keeps_its_number() {
+        assert_eq!(Cursor::at(7).number(), 7);
+    }
 }

@@ -125,4 +125,23 @@ mod tests {
             assert_eq!(state.ends(), Some(Time::from_millis(end)));
         }
     }
+
+    #[test]
+    fn take_over_makes_votes_unknown_until_it_ends() {
+        let (mut votes, name) = (OutstandingVotes::default(), ClusterName::from("a"));
+        let unknown_until = |votes: &mut OutstandingVotes, millis| {
+            let times = VoteTimes {
+                algorithm: Algorithm::FfSplit,
+                of_cluster: Millis(100),
+                of_any_client: Millis(200),
+            };
+            let state = votes.take(Time::from_millis(millis), &name, times);
+            state.unknown_until.map(Time::as_millis)
+        };
+        votes.on_take_over(NOW, name.clone());
+        assert_eq!(unknown_until(&mut votes, 99), Some(100));
+        assert_eq!(unknown_until(&mut votes, 100), None);
+        votes.end_take_over(&name);
+        assert_eq!(unknown_until(&mut votes, 99), None);
+    }
 }

@@ -258,3 +258,84 @@ fn tested_connection_is_no_failure() {
     };
     assert_eq!((notice.failure(), notice.level()), (None, Level::Debug));
 }
+
+#[test]
+fn cluster_name_has_at_most_255_bytes() {
+    let mut bench = Bench::new();
+    for (peer, length, is_refused) in [(1, 255, false), (2, 256, true), (3, 300, true)] {
+        bench.connect(peer);
+        let reply = bench.send(peer, preinit(&"x".repeat(length)));
+        assert_eq!(error_of(&reply).is_some(), is_refused, "{length}");
+    }
+}
+
+#[test]
+fn logs_first_node_and_test_algorithm() {
+    let mut bench = Bench::new();
+    let mut admit = |peer, cluster, init| {
+        bench.connect_named(peer, cluster);
+        let notices = bench.notices_after(peer, Message::Init(init));
+        let is_first = |one: &Notice| matches!(one, Notice::Admitted { is_first: true, .. });
+        let is_test = |one: &Notice| matches!(one, Notice::TestAlgorithm(_));
+        (notices.iter().any(is_first), notices.iter().any(is_test))
+    };
+    assert_eq!(admit(1, "K", init(1)), (true, false));
+    assert_eq!(admit(2, "K", init(2)), (false, false));
+    let algorithm = Some(algorithm_number(Algorithm::Test));
+    assert_eq!(
+        admit(
+            3,
+            "L",
+            Init {
+                algorithm,
+                ..init(1)
+            }
+        ),
+        (true, true)
+    );
+}
+
+#[test]
+fn logs_at_most_1000_unprotected_clusters() {
+    let mut bench = with_tls(TlsSupport::Supported);
+    let is_logged = |peer: &u64| {
+        bench.connect_named(*peer, &peer.to_string());
+        let notices = bench.notices_after(*peer, Message::Init(init(1)));
+        notices
+            .iter()
+            .any(|one| matches!(one, Notice::Unprotected(..)))
+    };
+    assert_eq!((0..1_001).filter(is_logged).count(), 1_000);
+}
+
+#[test]
+fn nodes_of_a_cluster_share_its_number() {
+    let mut bench = Bench::new().with_nodes(&[1, 2]);
+    bench.admit(3, "L", 1);
+    bench.connect(4);
+    let [one, two, other, new] = [1, 2, 3, 4].map(|peer| bench.server.cluster_number(PeerId(peer)));
+    assert_eq!((one, new), (two, None));
+    assert_ne!(one.unwrap(), other.unwrap());
+}
+
+#[test]
+fn counts_connections_beyond_the_limit() {
+    let mut bench = Bench::with(ServerConfig {
+        max_clients: Some(2),
+        ..ServerConfig::default()
+    });
+    for peer in 1..=4 {
+        bench.connect(peer);
+    }
+    assert_eq!(bench.server.max_clients(), Some(2));
+    assert_eq!(bench.server.history.too_many_clients, 2);
+}
+
+#[test]
+fn tls_starts_only_once() {
+    let mut bench = with_tls(TlsSupport::Supported);
+    bench.connect_named(1, "K");
+    let start = Action::StartTls { peer: PeerId(1) };
+    assert!(bench.send(1, start_tls(2)).contains(&start));
+    assert!(!bench.send(1, start_tls(3)).contains(&start));
+}

@@ -266,3 +266,13 @@ fn administrator_disconnects_single_node() {
     assert_eq!(closed("K", 1), 1);
     assert_eq!(closed("K", 1), 0);
 }
+
+#[test]
+fn timeout_is_at_most_five_hours() {
+    let mut bench = Bench::with_settings("dpd_interval_coefficient=1000");
+    bench.connect(1);
+    assert_eq!(
+        bench.server.next_deadline(),
+        Some(Time::from_millis(18_000_000))
+    );
+}

@@ -2,6 +2,7 @@
 
 mod admission;
 mod events;
+mod notices;
 mod other_server;
 mod outage;
 mod protection;

@@ -1,6 +1,8 @@
 //! Nodes that got their last vote from another server.
 
 use super::*;
+use crate::server::cluster::server_id_for;
+use crate::vote::{Judge, VoteState};
 
 /// Returns the options of a node that supports server ids.
 fn with_ids(node: u32) -> Init {
@@ -90,4 +92,57 @@ fn pushed_votes_name_server_that_arbitrates() {
     bench.send(1, config(&[1, 2]));
     let out = bench.send(1, membership(RingId::new(1, 12), &[1]));
     assert_eq!(id(&out), Some(Some(5)));
+}
+
+#[test]
+fn take_over_is_allowed_only_while_nodes_are_awaited() {
+    for (last_server, is_awaited) in [
+        (LeaseUpdate::OtherServer, true),
+        (LeaseUpdate::SameServer, false),
+    ] {
+        let (mut bench, name) = (server_with_id(), "K".into());
+        arrive(&mut bench, 1, last_server);
+        assert_eq!(bench.server.check_take_over(&name).is_ok(), is_awaited);
+        let cluster = bench.server.parts.clusters.named(&name).unwrap();
+        assert_eq!(cluster.awaits_nodes(), is_awaited);
+    }
+}
+
+#[test]
+fn new_identity_waits_for_unknown_votes() {
+    let mut bench = server_with_id();
+    bench
+        .server
+        .expect_votes_of_other_identity(Time::from_millis(0));
+    assert_eq!(arrive(&mut bench, 1, LeaseUpdate::SameServer), []);
+}
+
+#[test]
+fn id_follows_identity_only_if_it_was_the_same() {
+    for (id, next_id) in [(5, 6), (9, 9)] {
+        let mut bench = Bench::with(ServerConfig {
+            id: Some(id),
+            identity: Some(5),
+            ..ServerConfig::default()
+        });
+        bench.server.set_identity(Some(6));
+        assert_eq!(
+            (bench.server.identity(), bench.server.config.id),
+            (Some(6), Some(next_id))
+        );
+    }
+}
+
+#[test]
+fn only_first_report_of_last_server_counts() {
+    let mut judge = Judge::new(Algorithm::FfSplit, TieBreaker::Lowest, VoteState::default());
+    judge.note_same_server();
+    assert!(!judge.note_other_server());
+}
+
+#[test]
+fn only_nodes_that_support_ids_get_one() {
+    let config = server_with_id().server.config;
+    assert_eq!(server_id_for(&with_ids(1), &config), Some(5));
+    assert_eq!(server_id_for(&init(1), &config), None);
 }

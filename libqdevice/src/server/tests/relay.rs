@@ -1,6 +1,7 @@
 //! Texts between the nodes, and take-overs.
 
 use super::*;
+use crate::server::cluster::Cluster;
 
 fn relaying(node: u32) -> Init {
     Init {
@@ -84,7 +85,7 @@ fn limits_size_and_rate() {
     let passed_on = (0..100).filter(|n: &u8| !bench.send(1, text(&[*n])).is_empty());
     assert_eq!(passed_on.count(), 11);
     bench.now += 1_000;
-    assert_eq!(relays(&bench.send(1, text(b"later"))).len(), 1);
+    assert_eq!(relays(&bench.send(1, text(&[b'x'; MAX_TEXT]))).len(), 1);
 }
 
 #[test]
@@ -157,8 +158,18 @@ fn take_over_asks_node_with_other_arbiters() {
     let check = |bench: &Bench| bench.server.check_take_over(&"K".into()).unwrap_err();
     let old = vec!["old".to_owned()];
     assert_eq!(check(&bench), NoTakeOver::OldArbiter(NodeId(1), old));
+    let awaits_nodes = |bench: &Bench| {
+        bench
+            .server
+            .parts
+            .clusters
+            .iter()
+            .any(Cluster::awaits_nodes)
+    };
+    assert!(!awaits_nodes(&bench));
     announcement.has_agreed_arbiters = false;
     bench.send(1, text(&announcement.to_text()));
+    assert!(awaits_nodes(&bench));
     assert_eq!(bench.server.check_take_over(&"K".into()), Ok(()));
     connect(&mut bench, 2, relaying(2));
     assert_eq!(check(&bench), NoTakeOver::TooEarly(NodeId(2)));
@@ -168,4 +179,23 @@ fn take_over_asks_node_with_other_arbiters() {
     announcement.wanted = [arbiter("old")].into();
     bench.send(1, text(&announcement.to_text()));
     assert_eq!(check(&bench), NoTakeOver::Unnecessary);
+}
+
+#[test]
+fn sends_new_identity_to_nodes_with_relay() {
+    let (mut bench, mut out) = (Bench::new(), Vec::new());
+    connect(&mut bench, 1, relaying(1));
+    connect(&mut bench, 2, init(2));
+    bench.server.set_identity(Some(6));
+    bench.server.send_identity(&"K".into(), &mut out);
+    assert_eq!(
+        relays(&out),
+        [(
+            1,
+            Relay {
+                server: Some(6),
+                ..first()
+            }
+        )]
+    );
 }

@@ -307,3 +307,28 @@ fn votes_stay_within_their_cluster() {
         "{actions:?}"
     );
 }
+
+#[test]
+fn unchanged_use_of_vote_starts_no_round() {
+    let mut bench = Bench::new();
+    bench.admit_with(1, "K", leased(1));
+    bench.send(1, config(&[1, 2]));
+    let mut votes_after = |list| {
+        let (quorate, lease) = (Some(Quorate::No), Some(LeaseUpdate::CannotUse));
+        let list = NodeListReport {
+            quorate,
+            lease,
+            ..list
+        };
+        announced(&bench.send(1, Message::NodeList(list)))
+    };
+    let alone = NodeList::of_ids([1]);
+    assert_eq!(
+        votes_after(NodeListReport::membership(4, RING, alone.clone())),
+        [(1, Some(Vote::Ack))]
+    );
+    assert_eq!(
+        votes_after(NodeListReport::new(5, NodeListKind::Quorum, alone)),
+        []
+    );
+}

@@ -249,3 +249,29 @@ fn offers_leases_only_to_clients_with_support() {
     assert_eq!(offered(upstream), Some(false));
     assert_eq!(offered(init(1)), None);
 }
+
+#[test]
+fn end_of_lost_vote_is_a_deadline() {
+    let mut bench = split("", init(1));
+    bench.handle(GONE);
+    let end = bench.server.next_deadline().unwrap().as_millis();
+    assert_eq!(advance(&mut bench, end - 1), []);
+    assert_eq!(advance(&mut bench, 1), ACK_2);
+}
+
+/// The other nodes must first lose their quorum, which can take `sync_timeout`.
+#[test]
+fn vote_without_lease_is_held_back_longer() {
+    for (lease, seconds) in [(None, 12), (Some(LeaseUpdate::Kept), 32)] {
+        let mut bench = split("", leased(1));
+        let quorum = NodeListReport {
+            quorate: Some(Quorate::No),
+            lease,
+            ..NodeListReport::new(10, NodeListKind::Quorum, NodeList::default())
+        };
+        bench.send(1, Message::NodeList(quorum));
+        bench.handle(LOST);
+        let granted_after = (1..100).find(|_| advance(&mut bench, 1_000) == ACK_2);
+        assert_eq!(granted_after, Some(seconds));
+    }
+}

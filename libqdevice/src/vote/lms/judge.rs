@@ -231,3 +231,26 @@ impl LastMan {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::TieBreaker;
+    use crate::vote::VoteState;
+
+    #[test]
+    fn node_without_vote_returns_as_newcomer() {
+        let (mut votes, now) = (
+            Votes::new(TieBreaker::Lowest, VoteState::default()),
+            Time::default(),
+        );
+        let mut last_man = LastMan::new(Scope::AnySize, &votes);
+        for node in 1..=3 {
+            last_man.establish(NodeId(node));
+        }
+        last_man.forget(&mut votes, NodeId(1), Departure::Until(now.into()));
+        assert_eq!(last_man.established, [NodeId(2), NodeId(3)].into());
+        last_man.forget_absent(&mut votes, now, |node| node == NodeId(3));
+        assert_eq!(last_man.established, [NodeId(3)].into());
+    }
+}

@@ -1,0 +1,149 @@
+//! When the wait after `join` ends.
+
+use super::agreeing_node::{Node, agreed_on, set};
+use super::group::{hear, join};
+use super::harness::OTHER_RING;
+use crate::base::{NodeId, NodeList, Time};
+use crate::client::{Corosync, Event, StoredAgreement};
+use crate::report::AwaitedFor;
+use crate::wire::{Agreement, Announcement, Message, Relay};
+
+/// Returns node 1 after `join`, in a process group with these members.
+fn joining(stored: StoredAgreement, group: &[u32]) -> Node {
+    let mut node = Node::new(&["a"], stored);
+    node.servers = node.servers.joining();
+    join(&mut node, group);
+    node
+}
+
+fn agreed() -> StoredAgreement {
+    agreed_on(&[&[("a", 5)]])
+}
+
+fn waits(node: &Node) -> bool {
+    node.servers.view().local.is_joining
+}
+
+/// Returns why the node waits for node 2. `None` if the wait is over.
+fn reason(node: &Node) -> Option<AwaitedFor> {
+    let awaited = node.servers.view().peers().unwrap().awaited();
+    let nodes: Vec<u32> = awaited.iter().map(|one| one.node.0).collect();
+    assert_eq!(nodes, Vec::from_iter(waits(node).then_some(2)));
+    awaited.first().map(|one| one.reason)
+}
+
+#[test]
+fn waits_until_other_node_has_the_agreement() {
+    let after = |group, change: fn(&mut Announcement)| {
+        let mut node = joining(agreed(), group);
+        assert_eq!(reason(&node), Some(AwaitedFor::Connection));
+        hear(&mut node, change);
+        reason(&node)
+    };
+    let both = &[1, 2][..];
+    assert_eq!(after(both, |_| ()), None);
+    assert_eq!(after(both, |two| two.wanted = set(&[("b", 6)])), None);
+    assert_eq!(after(&[1], |_| ()), Some(AwaitedFor::Connection));
+    assert_eq!(
+        after(both, |two| two.cluster = "other".into()),
+        Some(AwaitedFor::NewServers)
+    );
+    assert_eq!(
+        after(both, |two| two.agreement.step = 0),
+        Some(AwaitedFor::NewServers)
+    );
+    let full_disk =
+        |two: &mut Announcement| (two.agreement, two.cannot_store) = (Agreement::default(), true);
+    assert_eq!(after(both, full_disk), Some(AwaitedFor::Disk));
+}
+
+#[test]
+fn same_list_without_agreement_needs_c_server() {
+    let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    hear(&mut node, |_| ());
+    assert_eq!(reason(&node), Some(AwaitedFor::NewServers));
+    assert_eq!(node.servers.view().peers().unwrap().with_other_names(), []);
+    node.connect_to_c(0, None);
+    assert_eq!(reason(&node), None);
+}
+
+#[test]
+fn other_name_of_c_server_keeps_waiting() {
+    let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    node.connect_to_c(0, None);
+    hear(&mut node, |two| two.wanted = set(&[("b", 6)]));
+    assert_eq!(reason(&node), Some(AwaitedFor::Configuration));
+    assert_eq!(
+        node.servers.view().peers().unwrap().with_other_names(),
+        [NodeId(2)]
+    );
+}
+
+#[test]
+fn other_name_counts_if_it_leads_to_same_process() {
+    for (seconds, run, is_over) in [(12, 9, true), (12, 8, false), (0, 9, false)] {
+        let mut node = joining(StoredAgreement::default(), &[1, 2]);
+        node.connect(0, 5);
+        node.stay_connected(seconds);
+        hear(&mut node, |two| {
+            (two.wanted, two.runs) = (set(&[("b", 5)]), [run].into());
+        });
+        assert_eq!(!waits(&node), is_over, "{seconds} s, run {run}");
+    }
+}
+
+/// Lets the device of node 2 poll in a ring with these members. Returns whether that ends the wait.
+fn ends_with_alive_device(mut node: Node, members: &[u32]) -> bool {
+    let (ring, nodes) = (OTHER_RING, NodeList::of_ids(members.iter().copied()));
+    node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+    node.wait(500);
+    assert!(waits(&node), "no device polls yet");
+    node.alive = [NodeId(2)].into();
+    node.wait(499);
+    assert!(waits(&node), "the devices have not been read yet");
+    node.wait(1);
+    !waits(&node)
+}
+
+#[test]
+fn working_c_node_counts_beside_c_server() {
+    let ends = |group, members| {
+        let mut node = joining(StoredAgreement::default(), group);
+        node.connect_to_c(0, None);
+        ends_with_alive_device(node, members)
+    };
+    assert!(ends(&[1], &[1, 2]));
+    assert!(!ends(&[1], &[1]), "it is not a member");
+    assert!(!ends(&[1, 2], &[1, 2]), "it runs our program");
+    assert!(!ends(&[], &[1, 2]), "the group is unknown");
+}
+
+#[test]
+fn working_c_node_must_be_at_our_server() {
+    let ends = |texts: &[Option<&[u8]>]| {
+        let mut node = joining(StoredAgreement::default(), &[1]);
+        node.connect(0, 5);
+        for text in texts {
+            let relay = Relay {
+                node: Some(NodeId(2)),
+                text: text.map(<[u8]>::to_vec),
+                ..Relay::default()
+            };
+            node.receive(0, Message::Relay(relay));
+        }
+        ends_with_alive_device(node, &[1, 2])
+    };
+    assert!(ends(&[None]));
+    assert!(!ends(&[]), "it is not connected");
+    assert!(!ends(&[None, Some(b"")]), "it has left");
+    assert!(!ends(&[Some(b"text")]), "it runs our program");
+}
+
+#[test]
+fn reads_devices_twice_a_second() {
+    let node = joining(agreed(), &[1, 2]);
+    assert_eq!(
+        node.servers.next_deadline(),
+        Some(Time::from_millis(node.now + 500))
+    );
+}

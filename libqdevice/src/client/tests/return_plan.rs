@@ -1,0 +1,123 @@
+//! When a node gives back the votes of too few servers.
+
+use super::servers::{decide, node_with_three_servers};
+use crate::base::{Quorate, RingId, Time, Vote};
+use crate::client::arbiters::{Quorum, ReturnPlan, Servers};
+use crate::client::link::ServerLink;
+use crate::client::turn::{Local, Turn};
+
+/// The plan of a node without quorum, with the parts that it reads.
+struct Planner {
+    plan: ReturnPlan,
+    local: Local,
+    quorum: Quorum,
+    servers: Servers,
+}
+
+const fn at(millis: u64) -> Time {
+    Time::from_millis(millis)
+}
+
+impl Planner {
+    /// The first of three servers has sent this vote, and the others NACK.
+    fn after(first: Vote) -> Self {
+        let mut node = node_with_three_servers();
+        for (server, vote) in [first, Vote::Nack, Vote::Nack].into_iter().enumerate() {
+            decide(&mut node, server, vote);
+        }
+        let view = node.view();
+        Self {
+            plan: ReturnPlan::default(),
+            local: view.local.clone(),
+            quorum: view.quorum,
+            servers: view.servers.clone(),
+        }
+    }
+
+    /// Returns the time of the return.
+    fn update(&mut self, now: u64, has_withdrawn: bool) -> Option<u64> {
+        let actions = &mut Vec::new();
+        let turn = Turn::new(at(now), &self.local, actions);
+        self.plan
+            .update(has_withdrawn, &self.quorum, &mut self.servers, &turn);
+        self.plan.next_deadline().map(Time::as_millis)
+    }
+
+    /// Gives the vote back. Returns the time of that, and the milliseconds until the link connects again.
+    fn give_back(&mut self, is_settled: bool) -> (u64, u64) {
+        let (due, actions) = (self.update(0, true).unwrap(), &mut Vec::new());
+        let turn = &mut Turn::new(at(due), &self.local, actions);
+        self.plan
+            .on_timeout(is_settled, &self.quorum, &mut self.servers, turn);
+        (due, self.servers[0].next_deadline().unwrap().since(at(due)))
+    }
+}
+
+#[test]
+fn only_useless_vote_is_returned() {
+    assert_eq!(Planner::after(Vote::Nack).update(0, true), None);
+    let mut planner = Planner::after(Vote::Ack);
+    assert_eq!(planner.update(0, false), None);
+    let due = planner.update(0, true).unwrap();
+    assert_eq!(planner.update(due - 1, true), Some(due));
+    assert_eq!(planner.update(0, true), Some(due));
+    planner.local.membership.quorate = Quorate::Yes;
+    assert_eq!(planner.update(0, true), None);
+}
+
+#[test]
+fn returns_are_10_to_20_s_apart_and_5_s_ahead() {
+    let (mut planner, mut last) = (Planner::after(Vote::Ack), 0);
+    let mut next_after = |now| {
+        planner.plan.restart(at(0));
+        planner.update(now, true).unwrap()
+    };
+    for _ in 0..10 {
+        let due = next_after(u64::saturating_sub(last, 5_000));
+        assert!(
+            (10_000..20_000).contains(&(due - last)),
+            "{due} after {last}"
+        );
+        assert_eq!(next_after(due - 5_001), due);
+        last = due;
+    }
+}
+
+#[test]
+fn partitions_return_at_different_times() {
+    let due = |node, seq| {
+        let mut planner = Planner::after(Vote::Ack);
+        planner.local.membership.ring = Some(RingId::new(node, seq));
+        planner.update(0, true).unwrap()
+    };
+    for seq in 1..20 {
+        assert_ne!(due(1, seq), due(2, seq), "{seq}");
+    }
+}
+
+#[test]
+fn new_vote_cancels_return_unless_it_is_near() {
+    for (ahead, stays) in [(1_499, true), (1_500, true), (1_501, false)] {
+        let mut planner = Planner::after(Vote::Ack);
+        let due = planner.update(0, true).unwrap();
+        planner.plan.on_vote(at(due - ahead));
+        assert_eq!(planner.plan.next_deadline(), stays.then_some(at(due)));
+    }
+}
+
+#[test]
+fn node_stays_away_until_it_reaches_a_majority() {
+    assert_eq!(Planner::after(Vote::Ack).give_back(true).1, 3_000);
+    let with_one_server = || {
+        let mut planner = Planner::after(Vote::Ack);
+        planner.servers[1..].fill(ServerLink::new("lost", None, 0));
+        planner
+    };
+    assert_eq!(with_one_server().give_back(false).1, 3_000);
+    let mut planner = with_one_server();
+    let (now, pause) = planner.give_back(true);
+    assert_eq!(pause, 600_000);
+    planner.servers[1] = Planner::after(Vote::Ack).servers[1].clone();
+    planner.update(now, true);
+    assert_eq!(planner.servers[0].next_deadline(), Some(at(now + 100)));
+}
