@@ -45,15 +45,13 @@ fn boot(testbed: &mut Testbed) {
         testbed.send_event(node, "ring 1/4 sees 1 2").unwrap();
         testbed.until_cast(&[node], TOGETHER, true).unwrap();
     }
-    let votes = |testbed: &Testbed| {
-        let votes = testbed
-            .history()
-            .iter()
-            .filter(|(_, it)| it.kind == ReportKind::CastFor(TOGETHER));
-        votes.filter(|(node, _)| *node == 1).count()
+    // A poll does not show that the vote has arrived, because the node also repeats the first one.
+    let confirmations = |testbed: &Testbed| {
+        let logs = testbed.logs();
+        logs.matches("replied back to vote info message").count()
     };
     testbed
-        .until("the second vote of node 1", |testbed| votes(testbed) > 1)
+        .until("three confirmations", |testbed| confirmations(testbed) >= 3)
         .unwrap();
 }
 
