@@ -325,3 +325,12 @@ fn late_echo_of_new_arbiter_does_not_interrupt_change() {
     assert_eq!(node.sets().len(), 2);
     assert!(!node.votes.contains(&false));
 }
+
+#[test]
+fn abandoned_take_over_does_not_happen() {
+    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    node.handle(Event::TakeOver);
+    node.handle(Event::TakeOverAbandoned);
+    node.wait(60_000);
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+}

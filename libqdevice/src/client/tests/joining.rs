@@ -12,6 +12,7 @@ use crate::wire::{Agreement, Announcement, Message, Relay};
 fn joining(stored: StoredAgreement, group: &[u32]) -> Node {
     let mut node = Node::new(&["a"], stored);
     node.servers = node.servers.joining();
+    node.votes.clear();
     join(&mut node, group);
     node
 }
@@ -21,7 +22,9 @@ fn agreed() -> StoredAgreement {
 }
 
 fn waits(node: &Node) -> bool {
-    node.servers.view().local.is_joining
+    let waits = node.servers.view().local.is_joining;
+    assert!(!waits || node.votes.is_empty(), "it must not poll");
+    waits
 }
 
 /// Returns why the node waits for node 2. `None` if the wait is over.
