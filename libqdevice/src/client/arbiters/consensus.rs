@@ -707,7 +707,7 @@ mod tests {
     }
 
     #[test]
-    fn other_list_may_be_judged_apart_until_agreement() {
+    fn other_list_is_judged_apart_until_agreed() {
         let may_be_apart = |wanted, sets| {
             let mut cluster = Cluster::new(&[&["a"], &[wanted]], sets);
             cluster.deliver_all();
@@ -732,7 +732,7 @@ mod tests {
     }
 
     #[test]
-    fn knows_all_nodes_when_each_has_announced_itself() {
+    fn knows_all_nodes_after_their_announcements() {
         let mut cluster = Cluster::new(&[&["a"], &["a"]], &[]);
         assert!(!cluster.nodes[0].knows_all_nodes());
         cluster.deliver_all();

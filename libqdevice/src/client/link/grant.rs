@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_lease_outlasts_disconnect_until_its_end() {
+    fn earlier_lease_outlasts_disconnect() {
         let local = quorate_with(&[1]);
         let mut grant = Grant::new();
         grant.take_over(LEASE, &mut Turn::new(NOW, &local, &mut Vec::new()));

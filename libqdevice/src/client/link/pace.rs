@@ -101,7 +101,7 @@ mod tests {
     use crate::client::tests::harness::config;
 
     #[test]
-    fn replies_are_late_beyond_three_quarters_of_window() {
+    fn reply_is_late_after_three_quarters() {
         for (round_trip, is_slow) in [(900, false), (901, true)] {
             let mut pace = Pace::default();
             for _ in 0..2 {

@@ -129,7 +129,7 @@ fn goodbye_follows_a_poll_even_without_vote() {
 }
 
 #[test]
-fn end_of_wait_for_all_is_reported_only_with_leases() {
+fn end_of_wait_is_reported_only_with_leases() {
     for (server, reports) in [(server_with_leases(), 1), (init_reply(2), 0)] {
         let mut bench = serving(server);
         bench.start_with(WaitForAll::Yes);

@@ -194,7 +194,7 @@ fn quorum_by_the_vote_may_be_forced() {
 }
 
 #[test]
-fn wait_for_all_is_cancelled_half_a_second_after_poll() {
+fn wait_for_all_is_cancelled_after_500_ms() {
     let mut bench = alone(WaitForAll::Yes);
     bench.corosync(Corosync::Votequorum(RunningVotes {
         device_votes: 2,

@@ -136,7 +136,7 @@ fn change_names_node_that_cannot_store() {
 
 /// A node that has never announced itself may run the C program, whose vote lasts longer.
 #[test]
-fn longest_vote_is_shorter_if_all_nodes_are_known() {
+fn longest_vote_is_shorter_with_known_nodes() {
     let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
     join(&mut node, &[1, 2]);
     assert_eq!(node.servers.view().local.longest_vote().0, 26_400);
@@ -145,7 +145,7 @@ fn longest_vote_is_shorter_if_all_nodes_are_known() {
 }
 
 #[test]
-fn names_servers_unless_only_the_configured_one_counts() {
+fn names_servers_if_another_one_counts() {
     let names_servers = |host, id| {
         let mut node = Node::new(&[host], agreed_on(&[&[("a", 5)]]));
         node.connect(0, id);
@@ -160,7 +160,7 @@ fn names_servers_unless_only_the_configured_one_counts() {
 }
 
 #[test]
-fn announces_name_and_runs_only_while_lists_differ() {
+fn announces_runs_only_while_lists_differ() {
     let mut node = second_node(12);
     hear(&mut node, |one| {
         (one.wanted, one.runs) = (set(&[("a", 5)]), [9].into());
@@ -186,7 +186,7 @@ fn is_ready_with_more_than_half_of_new_arbiters() {
 
 /// With `wait_for_all`, a node may keep its vote for longer than its lease.
 #[test]
-fn init_promises_leases_only_without_wait_for_all() {
+fn wait_for_all_promises_no_leases() {
     use WaitForAll::{No, Yes};
 
     for (configured, running, promises) in [(No, No, true), (Yes, No, false), (No, Yes, false)] {

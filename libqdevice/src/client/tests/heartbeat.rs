@@ -250,7 +250,7 @@ fn refused_usual_heartbeat_is_not_a_slow_one() {
 
 /// A partition that needs the vote asks for a longer heartbeat only when the cluster changes.
 #[test]
-fn echo_announces_longer_heartbeat_only_in_whole_ring() {
+fn echo_lengthens_heartbeat_in_whole_ring() {
     for (members, expected) in [(&[1, 2][..], &[Millis(9_000)][..]), (&[1], &[])] {
         let mut bench = Bench::voting();
         bench.membership(OTHER_RING, members);

@@ -355,7 +355,7 @@ fn next_regular_run(bench: &mut Bench) -> u32 {
 }
 
 #[test]
-fn interval_counts_from_last_regular_or_membership_result() {
+fn interval_counts_from_last_result() {
     let mut bench = running(HeuristicsMode::On);
     let run = next_regular_run(&mut bench);
     bench.wait_with_server(3_000);
@@ -394,7 +394,7 @@ fn request_before_first_membership_starts_no_run() {
 }
 
 #[test]
-fn new_ring_waits_for_its_run_after_quick_failure() {
+fn new_ring_awaits_run_after_quick_failure() {
     let mut bench = running(HeuristicsMode::On);
     bench.handle(Event::HeuristicsRequested);
     fail(&mut bench, 3);

@@ -566,7 +566,7 @@ fn new_ring_connects_within_100_ms() {
 
 /// Anybody may have sent a refusal before the handshake has verified the server.
 #[test]
-fn only_verified_server_ends_kept_vote_by_refusal() {
+fn only_verified_refusal_ends_kept_vote() {
     let mut bench = lost();
     bench.config_mut().tls = TlsSupport::Required;
     bench.wait(600);

@@ -60,7 +60,7 @@ fn vote_moves_to_configured_name() {
 }
 
 #[test]
-fn old_name_is_tried_soon_after_loss_without_vote() {
+fn old_name_is_tried_soon_without_vote() {
     let mut node = moving(Vote::Nack);
     node.connect(0, 5);
     node.link(0, CLOSED);
@@ -79,7 +79,7 @@ fn old_name_is_left_after_agreement_on_new_one() {
 }
 
 #[test]
-fn connection_stays_unless_only_other_name_is_configured() {
+fn configured_name_keeps_its_connection() {
     let mut node = Node::new(&["a", "b", "c"], StoredAgreement::default());
     node.connect(1, 5);
     refuse(&mut node, 0);
@@ -125,7 +125,7 @@ fn kept_vote_counts_until_new_name_has_one() {
 }
 
 #[test]
-fn nack_ends_kept_vote_only_if_server_may_be_same() {
+fn nack_ends_kept_vote_of_same_server() {
     let vote_after_nack = |mut node: Node, id, is_known| {
         node.connect(1, 5);
         node.vote(1, Vote::Ack);

@@ -74,7 +74,7 @@ fn killed_daemon_keeps_agreement() {
 }
 
 #[test]
-fn outsiders_are_watched_in_formed_ring_with_group() {
+fn outsiders_are_watched_in_formed_ring() {
     for (is_formed, group, deadline) in [(true, 1, 3_000), (false, 1, 11_000), (true, 3, 11_000)] {
         let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
         let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1, 2]));

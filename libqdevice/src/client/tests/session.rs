@@ -344,7 +344,7 @@ fn messages_without_connection_are_ignored() {
 }
 
 #[test]
-fn rejects_replies_to_unsent_reports_and_unknown_relay() {
+fn rejects_early_replies_and_unknown_relay() {
     for message in [
         Message::AskForVoteReply(VoteReply::default()),
         Message::NodeListReply(NodeListReply::default()),

@@ -1,4 +1,4 @@
-//! What the server tells the log, the journal and the hooks.
+//! Notices of the server, for the log, the journal and the hooks.
 
 use super::*;
 use crate::base::VoteReason;

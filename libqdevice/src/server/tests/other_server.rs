@@ -95,7 +95,7 @@ fn pushed_votes_name_server_that_arbitrates() {
 }
 
 #[test]
-fn take_over_is_allowed_only_while_nodes_are_awaited() {
+fn take_over_needs_awaited_nodes() {
     for (last_server, is_awaited) in [
         (LeaseUpdate::OtherServer, true),
         (LeaseUpdate::SameServer, false),
