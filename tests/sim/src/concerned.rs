@@ -281,7 +281,10 @@ impl World {
             && !self.is_stuck(overlap.node)
             && self.heard_servers(node) > 0
             && rival.casts()
-            && node.device.admitted_at + self.longest_round_trip() < rival.device.first_ack.1
+            && node
+                .device
+                .answered_at
+                .is_some_and(|at| at < rival.device.first_ack.1)
     }
 
     /// Returns whether something has prolonged the time without the token, or shortened the wait of the servers.

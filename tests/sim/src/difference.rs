@@ -50,11 +50,13 @@ pub enum Difference {
     ShortSyncTimeout,
     /// A node was added or has booted, and corosync expects the vote of the device sooner than with the C programs.
     EarlierReload,
+    /// The corosync of a loser refuses polls until `sync_timeout`, so its NACK is not confirmed.
+    BusyLoser,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -70,6 +72,7 @@ impl Difference {
         Self::EarlyAtCServer,
         Self::ShortSyncTimeout,
         Self::EarlierReload,
+        Self::BusyLoser,
     ];
 
     /// Returns the number of the row.
@@ -91,6 +94,7 @@ impl Difference {
             Self::EarlyAtCServer => "V10",
             Self::ShortSyncTimeout => "V11",
             Self::EarlierReload => "V12",
+            Self::BusyLoser => "D40",
         }
     }
 }
@@ -213,10 +217,15 @@ impl World {
         let algorithm = self.plan.algorithm;
         let is_apart = |other: &usize| !node.votequorum.members().contains(&self.nodes[*other].id);
         let has_c_rival = (0..self.plan.c_nodes).any(|other| is_apart(&other));
+        let has_busy_rival = (self.plan.c_nodes..self.nodes.len())
+            .any(|other| is_apart(&other) && self.nodes[other].busy > 0);
         let heard = self.heard_servers(node);
         if !self.is_c_node(index) && self.must_withhold(&[index]) {
             Some(Difference::AbsentQuorate)
-        } else if self.counts_other_servers() || self.has_absent_node_at_new_server() {
+        } else if self.counts_other_servers()
+            || self.has_absent_node_at_new_server()
+            || self.is_joining_apart()
+        {
             Some(Difference::NewServer)
         } else if self.have_read_different_lists() || self.has_unreported_list() {
             Some(Difference::OtherList)
@@ -230,6 +239,8 @@ impl World {
             Some(Difference::RestartedServer)
         } else if heard * 2 > node.list.len() && self.has_outwaited_votequorum(index) {
             Some(Difference::ShortSyncTimeout)
+        } else if self.has_just_timed_out(node) && has_busy_rival {
+            Some(Difference::BusyLoser)
         } else if heard * 2 > node.list.len() && !self.has_just_heard_of_lost_proof(index) {
             None
         } else if algorithm == Algorithm::TwoNodeLms {
@@ -360,6 +371,13 @@ impl World {
         };
         let is_absent = |node: &Node| node.is_installed && self.heard_servers(node) == 0;
         self.nodes.iter().enumerate().any(has_new_server) && self.nodes.iter().any(is_absent)
+    }
+
+    /// Returns whether a node still waits after `join`, because the nodes have not all met since.
+    pub(crate) fn is_joining_apart(&self) -> bool {
+        let is_apart = |node: &Node| node.members().count() < node.votequorum.conf().nodes.len();
+        let mut running = self.nodes.iter().filter(|node| node.runs());
+        running.any(|node| node.device.is_joining && is_apart(node))
     }
 
     /// Returns whether the nodes name different servers, or have not agreed on those that they name.

@@ -196,7 +196,7 @@ limits! {
     /// corosync has not yet told applications of a withdrawn vote.
     LateNotification = "late-notification",
         Excuse::claim(Bound::Decision, World::is_withdrawal_uncounted);
-    /// Of several servers, one chooses a partition that another has refused, before it has heard that it now waits for all nodes.
+    /// A server chooses a partition before it has heard that it has lost its quorum, and now waits for all nodes.
     LateReport = "late-report",
         Excuse::NOTHING.or_outage().caused_by(causes::wait_for_all);
     /// A server with `dpd_enabled=off` waits for a C node whose connection has ended unnoticed.

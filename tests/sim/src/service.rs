@@ -64,10 +64,10 @@ impl World {
         {
             return;
         }
-        // A single server hears of the loss with the confirmation of its own NACK.
+        // A single server hears of the loss with the confirmation of its own NACK, unless the loss has another cause.
         let is_unreported = |other: &&Node| {
-            self.plan.all_servers() > 1
-                && refused_at < other.lost_quorum_at + self.longest_round_trip()
+            let is_confirmed = self.plan.all_servers() == 1 && other.lost_quorum_by.is_none();
+            !is_confirmed && refused_at < other.lost_quorum_at + self.longest_round_trip()
         };
         let limit = if self.have_read_different_votes() || self.has_unreported_list() {
             Some(Limit::DifferentVotes)

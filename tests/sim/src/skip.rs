@@ -16,7 +16,7 @@ pub enum Skip {
     LastingFault,
     /// A node uses a C server.
     CServer,
-    /// The nodes name different servers, or the consent of a node that is off is missing.
+    /// The nodes name different servers, or the consent of an absent node is missing.
     UnfinishedChange,
     /// Half of the servers or more are lost for good.
     LostServers,
@@ -76,6 +76,7 @@ impl World {
             Skip::UnfinishedChange => {
                 let may_lack_consent = self.plan.spare_servers > 0 && self.nodes.iter().any(is_off);
                 may_lack_consent
+                    || self.is_joining_apart()
                     || self.has_absent_node_at_new_server()
                     || running.any(|node| node.list != self.nodes[0].list)
             }

@@ -189,3 +189,21 @@ fn arbiter_is_new_until_first_agreement() {
     let all_connected = judge(&with_two_servers(&faults), Flaw::None);
     assert!(all_connected.end.is_served, "{all_connected:?}");
 }
+
+/// The corosync of node 2 refuses polls during the split. Node 1 waits in vain only if that lasts for `sync_timeout`.
+#[test]
+fn busy_loser_delays_winner() {
+    let busy_for = |duration| Plan {
+        wait_for_all: true,
+        ..world(
+            FfSplit,
+            2,
+            &[
+                (12_000, FOR_EVER, FaultKind::Partition(vec![1, 0])),
+                (12_100, duration, FaultKind::Busy(1)),
+            ],
+        )
+    };
+    assert_shows(&busy_for(35_000), Difference::BusyLoser);
+    assert_eq!(judge(&busy_for(29_000), Flaw::None).end.quorate, [1]);
+}
