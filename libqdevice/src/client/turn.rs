@@ -2,7 +2,7 @@
 
 use super::config::ClientConfig;
 use super::event::Action;
-use super::membership::Membership;
+use super::membership::{AbsentQuorum, Membership};
 use super::notice::Notice;
 use crate::base::{ConfiguredVotes, Millis, Quorate, Time, Vote, vote_times};
 use crate::vote::WaitForAll;
@@ -46,15 +46,16 @@ impl Local {
     ///
     /// With `lms`, the proof is that no other partition can become quorate:
     /// - This partition is quorate, and every configured node has announced that it [waits for all](Self::waits_for_all).
-    /// - At most one node is absent. It [cannot be quorate without the vote](Self::withholds_vote), so it loses its quorum.
-    /// - The server gives it no vote until then, because this node has said that it [may keep it](Self::may_keep_vote).
+    /// - At most one node is absent. It [cannot be quorate without the vote](Self::withholds_vote).
+    /// - This node has held the vote without a gap, and under leases until that node [must have lost its old quorum](Self::note_new_ring).
     /// - If an old message [ends its wait](Self::has_lost_wait), it casts no vote. Several absent nodes could end one another's
     ///   wait while their ring forms, and nothing would show that.
     ///
     /// The algorithm `test` needs no proof, because it gives every partition the vote.
     pub(super) fn keeps_vote(&self) -> bool {
-        let is_proved =
-            self.agreed.is_some_and(|agreed| agreed.all_wait_for_all) && self.absent_nodes() <= 1;
+        let is_proved = self.agreed.is_some_and(|agreed| agreed.all_wait_for_all)
+            && self.absent_nodes() <= 1
+            && self.membership.absent_quorum == AbsentQuorum::Lost;
         // The proof lags behind a change of votequorum until the end of the call.
         let wait_for_all = if is_proved {
             self.membership.running.wait_for_all
@@ -69,6 +70,28 @@ impl Local {
         keeps_vote
     }
 
+    /// Records until when a node outside the new ring may be quorate, even if its daemon is dead.
+    ///
+    /// Its ring may begin later than this one, and then waits for `sync_timeout`. The rest is a margin for clock drift.
+    pub(super) fn note_new_ring(&mut self, now: Time) {
+        let config = &self.config;
+        let is_awaited = config.wait_for_all == WaitForAll::Yes && self.absent_nodes() > 0;
+        let length = config.ring_time.0.saturating_add(config.sync_timeout.0);
+        let until = now.after(Millis(length.saturating_add(length / 50)));
+        self.membership.absent_quorum = if is_awaited {
+            AbsentQuorum::Until(until)
+        } else {
+            AbsentQuorum::Lost
+        };
+        self.membership.has_served = false;
+    }
+
+    pub(super) fn note_withdrawal(&mut self) {
+        if self.absent_nodes() > 0 {
+            self.membership.absent_quorum = AbsentQuorum::Unknown;
+        }
+    }
+
     fn absent_nodes(&self) -> usize {
         let configured = self.config.nodes.ids();
         configured
@@ -79,7 +102,8 @@ impl Local {
     /// Whether this node is alone without quorum and no longer waits for all, although the others may [rely on that](Self::keeps_vote).
     ///
     /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
-    /// votequorum begins to wait again.
+    /// votequorum begins to wait again. A node that has served in this ring may do so again, because the others have then
+    /// had a gap in their vote.
     pub(super) fn has_lost_wait(&self) -> bool {
         let membership = &self.membership;
         let strategy = self.config.strategy;
@@ -89,6 +113,7 @@ impl Local {
             && membership.nodes.ids().count() == 1
             && self.absent_nodes() > 0
             && membership.has_ended_wait
+            && !membership.has_served
             && !membership.forming
             && membership.quorate == Quorate::No
     }

@@ -82,9 +82,13 @@ impl World {
             let outlasts_wait = self.is_c_node(voter)
                 && self.plan.sync_timeout > 3 * self.plan.timeout
                 && self.heard_servers(node) == 0;
+            // The absent node has then kept its old quorum.
+            let has_other_slept = overlap.any_side(|side| {
+                side != voter && self.nodes[side].resumed_at > self.nodes[side].met_at[voter]
+            }) && self.heard_servers(node) == 0;
             let has_slept = self.is_c_node(voter) && node.suspended_at > node.device.admitted_at;
             self.keeps_votes(voter)
-                && (has_slept || outlasts_wait || self.has_missed_restart(voter))
+                && (has_slept || has_other_slept || outlasts_wait || self.has_missed_restart(voter))
         })
     }
 

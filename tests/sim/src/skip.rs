@@ -22,7 +22,7 @@ pub enum Skip {
     LostServers,
     /// A C node with `2nodelms` is off. A server cannot know that it has given up the vote.
     AbsentCNode,
-    /// A C node keeps a connection that is dead, or on which TCP retransmits only after minutes.
+    /// A C node keeps a connection that is dead, or TCP retransmits only after minutes.
     StalledCNode,
 }
 
@@ -96,7 +96,8 @@ impl World {
     fn has_stalled_c_link(&self, node: &Node) -> bool {
         let connections = node.device.connections.iter();
         let mut links = connections.filter_map(|connection| self.links.get(&connection.link?));
-        node.device.ours().is_none() && links.any(|link| self.is_stalled(link))
+        let is_c_daemon = node.device_runs() && node.device.ours().is_none();
+        is_c_daemon && (self.heard_servers(node) == 0 || links.any(|link| self.is_stalled(link)))
     }
 
     fn is_stalled(&self, link: &Link) -> bool {

@@ -2,7 +2,8 @@
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms};
 use sim::FaultKind::{
-    self, Cut, KillServer, List, LoseServer, Only, Partition, RestartDevice, RollBack, SetUpAgain,
+    self, Cut, KillDevice, KillServer, List, LoseServer, Only, Partition, RestartDevice, RollBack,
+    SetUpAgain,
 };
 use sim::{Fault, Flaw, Outcome, Plan, World};
 
@@ -135,4 +136,22 @@ fn nodes_of_one_ring_count_the_same_arbiters() {
     let connects = times_of(&outcome, "node 4: Connected to qnetd server 192.0.2.101");
     assert!(connects.iter().any(|at| *at > 70_000), "{connects:?}");
     assert_eq!(outcome.end.quorate, [1, 4]);
+}
+
+/// Node 1 gets the vote, and loses the arbiter, which crashes. The daemon of node 2 returns before its ring has formed.
+#[test]
+fn restarted_server_gives_no_vote_beside_kept_one() {
+    let faults = vec![
+        (20_000, EVER, Partition(vec![0, 1])),
+        (22_500, 24_500, KillDevice(1)),
+        (36_000, EVER, cut(0, 0)),
+        (36_000, 500, KillServer),
+    ];
+    let outcome = run(&Plan {
+        wait_for_all: true,
+        token: 6_600,
+        ..plan(Lms, 2, 1, faults)
+    });
+    assert!(!times_of(&outcome, "node 1 casts true in 1.9").is_empty());
+    assert_eq!(outcome.end.quorate, [2]);
 }

@@ -28,6 +28,7 @@ impl Node {
                 let is_lost = (membership.quorate, quorate) == (Quorate::Yes, Quorate::No);
                 (membership.forming, membership.quorate) = (false, quorate);
                 membership.quorum_nodes = nodes;
+                membership.has_served |= quorate == Quorate::Yes && self.voter.cast_at().is_some();
                 let turn = &mut Turn::new(now, &self.local, actions);
                 if is_lost {
                     self.servers
@@ -106,6 +107,7 @@ impl Node {
         let membership = &mut self.local.membership;
         let is_first = membership.ring.replace(ring).is_none();
         (membership.forming, membership.nodes) = (true, nodes);
+        self.local.note_new_ring(now);
         self.voter.on_membership(now, &self.local);
         self.return_plan.restart(now);
         let turn = &mut Turn::new(now, &self.local, actions);

@@ -160,6 +160,7 @@ impl Node {
             self.joining.next_deadline(),
             self.forced.next_deadline(),
             self.voter.next_deadline(),
+            self.local.membership.absent_quorum.deadline(),
             self.agreeing.as_ref().and_then(Agreeing::next_deadline),
         ];
         let links = self.servers.iter().map(ServerLink::next_deadline);
@@ -263,6 +264,7 @@ impl Node {
         let actions = &mut Vec::new();
         let turn = &mut Turn::new(now, &self.local, actions);
         self.servers.each(turn, ServerLink::expire);
+        self.local.membership.absent_quorum.expire(now);
         let routed = route(self, actions);
         if matches!(actions.last(), Some((_, Action::LeaveVote(_)))) {
             return out.append(actions);
@@ -321,6 +323,9 @@ impl Node {
         let has_withdrawn = !self.voter.is_due() && self.voter.cast_at().is_none();
         self.return_plan
             .update(has_withdrawn, &quorum, &mut self.servers, turn);
+        if has_withdrawn {
+            self.local.note_withdrawal();
+        }
         self.note_several_servers(&quorum);
         let turn = &mut Turn::new(now, &self.local, actions);
         self.observer

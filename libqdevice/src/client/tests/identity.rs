@@ -1,8 +1,8 @@
 //! Tests of a name that leads to another server than before.
 
-use crate::base::{Algorithm, NodeId, Quorate, TlsSupport, Verbosity, Vote};
+use crate::base::{Algorithm, NodeId, NodeList, Quorate, TlsSupport, Verbosity, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
-use crate::client::tests::harness::{config_with_servers, quorum_nodes, running_votes};
+use crate::client::tests::harness::{RING, config_with_servers, quorum_nodes, running_votes};
 use crate::client::{
     ClientConfig, Corosync, Event, Link, LinkFault, StoredAgreement, servers_text,
 };
@@ -36,6 +36,10 @@ fn last_man_with_proof(stored: StoredAgreement) -> Node {
     };
     for event in [
         Corosync::Votequorum(running_votes(WaitForAll::Yes)),
+        Corosync::Membership {
+            ring: RING,
+            nodes: NodeList::of_ids([1, 2]),
+        },
         Corosync::Quorum {
             quorate: Quorate::Yes,
             nodes: quorum_nodes(),

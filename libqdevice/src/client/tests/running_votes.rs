@@ -189,7 +189,22 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
         bench.membership(OTHER_RING, members);
         bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);
+        bench.wait_with_server(40_000);
         assert_eq!(keeps_vote(&mut bench), is_kept, "{members:?}");
+    }
+}
+
+/// The absent node may have a dead daemon, and get the vote from a restarted server before its ring has formed.
+#[test]
+fn vote_has_a_lease_until_absent_node_has_lost_its_quorum() {
+    for (time_with_server, is_kept) in [(29_000, false), (40_000, true)] {
+        let mut bench = voting_with_lms(Some(3));
+        bench.hear_waits_for_all(WaitForAll::Yes);
+        bench.membership(OTHER_RING, &[1]);
+        bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
+        bench.quorum(Quorate::Yes);
+        bench.wait_with_server(time_with_server);
+        assert_eq!(keeps_vote(&mut bench), is_kept, "{time_with_server}");
     }
 }
 
@@ -211,6 +226,24 @@ fn node_casts_no_vote_while_old_message_has_ended_its_wait() {
     assert!(!bench.node.view().is_cast());
     bench.corosync(Corosync::WaitsForAll(true));
     assert!(bench.node.view().is_cast());
+}
+
+/// The absent node has not kept its vote, but it may have had one meanwhile.
+#[test]
+fn node_that_has_served_gets_vote_back_with_a_lease() {
+    let mut bench = voting_with_lms(Some(3));
+    bench.hear_waits_for_all(WaitForAll::Yes);
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
+    bench.quorum(Quorate::Yes);
+    bench.receive(vote_info(3, Vote::Nack, OTHER_RING));
+    bench.quorum(Quorate::No);
+    bench.corosync(Corosync::WaitsForAll(false));
+    bench.receive(vote_info(4, Vote::Ack, OTHER_RING));
+    assert!(bench.node.view().is_cast());
+    bench.quorum(Quorate::Yes);
+    bench.wait_with_server(40_000);
+    assert!(!keeps_vote(&mut bench));
 }
 
 /// cmap may report the end of the wait before votequorum reports the quorum.

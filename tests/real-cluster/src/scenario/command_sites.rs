@@ -203,6 +203,15 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
         let (_second, join) = second_server(cluster)?;
         type_on(cluster, 2, STOP)?;
         expect_partitions(cluster, &[1], &[], &[1])?;
+        interrupt::until("a vote without a lease", EVENT_TIMEOUT, || {
+            let status = shell(
+                cluster,
+                cluster.node(1)?.host(),
+                "corosync-qdevice-tool -s --json",
+            )?;
+            let report: serde_json::Value = serde_json::from_str(&status)?;
+            Ok((report["keeps_vote"] == true).then_some(()))
+        })?;
         run_tool(
             cluster,
             cluster.qnetd_host(),

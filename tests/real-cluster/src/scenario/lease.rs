@@ -1,6 +1,7 @@
 //! Tests failures of the node with the vote, of its qdevice and of its connection.
 
 use super::isolation::{pause_randomly, wait_for_winner};
+use super::partitions::outlast_old_quorum;
 use super::{Outcome, Scenario, Stage, TOLERANCE, total_overlap};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -121,6 +122,7 @@ fn wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.boot()?;
         cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
         wait_for_winner(cluster, 1, 2)?;
+        outlast_old_quorum(cluster)?;
         let began = cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
         interrupt::pause((began + long).left())?;
         let out = time_without_quorum(cluster, 1, began);

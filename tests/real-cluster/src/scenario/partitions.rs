@@ -87,3 +87,9 @@ pub(super) fn outlast_handover(cluster: &Cluster) -> Result<()> {
     };
     interrupt::pause(cluster.conf().device.timeout * timeouts)
 }
+
+/// Waits until an absent node must have lost its quorum. With `lms` and `wait_for_all`, the vote then needs no lease.
+pub(super) fn outlast_old_quorum(cluster: &Cluster) -> Result<()> {
+    let conf = cluster.conf();
+    interrupt::pause(conf.token * 3 + conf.device.sync_timeout)
+}

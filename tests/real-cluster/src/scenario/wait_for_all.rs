@@ -1,8 +1,8 @@
 //! Tests `wait_for_all`: it must neither cause split brain, nor stop the only partition that can serve.
 
 use super::partitions::{
-    cut_from_arbiter, ensure_served, outlast_handover, split, wait_for_connection,
-    wait_for_no_quorum, wait_for_service,
+    cut_from_arbiter, ensure_served, outlast_handover, outlast_old_quorum, split,
+    wait_for_connection, wait_for_no_quorum, wait_for_service,
 };
 use super::random_changes::reload;
 use super::stored::{boot, restart_qdevices};
@@ -123,6 +123,7 @@ fn reconnects(stage: &Stage<'_>) -> Result<Outcome> {
         split(cluster, &[1], &[2])?;
         wait_for_service(cluster, &[1])?;
         wait_for_no_quorum(cluster, &[2])?;
+        outlast_old_quorum(cluster)?;
         let began = cut_from_arbiter(cluster, &[1])?;
         outlast_handover(cluster)?;
         cluster.join(&[Place::Node(1)], &[Place::Qnetd])?;
