@@ -111,7 +111,6 @@ impl Local {
             && strategy.vote_when_disconnected(Quorate::Yes, WaitForAll::Yes) == Vote::NoChange;
         may_others_keep_vote
             && membership.nodes.ids().count() == 1
-            && self.absent_nodes() > 0
             && membership.has_ended_wait
             && !membership.has_served
             && !membership.forming

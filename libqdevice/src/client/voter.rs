@@ -12,7 +12,7 @@
 //!
 //! [C: qdevice-net-cast-vote-timer.c]
 
-use super::arbiters::Quorum;
+use super::backers::Backers;
 use super::event::Action;
 use super::link::Backing;
 use super::turn::{Local, Turn};
@@ -48,50 +48,6 @@ pub(super) struct Voter {
     release_at: Option<Time>,
     /// Messages of [`Action::Confirm`] in the last call. The driver skips them if the poll fails.
     released: Vec<(usize, Message)>,
-}
-
-/// Everything that can back the vote during one call.
-pub(super) struct Backers<'a> {
-    pub(super) quorum: &'a Quorum,
-    /// Backing of each server.
-    pub(super) servers: &'a [Backing],
-    /// Whether each server supports leases.
-    pub(super) leasing: &'a [bool],
-    /// Whether an administrator backs the vote. That needs no lease.
-    pub(super) is_forced: bool,
-}
-
-impl Backers<'_> {
-    /// Whether the vote of a poll at this time is backed for as long as votequorum keeps it.
-    fn allow_poll(&self, at: Time) -> bool {
-        self.quorum
-            .suffice(|server| self.servers[server].allows_poll(at))
-    }
-
-    /// Returns the latest time for a poll in favour. `None` if too few servers have sent an ACK.
-    fn limit(&self) -> Option<Time> {
-        if self.is_forced {
-            return Some(Backing::UNLIMITED);
-        }
-        self.limits().filter(|at| self.allow_poll(*at)).max()
-    }
-
-    fn limits(&self) -> impl Iterator<Item = Time> {
-        self.servers.iter().filter_map(|backing| backing.limit())
-    }
-
-    /// Whether a majority of the servers waits for this node before it gives the vote to others.
-    fn wait_for_node(&self) -> bool {
-        self.quorum
-            .suffice(|server| self.servers[server].has_grant())
-    }
-
-    /// Whether so many servers are against that the undecided ones cannot give the vote.
-    fn are_against(&self) -> bool {
-        !self
-            .quorum
-            .suffice(|server| self.servers[server] != Backing::Against)
-    }
 }
 
 /// Decision of the voter in one call.

@@ -4,6 +4,7 @@ mod corosync;
 mod joining;
 
 use super::arbiters::{Agreeing, Joining, Quorum, ReturnPlan, Servers, StoredAgreement};
+use super::backers::Backers;
 use super::config::ClientConfig;
 use super::event::{Action, Event, Link};
 use super::forced::{self, Forced};
@@ -15,7 +16,7 @@ use super::observer::{Observer, View};
 use super::reason::Reason;
 use super::running_votes::RunningVotes;
 use super::turn::{Actions, Local, Turn};
-use super::voter::{Backers, Voter};
+use super::voter::Voter;
 use crate::base::{Diagnostic, Time, Vote};
 use crate::vote::{StrategyFault, VoteFacts};
 

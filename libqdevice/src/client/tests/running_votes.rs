@@ -228,6 +228,16 @@ fn node_casts_no_vote_while_old_message_has_ended_its_wait() {
     assert!(bench.node.view().is_cast());
 }
 
+/// With `ffsplit`, no other node keeps a vote without a lease.
+#[test]
+fn ended_wait_withholds_no_vote_with_ffsplit() {
+    let mut bench = waiting_alone();
+    bench.config_mut().strategy = Strategy::of(Algorithm::FfSplit);
+    bench.corosync(Corosync::WaitsForAll(false));
+    bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
+    assert!(bench.node.view().is_cast());
+}
+
 /// The absent node has not kept its vote, but it may have had one meanwhile.
 #[test]
 fn node_that_has_served_gets_vote_back_with_a_lease() {
