@@ -93,6 +93,7 @@ impl Joins {
                 cluster: cluster.as_str().into(),
                 host: node,
             },
+            JoinResult::Checked => return,
             JoinResult::Refused(reason) => {
                 let client = ClientInfo {
                     address: address.into(),

@@ -149,6 +149,8 @@ pub enum JoinResult {
         /// Host name of the node.
         node: String,
     },
+    /// The node has only checked that its token works.
+    Checked,
     /// The node did not receive a certificate. The text is the reason.
     Refused(String),
 }

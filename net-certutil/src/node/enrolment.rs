@@ -49,6 +49,12 @@ pub(crate) struct Joining {
     new_token: &'static str,
 }
 
+/// Statements of the server about a token.
+struct Terms {
+    cluster: String,
+    is_used_up: bool,
+}
+
 /// Reason why an attempt to enrol failed.
 enum Attempt {
     /// Another attempt may succeed.
@@ -116,8 +122,11 @@ impl Joining {
     /// Checks that the server would enrol this node, without using the token up.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.retry(async || {
-            let (link, ..) = self.begin().await?;
+            let (link, _, terms) = self.begin().await?;
             link.close().await;
+            if terms.is_used_up {
+                return Err(self.refused(Some(TokenFault::UsedUp)).into());
+            }
             Ok(())
         })
     }
@@ -157,29 +166,29 @@ impl Joining {
         .exiting_with(3)
     }
 
-    /// Proves the token to its server. Returns the connection, the server's CA and the cluster of the token.
-    async fn begin(&self) -> Result<(Link, X509, String), Attempt> {
+    /// Proves the token to its server. Returns the connection, the server's CA and the terms of the token.
+    async fn begin(&self) -> Result<(Link, X509, Terms), Attempt> {
         let mut stream = self.connect().await?;
         self.ask(&mut stream).await?;
         let (mut link, authority) = self.handshake(stream).await?;
-        let cluster = self.prove(&mut link).await?;
+        let terms = self.prove(&mut link).await?;
         if let Some(configured) = &self.configured {
-            if *configured != cluster {
+            if *configured != terms.cluster {
                 return Err(Failure::failed(format!(
                     "The token is for cluster \"{}\", but this node belongs to \"{}\" (corosync.conf). If it is new, first \
                      copy corosync.conf of its cluster to it.",
-                    cluster.escape_debug(),
+                    terms.cluster.escape_debug(),
                     configured.escape_debug()
                 ))
                 .into());
             }
         }
-        Ok((link, authority, cluster))
+        Ok((link, authority, terms))
     }
 
     /// Gets a certificate.
     async fn enrol(&self) -> Result<NewIdentity, Attempt> {
-        let (mut link, authority, cluster) = self.begin().await?;
+        let (mut link, authority, Terms { cluster, .. }) = self.begin().await?;
         let certificate = self.request(&mut link, &cluster).await?;
         link.close().await;
         let identity = NewIdentity {
@@ -266,8 +275,8 @@ impl Joining {
         }
     }
 
-    /// Proves the token to the server, and checks that the server knows it. Returns the cluster of the token.
-    async fn prove(&self, link: &mut Link) -> Result<String, Attempt> {
+    /// Proves the token to the server, and checks that the server knows it.
+    async fn prove(&self, link: &mut Link) -> Result<Terms, Attempt> {
         let hello = Hello {
             id: self.token_key.id,
             proof: self.token.proof(link.ssl())?,
@@ -275,13 +284,20 @@ impl Joining {
         link.send_line(hello.line()).await?;
         match link.receive().await? {
             Welcome::Refused(fault) => Err(self.refused(Some(fault)).into()),
-            Welcome::Proven { proof, cluster } => {
+            Welcome::Proven {
+                proof,
+                cluster,
+                is_used_up,
+            } => {
                 let is_proven = match unhex(&proof) {
                     Some(proof) => self.token_key.accepts_server(&proof, link.ssl())?,
                     None => false,
                 };
                 if is_proven {
-                    Ok(cluster)
+                    Ok(Terms {
+                        cluster,
+                        is_used_up,
+                    })
                 } else {
                     Err(self.intercepted("it does not know the token").into())
                 }

@@ -45,7 +45,14 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         configured,
         "corosync-qnetd-certutil --token --add -n",
     )?;
+    let gives_up_ca = has_other_ca(&env.database(Side::Node), joining.token());
     let cluster = joining.run(env)?;
+    if gives_up_ca {
+        env.print_error(format_args!(
+            "Warning: this node now trusts only {server}. From its next connection on, it gets no vote from an arbiter with \
+             the old CA. Fix: run corosync-qdevice-tool join TOKEN on every node"
+        ));
+    }
     env.print(if renews {
         format!(
             "This node has a new certificate and key for cluster \"{cluster}\" and the server {server}.\n\
@@ -67,6 +74,11 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         }
     }
     configure_after_join(env, call, change)
+}
+
+fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
+    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now());
+    identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
 }
 
 /// Fails if the node would give up the CA of several working arbiters for that of the token.

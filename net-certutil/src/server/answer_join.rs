@@ -13,8 +13,8 @@ use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{
-    CertError, Identity, JoinResult, LockedDir, OpenTokens, Request, SERVER_NICKNAME, Side,
-    TokenFault, TokenKey, issued_by, random,
+    CertError, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request, SERVER_NICKNAME,
+    Side, TokenFault, TokenKey, issued_by, random,
 };
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
@@ -57,8 +57,18 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
         let socket = TcpStream::from_std(socket).map_err(text)?;
         // Strangers get much less time than nodes with a token.
         let proven = timeout(PROOF_TIMEOUT, prove(socket, &context, database)).await;
-        let (mut link, id, cluster) = proven.map_err(|_| "sent no token in time".to_owned())??;
-        let request: SignMe = link.receive().await.map_err(text)?;
+        let (mut link, id, token) = proven.map_err(|_| "sent no token in time".to_owned())??;
+        let request: SignMe = match link.receive().await {
+            Ok(request) => request,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                return match token.fault(Utc::now().timestamp()) {
+                    None => Ok(JoinResult::Checked),
+                    Some(fault) => Err(fault_text(fault)),
+                };
+            }
+            Err(error) => return Err(text(error)),
+        };
+        let cluster = token.cluster;
         let node = plain_name(&request.node);
         let (reply, result) = match sign(database, id, &node, &request) {
             Ok(certificate) => {
@@ -83,7 +93,7 @@ async fn prove(
     socket: TcpStream,
     context: &SslContext,
     database: &Path,
-) -> Result<(Link, [u8; 8], String), String> {
+) -> Result<(Link, [u8; 8], OpenToken), String> {
     let ssl = Ssl::new(context).map_err(|error| error.to_string())?;
     let mut stream = SslStream::new(ssl, socket).map_err(|error| error.to_string())?;
     let accepted = Pin::new(&mut stream).accept().await;
@@ -109,17 +119,16 @@ async fn prove(
     let fault = match tokens.token(hello.id) {
         Some(token) if is_proven => match token.fault(Utc::now().timestamp()) {
             // A node may repeat its request after the last use. `sign` checks that.
-            None | Some(TokenFault::UsedUp) => {
-                let cluster = token.cluster.clone();
-                let proof = hex(&own);
+            fault @ (None | Some(TokenFault::UsedUp)) => {
                 let welcome = Welcome::Proven {
-                    proof,
-                    cluster: cluster.clone(),
+                    proof: hex(&own),
+                    cluster: token.cluster.clone(),
+                    is_used_up: fault.is_some(),
                 };
                 link.send(&welcome)
                     .await
                     .map_err(|error| error.to_string())?;
-                return Ok((link, hello.id, cluster));
+                return Ok((link, hello.id, token.clone()));
             }
             Some(fault) => fault,
         },

@@ -25,6 +25,9 @@ pub(crate) enum Welcome {
         proof: String,
         /// Cluster of the token.
         cluster: String,
+        /// Whether only a node that repeats its request gets a certificate. Earlier releases do not send it.
+        #[serde(default)]
+        is_used_up: bool,
     },
     /// The token cannot be used.
     Refused(TokenFault),

@@ -3,6 +3,7 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::daemons::{CONF, Daemons, assert_connected};
 use crate::host::{Host, OURS};
+use corosync_net_certutil::{NodeCertificates, read_token};
 use libqdevice::certs::{CLUSTER_NICKNAME, Identity, Side};
 use std::fs;
 use test_support::servers::CServer;
@@ -175,6 +176,24 @@ fn unusable_token_has_plain_error() {
 }
 
 #[test]
+fn check_finds_used_up_token_and_logs_only_that() {
+    let Some(server) = Arbiter::start() else {
+        return;
+    };
+    let (for_one, _open) = (server.token(&["--uses", "1"]), server.token(&[]));
+    let node = Host::new().unwrap();
+    let certificates = NodeCertificates::at(node.path("qdevice/net/nssdb"));
+    let check = || certificates.check_token(&read_token(&for_one).unwrap(), None);
+    check().unwrap();
+    assert_eq!(join(&node, &for_one).exit, Some(0));
+    let error = check().unwrap_err().to_string();
+    assert!(error.starts_with("The token is used up"), "{error}");
+    server.daemon.wait_for_log("the token is used up");
+    let log = server.daemon.log();
+    assert_eq!(log.matches("cannot join").count(), 1, "{log}");
+}
+
+#[test]
 fn token_is_only_for_its_cluster() {
     let Some(server) = Arbiter::start() else {
         return;
@@ -248,7 +267,7 @@ fn replaces_certificates_of_previous_server() {
     let replaced = join(&node, &token);
     assert_eq!(replaced.exit, Some(0), "{replaced:?}");
     assert!(
-        replaced.out.contains("previous server are now in"),
+        replaced.out.contains("previous server are now in") && replaced.err.contains("no vote"),
         "{replaced:?}"
     );
     assert_ne!(certificate(&node), before);
