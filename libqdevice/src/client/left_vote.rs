@@ -7,6 +7,7 @@ use super::arbiters::{Quorum, Servers};
 use super::link::Lease;
 use super::turn::Turn;
 use crate::base::{Millis, RingId, StoredFault, Time, parse_stored, vote_times};
+use crate::wire::is_same_host;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -65,7 +66,11 @@ impl LeftVote {
 
     /// Returns the lease from the server at `host`. `None` if there is none for the current ring, or it has ended.
     pub(super) fn lease(&self, host: &str, turn: &Turn<'_>) -> Option<Lease> {
-        let &(heartbeat, renewed_at) = self.leases.get(host)?;
+        let respelled = self
+            .leases
+            .iter()
+            .find(|(name, _)| is_same_host(name, host));
+        let (_, &(heartbeat, renewed_at)) = self.leases.get_key_value(host).or(respelled)?;
         let lease = Lease::new(heartbeat, renewed_at);
         // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
         let usual = turn.local.config.heartbeat;

@@ -10,6 +10,7 @@ use super::turn::{Local, Turn};
 use super::voter::Voter;
 use crate::base::{NodeId, RingId, Time, Vote, VoteReason};
 use crate::report::{AgreementReport, Moment, NoForce, VoteChange};
+use crate::wire::is_same_host;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Read-only view of a [`Node`](super::Node).
@@ -70,7 +71,7 @@ impl View<'_> {
         };
         let mut agreed = agreeing.consensus().own().agreement.sets.iter().flatten();
         link.session().is_some()
-            && agreed.any(|arbiter| arbiter.host == link.host())
+            && agreed.any(|arbiter| is_same_host(&arbiter.host, link.host()))
             && !self.quorum.counts(&[server])
     }
 

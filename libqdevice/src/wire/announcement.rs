@@ -3,6 +3,7 @@
 use crate::base::{Millis, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 
 /// Arbiter that the nodes count.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -72,7 +73,7 @@ impl Arbiter {
 
     /// Whether a server with this name and identity is this arbiter. An unknown identity matches.
     pub fn is(&self, host: &str, id: Option<u64>) -> bool {
-        self.host == host && self.id.is_none_or(|own| id.is_none_or(|id| own == id))
+        is_same_host(&self.host, host) && self.id.is_none_or(|own| id.is_none_or(|id| own == id))
     }
 }
 
@@ -136,8 +137,23 @@ impl Announcement {
 
 /// Whether two sets have the same arbiters. An unknown identity matches.
 pub fn is_same(one: &BTreeSet<Arbiter>, other: &BTreeSet<Arbiter>) -> bool {
-    let is_in = |arbiter: &Arbiter| other.iter().any(|one| one.is(&arbiter.host, arbiter.id));
-    one.len() == other.len() && one.iter().all(is_in)
+    let contains = |set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>| {
+        let is_in = |arbiter: &Arbiter| set.iter().any(|one| one.is(&arbiter.host, arbiter.id));
+        part.iter().all(is_in)
+    };
+    // A set can have two spellings of one name.
+    one.len() == other.len() && contains(one, other) && contains(other, one)
+}
+
+/// Whether two texts spell one name or address. Capitals and a trailing dot make no difference.
+///
+/// Announcements and agreements keep each spelling, because nodes of earlier releases compare the texts.
+pub fn is_same_host(one: &str, other: &str) -> bool {
+    if let (Ok(one), Ok(other)) = (one.parse::<Ipv6Addr>(), other.parse::<Ipv6Addr>()) {
+        return one == other;
+    }
+    let (one, other) = (one.trim_end_matches('.'), other.trim_end_matches('.'));
+    one.eq_ignore_ascii_case(other)
 }
 
 /// Maximum length of a text in bytes. The server keeps one for each node.

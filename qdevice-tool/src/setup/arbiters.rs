@@ -10,6 +10,7 @@ use libqdevice::base::Vote;
 use libqdevice::certs::{host_text, parse_host};
 use libqdevice::io::clock;
 use libqdevice::report::{BackingServer, DeviceReport, Heading};
+use libqdevice::wire::is_same_host;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -82,11 +83,13 @@ fn hosts_and_port(arbiters: &[Address]) -> Result<(Vec<String>, Option<u16>)> {
     let ports: BTreeSet<u16> = arbiters.iter().filter_map(|one| one.port).collect();
     ensure!(ports.len() <= 1, "All arbiters must use the same port");
     let hosts: Vec<String> = arbiters.iter().map(|one| one.host.clone()).collect();
-    let different: BTreeSet<&String> = hosts.iter().collect();
-    ensure!(
-        different.len() == hosts.len(),
-        "Name each arbiter only once"
-    );
+    for (count, host) in hosts.iter().enumerate() {
+        let mut earlier = hosts[..count].iter();
+        ensure!(
+            !earlier.any(|other| is_same_host(host, other)),
+            "Name each arbiter only once"
+        );
+    }
     Ok((hosts, ports.first().copied()))
 }
 
@@ -165,6 +168,7 @@ mod tests {
         for words in [
             &["a:1", "b:2"][..],
             &["a", "b", "a"],
+            &["a", "b", "A."],
             &["a,b"],
             &["a b"],
             &[""],

@@ -14,7 +14,7 @@
 
 use crate::base::{Millis, NodeId};
 use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
-use crate::wire::{Agreement, Announcement, Arbiter, is_same};
+use crate::wire::{Agreement, Announcement, Arbiter, is_same, is_same_host};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -412,7 +412,10 @@ impl Consensus {
 
 /// Whether the nodes want other arbiters than the agreed ones, or have learned an identity only after the first agreement.
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
-    let is_identified = |one: &Arbiter| one.id.is_none() || agreed.contains(one);
+    let is_identified = |one: &Arbiter| {
+        let has_its_id = |other: &Arbiter| other.id == one.id && other.is(&one.host, one.id);
+        one.id.is_none() || agreed.iter().any(has_its_id)
+    };
     !is_same(wanted, agreed) || !wanted.iter().all(is_identified)
 }
 
@@ -426,12 +429,13 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     }
     let identify = |arbiter: &Arbiter| {
         let announced = all.iter().flat_map(|one| &one.wanted);
-        let mut same_name = announced.filter(|other| other.host == arbiter.host);
+        let mut same_name = announced.filter(|other| is_same_host(&other.host, &arbiter.host));
         Arbiter {
             host: arbiter.host.clone(),
-            id: same_name.find_map(|other| other.id),
+            id: arbiter.id.or_else(|| same_name.find_map(|other| other.id)),
         }
     };
+    // The spelling is that of another node, which may run an earlier release.
     Some(all.first()?.wanted.iter().map(identify).collect())
 }
 
@@ -570,6 +574,41 @@ mod tests {
         let mut cluster = Cluster::new(&[&["a"], &["alias"]], &[]);
         cluster.settle();
         assert_eq!(cluster.sets(0), []);
+    }
+
+    #[test]
+    fn spellings_of_one_name_agree() {
+        for (one, other) in [
+            ("q.example", "Q.Example."),
+            ("2001:db8::1", "2001:DB8:0::1"),
+        ] {
+            let mut cluster = Cluster::new(&[&[one], &[other]], &[]);
+            for message in cluster.sent.clone() {
+                cluster.deliver(&message);
+            }
+            assert!(cluster.step(0) && cluster.step(1));
+            assert_eq!(cluster.sets(0), [set(&[other])]);
+            cluster.settle();
+            assert_eq!(cluster.sets(0), cluster.sets(1));
+            assert!(cluster.nodes.iter().all(Consensus::is_settled));
+        }
+    }
+
+    /// A node of an earlier release would not recognise its arbiter in another spelling.
+    #[test]
+    fn agreement_keeps_its_spelling() {
+        let mut cluster = Cluster::new(&[&["Q."], &["Q."]], &[]);
+        cluster.settle();
+        cluster.want(0, &["q"]);
+        cluster.want(1, &["q"]);
+        cluster.settle();
+        assert_eq!(cluster.sets(0), [set(&["Q."])]);
+    }
+
+    #[test]
+    fn two_spellings_do_not_stand_for_two_arbiters() {
+        let (twice, three) = (set(&["a", "A", "b"]), set(&["a", "b", "c"]));
+        assert!(!is_same(&twice, &three) && !is_same(&three, &twice));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::base::{Millis, NodeId, Time};
 use crate::client::event::Action;
 use crate::client::turn::{Local, Turn};
 use crate::report::{AwaitedFor, AwaitedNode};
-use crate::wire::{Announcement, is_same};
+use crate::wire::{Announcement, Arbiter, is_same};
 use std::collections::BTreeSet;
 
 /// State of a node that waits for the others.
@@ -80,12 +80,14 @@ impl Peers<'_> {
     /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
-        let hosts = |one: &Announcement| -> Vec<String> {
-            one.wanted.iter().map(|one| one.host.clone()).collect()
+        let names = |one: &Announcement| -> BTreeSet<Arbiter> {
+            let arbiters = one.wanted.iter().cloned();
+            arbiters.map(|one| Arbiter { id: None, ..one }).collect()
         };
         let differs = |node: &NodeId| {
             let other = self.announcement(*node);
-            own.agreement.sets.is_empty() && other.is_some_and(|other| hosts(other) != hosts(own))
+            own.agreement.sets.is_empty()
+                && other.is_some_and(|other| !is_same(&names(other), &names(own)))
         };
         self.others().filter(differs).collect()
     }

@@ -9,7 +9,7 @@ use crate::client::link::{Backing, ServerLink, Session};
 use crate::client::reason::Reason;
 use crate::client::turn::{Local, Turn};
 use crate::report::ConnectionState;
-use crate::wire::{Agreement, Arbiter};
+use crate::wire::{Agreement, Arbiter, is_same_host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
@@ -126,17 +126,32 @@ impl Servers {
 
     /// Returns the link that stands for an arbiter of a set. `None` if its name leads to another server.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>) -> Option<usize> {
-        let named = self.iter().position(|link| link.host() == arbiter.host)?;
+        let named = self.named(&arbiter.host)?;
+        if self.first_name_of(named, set) != Some(arbiter) {
+            // The set has two spellings of one name, and one server must not count twice.
+            return None;
+        }
         let server = self.stand_in_for(named, set).unwrap_or(named);
         let id = self.identities.get(&server).copied();
         let is_agreed_server = arbiter.is(&arbiter.host, id);
         is_agreed_server.then_some(server)
     }
 
+    /// Returns the link with this name. Only corosync.conf can give two links spellings of one name.
+    fn named(&self, host: &str) -> Option<usize> {
+        let exact = self.iter().position(|link| link.host() == host);
+        exact.or_else(|| self.iter().position(|link| is_same_host(link.host(), host)))
+    }
+
+    /// Returns the first arbiter of a set that names a link.
+    fn first_name_of<'a>(&self, server: usize, set: &'a BTreeSet<Arbiter>) -> Option<&'a Arbiter> {
+        set.iter().find(|one| self.named(&one.host) == Some(server))
+    }
+
     /// Returns the link that reaches the server of link `named` under another name, if it counts in place of that link.
     fn stand_in_for(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let other = *self.same_as.get(&named)?;
-        let is_in_set = |server: usize| set.iter().any(|one| one.host == self[server].host());
+        let is_in_set = |server: usize| self.first_name_of(server, set).is_some();
         if is_in_set(other) {
             // The set has both names, and one server must not count twice.
             return None;
@@ -251,7 +266,7 @@ impl Servers {
     /// Connects to all servers of the agreement, and leaves those that neither it nor corosync.conf contains.
     pub(super) fn follow(&mut self, agreement: &Agreement, turn: &mut Turn<'_>) {
         for host in agreement.hosts().collect::<BTreeSet<_>>() {
-            let known = self.iter().position(|link| link.host() == host);
+            let known = self.named(host);
             let server = known.unwrap_or(self.len());
             if self.get(server).is_some_and(|link| link.end().is_none()) {
                 continue;
@@ -269,7 +284,9 @@ impl Servers {
             let has_other_name = self.same_as.values().any(|other| *other == server);
             if !has_other_name
                 && link.end().is_none()
-                && agreement.hosts().all(|host| host != link.host())
+                && agreement
+                    .hosts()
+                    .all(|host| !is_same_host(host, link.host()))
             {
                 link.leave(&mut turn.of(server));
             }

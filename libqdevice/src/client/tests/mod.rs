@@ -24,6 +24,7 @@ mod running_votes;
 mod servers;
 mod session;
 mod slow_link;
+mod spelling;
 
 use crate::base::NodeId;
 use crate::client::tests::harness::config;
