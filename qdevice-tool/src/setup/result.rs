@@ -199,7 +199,7 @@ pub(super) fn report_vote(
     state: &State,
     change: &mut Change,
 ) -> Result<()> {
-    let node = node_of(after)?;
+    let (before, node) = (node_of(before)?, node_of(after)?);
     let (word, awaited) = match state {
         State::Voting => ("voting", &[][..]),
         State::Joining(nodes)
@@ -216,6 +216,11 @@ pub(super) fn report_vote(
         State::Joining(_) => format!(
             "This node is ready. Next, run the same command on {who}.\nNo node casts the vote before that, so that a split \
              cannot give two quorate halves."
+        ),
+        // The other nodes of a stopped cluster have not failed.
+        State::JoiningWithout(_) if before.corosync.is_none() => format!(
+            "This node is ready. Next, run the same command on {who}. It also starts corosync there.\nNo node casts the vote \
+             before that, so that a split cannot give two quorate halves."
         ),
         State::JoiningWithout(_) => format!(
             "This node is ready, but casts no vote until you have run the same command on {who}, which {is} down.\nIf you \
@@ -236,18 +241,43 @@ pub(super) fn report_vote(
         bail!("No quorum. {text}");
     }
     change.note(&text);
-    let before = node_of(before)?;
-    let has_changed_port = after
-        .daemon
-        .report()
-        .is_some_and(|report| has_new_port(before, report));
-    if has_changed_port && *state == State::Voting {
-        change.note(
-            "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every node \
-             where you have not done so.",
-        );
+    if *state == State::Voting {
+        for task in tasks_after_vote(before, node) {
+            change.note(&task);
+        }
     }
     Ok(())
+}
+
+/// Returns what the administrator still has to do, although the nodes have the vote.
+fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
+    let mut tasks = Vec::new();
+    if let Some(report) = node.site.daemon.report() {
+        if has_new_port(before, report) {
+            tasks.push(
+                "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every \
+                 node where you have not done so."
+                    .to_owned(),
+            );
+        }
+        if !report.other_host_names.is_empty() {
+            let who = node.conf.phrase(&report.other_host_names);
+            tasks.push(format!(
+                "corosync.conf of {who} has another name for the arbiter, so the nodes have not agreed on it. If the names \
+                 ever lead to different servers, a split can give two quorate halves. Fix: on {who}, run \
+                 corosync-qdevice-tool arbiters set {}",
+                arbiters_of(&node.conf.text).join(" ")
+            ));
+        }
+    }
+    // Only Pacemaker knows the fence devices. A machine on which it has never run has none.
+    if let Err(why) = &node.site.fencing {
+        tasks.push(format!(
+            "{why}, and this command does not start it. To start the services of the cluster, run pcs cluster start --all \
+             or crm cluster start --all."
+        ));
+    }
+    tasks
 }
 
 fn voting_text(node: Node<'_>) -> String {

@@ -75,7 +75,14 @@ fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
             node.conf.phrase(&report.other_programs)
         );
         let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-        if report.agreement.is_none() && is_connected && !node.site.daemon.is_joining {
+        let is_alone = report.agreement.is_none() && is_connected && !node.site.daemon.is_joining;
+        if is_alone && !report.other_host_names.is_empty() {
+            questions.push(format!(
+                "The nodes cannot change their arbiters together, because corosync.conf of {} has other names for them. Go \
+                 on only if the new names lead to the servers that count now. Otherwise a split can give two quorate halves.",
+                node.conf.phrase(&report.other_host_names)
+            ));
+        } else if is_alone {
             questions.push(
                 "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, or the \
                  nodes have not all met yet. Until every node has run this command, a split can give two quorate halves. To \

@@ -68,13 +68,18 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .with_pacemaker(),
         scenario(
             "site-dry-run",
-            "a dry run fails with another cluster's token, and without the server",
+            "a dry run fails with another cluster's token, with a used-up one, and without the server",
             dry_run,
         ),
         scenario(
             "site-status-without-device",
             "status on two nodes without a device names the missing device, with and without two_node",
             status_without_device,
+        ),
+        scenario(
+            "site-stopped-cluster",
+            "both nodes join while the cluster is stopped; the first one is not told to take over",
+            stopped_cluster,
         ),
         scenario(
             "site-host-names",
@@ -303,6 +308,17 @@ fn dry_run(stage: &Stage<'_>) -> Result<Outcome> {
             "The token is for cluster \"other\"",
         )?;
         on_node(cluster, 1, &format!("{join} --dry-run"))?;
+        let for_one =
+            format!("corosync-qnetd-tool token {CLUSTER} --host {QNETD} --uses 1 | tail -n 1");
+        let for_one = run_tool(cluster, cluster.qnetd_host(), &for_one)?;
+        let for_one = for_one.trim().trim_start_matches("corosync-qdevice-tool ");
+        on_node(cluster, 1, for_one)?;
+        expect_refusal(
+            cluster,
+            2,
+            &format!("{for_one} --dry-run"),
+            "The token is used up:",
+        )?;
         run_tool(
             cluster,
             cluster.qnetd_host(),
@@ -310,7 +326,7 @@ fn dry_run(stage: &Stage<'_>) -> Result<Outcome> {
         )?;
         expect_refusal(
             cluster,
-            1,
+            2,
             &format!("{join} --dry-run"),
             "Cannot join through",
         )
@@ -334,6 +350,18 @@ fn status_without_device(stage: &Stage<'_>) -> Result<Outcome> {
         }
         heal(cluster)?;
         says("does NOT survive the failure of n1 or n2, or a split")
+    })
+}
+
+fn stopped_cluster(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        for id in cluster.ids() {
+            type_on(cluster, id, STOP)?;
+        }
+        let first = on_node(cluster, 1, join)?;
+        expect_waiting(&first, &[2])?;
+        ensure!(!first.to_string().contains("--take-over"), "{first}");
+        expect_state(&on_node(cluster, 2, join)?, "voting")
     })
 }
 

@@ -2,7 +2,8 @@
 
 use super::administrator::{run_tool, script, watch_for_split_brain};
 use super::commands::{
-    expect_state, expect_waiting, heal, on_node, places, split, start_without_device, token,
+    expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, places,
+    quick_token, split, start_without_device, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -10,7 +11,7 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::interrupt;
 use crate::program::{Program, Side};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -32,6 +33,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "join-two-names",
             "two nodes join one arbiter under different names; they vote, say so, and agree after the fix",
             only_ours(two_names),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "join-two-spellings",
+            "two nodes join one arbiter, one of them in capitals and with a dot; they agree, also on a third spelling",
+            only_ours(two_spellings),
         )
         .by_name_only(),
     ]
@@ -101,18 +108,51 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
         let second = on_node(cluster, 2, &format!("join {by_address}"))?;
         expect_state(&second, "voting")?;
 
-        let report = wait_for_report(cluster, 1, "a warning", |now| {
-            now["health"]["code"] == "changing-arbiters"
+        let set = format!("arbiters set {QNETD}");
+        let fix = format!("on n1, run corosync-qdevice-tool {set}");
+        ensure!(second["notes"].to_string().contains(&fix), "{second}");
+        wait_for_report(cluster, 2, "a warning", |now| {
+            now["health"]["code"] == "changing-arbiters" && now["health"]["remedy"] == fix
         })?;
-        let remedy = report["health"]["remedy"].as_str().unwrap_or_default();
-        let arguments = remedy.strip_prefix("on n2, run corosync-qdevice-tool ");
-        let arguments = arguments.with_context(|| report.to_string())?;
-        on_node(cluster, 2, &format!("{arguments} --yes"))?;
-        wait_for_report(cluster, 1, "an agreement", |now| {
-            now["health"]["state"] == "healthy" && now["agreement"]["servers"][0] == "arbiter"
-        })?;
+
+        expect_refusal(cluster, 1, &set, "lead to the servers that count now")?;
+        on_node(cluster, 1, &format!("{set} --yes"))?;
+        wait_for_agreement(cluster)?;
         split(cluster, &[1], &[2], &[1])
     })
+}
+
+fn two_spellings(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, "")?;
+        let server = cluster.qnetd_host();
+        let tokens = [
+            quick_token(cluster, server, CLUSTER, "q.example")?,
+            token(cluster, server, CLUSTER, "Q.Example.")?,
+        ];
+        for (id, token) in (1..).zip(tokens) {
+            let host = cluster.node(id)?.host();
+            host.set_names(&format!("{QNETD} q.example q.example.\n"))?;
+            on_node(cluster, id, &format!("join {token}"))?;
+        }
+        wait_for_agreement(cluster)?;
+
+        // The node needs the vote while its daemon restarts with a spelling that the agreement does not have.
+        split(cluster, &[1], &[2], &[1])?;
+        expect_state(&on_node(cluster, 1, "arbiters set Q.EXAMPLE")?, "voting")?;
+        expect_partitions(cluster, &[1], &[2], &[1])?;
+        heal(cluster)?;
+        wait_for_agreement(cluster)
+    })
+}
+
+fn wait_for_agreement(cluster: &Cluster) -> Result<()> {
+    for id in cluster.ids() {
+        wait_for_report(cluster, id, "an agreement", |now| {
+            now["health"]["state"] == "healthy" && now["agreement"]["is_configured"] == true
+        })?;
+    }
+    Ok(())
 }
 
 /// Waits until the daemon of a node runs and its report matches.
