@@ -156,6 +156,10 @@ impl<'a> Node<'a> {
 
     /// Whether no node can have cast the vote yet, because one of this partition has not joined.
     pub(crate) fn holds_all_votes_back(self) -> bool {
-        self.is_join_unfinished() && !self.peers_without_device().is_empty()
+        // An unfinished `remove` holds the vote back too.
+        let before = self.conf.before_join.as_ref();
+        before.is_some_and(|before| !before.has_device())
+            && self.is_join_unfinished()
+            && !self.peers_without_device().is_empty()
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     let peers = node.peers();
     let is_alive = |peer: &_| node.view().is_some_and(|view| view.is_device_alive(*peer));
     if node.conf.text.lets_minority_win() && peers.iter().any(is_alive) {
-        plan.stop_daemon(&site.daemon)?;
+        plan.leave_daemon_off(node)?;
         // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
         plan.goal = Goal::DaemonOff(peers);
         return Ok(plan);
@@ -36,7 +36,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     // A single node needs the vote until corosync no longer expects it.
     let is_single = node.conf.nodes.len() == 1;
     if !is_single {
-        plan.stop_daemon(&site.daemon)?;
+        plan.leave_daemon_off(node)?;
     }
     let mut edits = vec![Edit::RemoveDevice];
     if two_node.is_some() && node.conf.text.has_device() {
@@ -155,13 +155,30 @@ impl Plan {
         Ok(())
     }
 
+    /// Stops the daemon while the file still has the device.
+    ///
+    /// The other nodes may then remove theirs. If a single node can win, its daemon must not vote when someone starts it again.
+    fn leave_daemon_off(&mut self, node: Node<'_>) -> Result<()> {
+        let daemon = &node.site.daemon;
+        self.stop_daemon(daemon)?;
+        if node.conf.text.lets_minority_win() && !daemon.is_joining {
+            // A running daemon would not see the wait. The others may go on as soon as this one is disabled.
+            let disable = self.steps.iter().position(|step| *step == Step::Disable);
+            let disable = disable.map(|at| self.steps.remove(at));
+            self.steps.push(Step::HoldVoteBack);
+            self.steps.extend(disable);
+        }
+        Ok(())
+    }
+
     /// Deletes the certificates, and what the daemon has stored about its arbiters.
     fn delete_files(&mut self, daemon: &Daemon) {
         let dir = &daemon.settings.net_nss_db_dir;
         let is_own_dir = *dir == QdeviceSettings::default().net_nss_db_dir;
+        let is_held_back = daemon.is_joining || self.steps.contains(&Step::HoldVoteBack);
         for (exists, file) in [
             (daemon.has_voted, Stored::Servers),
-            (daemon.is_joining, Stored::Joining),
+            (is_held_back, Stored::Joining),
             (daemon.has_certificates && is_own_dir, Stored::Certificates),
         ] {
             self.steps.extend(exists.then_some(Step::Delete(file)));

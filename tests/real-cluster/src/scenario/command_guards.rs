@@ -3,7 +3,7 @@
 use super::administrator::{run_tool, shell};
 use super::commands::{
     STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, places,
-    reboot, reboot_majority, split, start_joined, start_without_device, token,
+    quick_token, reboot, reboot_majority, split, start_joined, start_without_device, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -32,6 +32,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "command-stopped-daemon",
             "three nodes with lms remove the device while one daemon is stopped but enabled; then all reboot in a split",
             only_ours(remove_with_stopped_daemon),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "command-half-removed",
+            "two of three nodes with lms have removed the device; the third joins again, and the others reboot in a split",
+            only_ours(join_after_half_removal),
         )
         .by_name_only(),
         Scenario::new(
@@ -151,6 +157,23 @@ fn remove_with_stopped_daemon(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
         reboot(cluster, 3)?;
         reboot_majority(cluster, &[1, 2])
+    })
+}
+
+fn join_after_half_removal(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(3, Device::default()), |cluster, _| {
+        start_without_device(cluster, "")?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        for id in cluster.ids() {
+            on_node(cluster, id, &format!("join {token} --algorithm lms"))?;
+        }
+        for id in [3, 1, 2, 1] {
+            on_node(cluster, id, "remove --yes")?;
+        }
+        let joined = on_node(cluster, 3, "join")?;
+        cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
+        reboot_majority(cluster, &[1, 2])?;
+        expect_waiting(&joined, &[1, 2])
     })
 }
 
