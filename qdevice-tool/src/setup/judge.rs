@@ -78,6 +78,14 @@ impl Harm {
                 "The running sbd would not notice that two_node is deleted, and would reset this node when the other one \
                  fails. Fix: run corosync-qdevice-tool join on every node first"
             ),
+            Self::VoteBesideNodeWithoutDevice
+                if node.absent().is_empty() || !node.peers_without_device().is_empty() =>
+            {
+                bail!(
+                    "This node would cast the vote while another one runs without the device, which can cause split brain. \
+                     Fix: run corosync-qdevice-tool join on every node that is up"
+                )
+            }
             Self::VoteBesideNodeWithoutDevice => format!(
                 "{absent} must be switched off, and must not start corosync before you have run join there. A node without \
                  the device can be quorate beside this one, which causes split brain."

@@ -23,15 +23,11 @@ fn joined(nodes: usize, algorithm: Algorithm) -> World {
     world
 }
 
-fn switch_off(world: &mut World, node: usize) {
-    (world.nodes[node].loaded, world.nodes[node].daemon) = (None, None);
-}
-
 /// Returns three nodes without quorum: the first has joined with lms, and the third is down.
 fn half_joined() -> World {
     let mut world = cluster(3, "", None);
     whole(&mut world, 0, &join("a", Algorithm::Lms)).unwrap();
-    switch_off(&mut world, 2);
+    world.nodes[2].switch_off();
     assert!(!world.is_quorate(0, &[0, 1], true));
     world
 }
@@ -39,7 +35,7 @@ fn half_joined() -> World {
 #[test]
 fn first_join_needs_all_nodes() {
     let mut world = cluster(3, "", None);
-    switch_off(&mut world, 2);
+    world.nodes[2].switch_off();
     let refusal = whole(&mut world, 0, &join("a", Algorithm::Lms)).unwrap_err();
     assert!(refusal.contains("All nodes must be up"), "{refusal}");
 }
@@ -64,6 +60,24 @@ fn half_joined_cluster_can_go_back() {
     let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
     assert!(asked.contains("n3 may have the device too"), "{asked}");
     assert!(world.is_quorate(0, &[0, 1], true));
+}
+
+#[test]
+fn join_after_half_of_a_removal_waits_for_the_others() {
+    let mut world = joined(3, Algorithm::Lms);
+    for node in [0, 1, 2, 1] {
+        whole(&mut world, node, &Wish::Remove).unwrap();
+    }
+    let asked = whole(&mut world.clone(), 0, &Wish::Remove)
+        .unwrap()
+        .questions;
+    assert!(asked.contains("merely stopped"), "{asked}");
+    whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    assert!(!world.can_vote(0));
+    for node in [1, 2] {
+        whole(&mut world, node, &join("a", Algorithm::Lms)).unwrap();
+    }
+    assert!(world.can_vote(0));
 }
 
 #[test]
@@ -104,7 +118,7 @@ fn single_node_keeps_its_quorum_during_remove() {
 #[test]
 fn restart_asks_only_if_it_ends_a_lasting_vote() {
     let mut world = joined(2, Algorithm::Lms);
-    switch_off(&mut world, 1);
+    world.nodes[1].switch_off();
     for (state, keeps_vote, asks) in [
         (ConnectionState::Connected, true, false),
         (ConnectionState::ConnectFailed, true, true),
@@ -173,7 +187,7 @@ fn new_machine_has_no_quorum_to_lose() {
 #[test]
 fn join_refuses_while_corosync_is_masked() {
     let mut world = joined(2, Algorithm::FfSplit);
-    switch_off(&mut world, 1);
+    world.nodes[1].switch_off();
     let (mut site, wish) = (world.site(1), join("a", Algorithm::FfSplit));
     let answers = world.answers(1, &site, &wish);
     assert!(plan(&site, &wish, &answers).is_ok());

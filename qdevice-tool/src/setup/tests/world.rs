@@ -73,8 +73,7 @@ impl Machine {
         );
         let has_conflict =
             self.file.is_set(TWO_NODE) || expected.is_some_and(|expected| expected < device + 2);
-        self.daemon = None;
-        self.loaded = None;
+        self.switch_off();
         if self.file.has_device() && has_conflict {
             return;
         }
@@ -86,6 +85,10 @@ impl Machine {
         if self.is_enabled {
             self.start_daemon();
         }
+    }
+
+    pub(super) fn switch_off(&mut self) {
+        (self.loaded, self.daemon) = (None, None);
     }
 
     fn start_daemon(&mut self) {
