@@ -4,7 +4,9 @@ use super::answers::cluster_name;
 use super::conf_file;
 use super::retry::retry;
 use super::step::{Step, Stored};
-use crate::site::{COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, QDEVICE, Site, Votequorum};
+use crate::site::{
+    CONF, COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, QDEVICE, SHARED_CONF, Site, Votequorum,
+};
 use anyhow::{Context as _, Result, anyhow};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
@@ -48,21 +50,28 @@ impl Machine<'_> {
             let Err(error) = self.perform(step, change) else {
                 continue;
             };
-            // The other nodes of Proxmox VE may have loaded the shared file.
-            let own = self
-                .site
-                .node()?
-                .filter(|node| node.conf.file == ConfFile::Own);
-            if let (Some(node), true) = (own, error.is::<ReloadRefused>()) {
-                let done = &steps[..count];
-                if done.iter().any(|step| matches!(step, Step::Change(..))) {
-                    conf_file::restore(&node.conf.text, change)?;
-                }
-                if done.contains(&Step::HoldVoteBack) {
-                    self.perform(&Step::ReleaseVote, change)?;
-                }
+            if error.is::<ReloadRefused>() {
+                self.undo(&steps[..count], change)?;
             }
             return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Takes back the steps before a refused reload, unless other nodes may have loaded the shared file of Proxmox VE.
+    fn undo(self, done: &[Step], change: &mut Change) -> Result<()> {
+        let has_changed = |path| {
+            let mut steps = done.iter();
+            steps.any(|step| matches!(step, Step::Change(file, _) if file.path() == path))
+        };
+        if has_changed(SHARED_CONF) {
+            return Ok(());
+        }
+        if let (Some(node), true) = (self.site.node()?, has_changed(CONF)) {
+            conf_file::restore(&node.conf.local, change)?;
+        }
+        if done.contains(&Step::HoldVoteBack) {
+            self.perform(&Step::ReleaseVote, change)?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ mod remove;
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};
-use crate::site::{ConfFile, Node, Site};
+use crate::site::{ConfFile, Node, SHARED_CONF, Site};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
@@ -92,6 +92,10 @@ impl Plan {
             Err(refusal) => bail!("{}, {refusal}", conf.file.path()),
         };
         if !edits.are_in(&conf.text) {
+            // A change of the shared file reaches every node at once. So corosync first shows that it takes the old file.
+            if conf.file.path() == SHARED_CONF && !self.steps.contains(&Step::Reload) {
+                self.steps.push(Step::Reload);
+            }
             self.steps.push(Step::Change(conf.file, edits));
         } else if !edits.are_in(&conf.local) {
             self.steps.push(Step::Change(ConfFile::CopyOfShared, edits));
