@@ -263,7 +263,7 @@ fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Resu
     Ok(())
 }
 
-/// Fails if a node is connected with the key of another one. The revocation would not concern it.
+/// Fails if a node is connected with a key that is not its own. The revocation would not concern it.
 fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<()> {
     let request = QnetdJson::List(Some(cluster.into()));
     // Without a running server of this release, nothing is known of the connections.
@@ -280,12 +280,18 @@ fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<(
         return Ok(());
     };
     let mut owners = server.certificates.owners()?.into_iter();
-    match owners.find(|(certificate, _)| certificate.to_string() == *used) {
-        Some((_, owner)) if owner != node => bail!(
-            "{node} uses the key of {owner}, so this would not lock it out. Fix: run corosync-qnetd-tool certs renew {}, and \
-             the command that it prints on {owner}. Restart corosync-qdevice there. Then run corosync-qnetd-tool certs revoke --fingerprint {used}",
-            shell_word(cluster)
+    let (key, users) = match owners.find(|(certificate, _)| certificate.to_string() == *used) {
+        Some((_, owner)) if owner == node => return Ok(()),
+        Some((_, owner)) => (format!("the key of {owner}"), owner),
+        None => (
+            "the key of the whole cluster".to_owned(),
+            "every other node".to_owned(),
         ),
-        Some(_) | None => Ok(()),
-    }
+    };
+    bail!(
+        "{node} uses {key}, so this would not lock it out. Fix: run corosync-qnetd-tool certs renew {}, and the command that \
+         it prints on {users}. Restart corosync-qdevice there. Then run corosync-qnetd-tool certs revoke --fingerprint {used}, \
+         and this command again",
+        shell_word(cluster)
+    )
 }
