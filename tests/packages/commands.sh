@@ -69,6 +69,17 @@ all_remove() {
     done
 }
 
+# Gives a file a change that only a reload shows to be impossible. join must say so, and leave the file as it is.
+refuses_reload() { # FILE
+    makes_token
+    on node1 "cp $1 /run/good; sed 's/^totem {/&\n interface {\n linknumber: 0\n knet_transport: sctp\n }/' /run/good >/run/bad; cp /run/bad $1"
+    soon "corosync has that file" on node1 "cmp /run/bad $conf"
+    refuses node1 "$tool join $token" 'Cannot configure new interface'
+    check "the files are as before" on node1 "cmp /run/bad $1 && cmp /run/bad $conf"
+    on node1 "cp /run/good $1"
+    soon "corosync has the old file" on node1 "cmp /run/good $conf"
+}
+
 commands_plain() { # ROOT
     local commands=0 token name
     say "One command on each machine: plain corosync"
@@ -152,7 +163,8 @@ commands_proxmox() { # ROOT
     local commands=0 token name
     say "One command on each machine: /etc/pve"
     proxmox_machines "$1" || return
-    all_join
+    refuses_reload /etc/pve/corosync.conf
+    all_join --add
     check "config_version has risen once" all_files_have 'config_version: 2$'
     check "there is one section device" on node1 "test \$(grep -c 'device {' $conf) = 1"
     changes_nothing node1 "$tool join $token"
@@ -206,34 +218,5 @@ commands_pcs() {
     for name in node1 node2; do
         check "with it, $name has two_node again" on $name 'corosync-quorumtool -s | grep "Flags:.*2Node"'
     done
-    lan_down
-}
-
-# Stops what a shutdown would, and starts what a boot would.
-boots_again() { on "$1" 'systemctl stop pacemaker corosync-qdevice corosync && systemctl start multi-user.target'; }
-
-# Needs a root with crmsh and Pacemaker. crmsh enables only Pacemaker, and SUSE's package does not enable corosync.
-commands_crmsh() {
-    local commands=0 token name
-    say "One command on each machine: only Pacemaker starts at boot"
-    installed_machines "$work/root" || return
-    ssh_access
-    on node1 'tar -C /root -c .ssh' | on node2 'tar -C /root -x'
-    for name in node1 node2; do
-        step $name 'systemctl disable corosync; crm cluster enable'
-        check "only Pacemaker is enabled" on $name 'systemctl is-enabled pacemaker && ! systemctl is-enabled corosync'
-    done
-    all_join
-    for name in node1 node2; do check "$name boots again" boots_again $name; done
-    tries=120 soon "both nodes have the vote" votes 2
-
-    on node1 'systemctl disable corosync-qdevice; systemctl start corosync-qdevice'
-    soon "the doctor finds a device that the next boot would lack" on node1 "$tool doctor --json | grep '\"not-enabled\"'"
-    step node1 "$tool join"
-    check "join has cured that" on node1 "! $tool doctor --json | grep '\"not-enabled\"'"
-
-    on node1 'systemctl disable pacemaker'
-    check "node1 boots again without Pacemaker" boots_again node1
-    check "the device has not made corosync start" on node1 '! systemctl is-active corosync'
     lan_down
 }

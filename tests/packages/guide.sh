@@ -9,7 +9,7 @@ on() { "$here/sysboot.sh" in "$1" sh -c "$2"; }
 
 # Starts the server and a running cluster of two nodes. The server's network namespace has the switch.
 lan_up() {
-    local n=0 name root
+    local n=0 name
     trap lan_down EXIT
     cat >"$work/names" <<'HOOK'
 printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.2 node1' '10.0.0.3 node2' '10.0.0.4 node3' \
@@ -28,13 +28,20 @@ HOOK
         ip -n "$lan-$name" address add "10.0.0.$n/24" dev lan
         ip -n "$lan-$name" link set lan up
         ip -n "$lan-$name" route add default via 10.0.0.254
-        [[ $name = server* ]] && root=${server_root:-$work/root} || root=${node_root:-$work/root}
-        SB_HOOK=$work/names "$here/sysboot.sh" up "$name" "$root" "$lan-$name" || return
+        boots "$name" || return
     done
+    [ "${cluster_conf:-}" != none ] || return 0
     for name in node1 node2; do
         ${cluster_conf:-two_nodes} | "$here/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
     done
 }
+
+boots() { # MACHINE
+    local root=${node_root:-$work/root}
+    [[ $1 != server* ]] || root=${server_root:-$work/root}
+    SB_HOOK=$work/names "$here/sysboot.sh" up "$1" "$root" "$lan-$1"
+}
+reboots() { "$here/sysboot.sh" down "$1" && boots "$1"; }
 
 lan_down() {
     local name
@@ -104,7 +111,7 @@ typed() {
     command=${command/ ADDRESS/ ${address:-10.0.0.1}}
     command=${command/%--node NODE/--node ${node:-}}
     command=${command/%-e NODES/-e 1}
-    command=${command/ OTHER:/ node1:}
+    command=${command/ OTHER/ node1}
     command=${command/ URL/ ${url:-}}
     # An administrator would answer the question of these commands on the terminal.
     case $command in
