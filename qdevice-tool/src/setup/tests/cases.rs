@@ -63,7 +63,7 @@ fn half_joined_cluster_can_go_back() {
 }
 
 #[test]
-fn join_after_half_of_a_removal_waits_for_the_others() {
+fn join_after_half_a_removal_waits() {
     let mut world = joined(3, Algorithm::Lms);
     for node in [0, 1, 2, 1] {
         whole(&mut world, node, &Wish::Remove).unwrap();

@@ -32,8 +32,9 @@ pub(super) fn is_announced((fault, when): (Fault, When), questions: &str) -> boo
         (Fault::NoQuorum, When::Now) => &["no quorum until", "no vote until"],
         (Fault::NoQuorum, When::AfterReboot) => &["no quorum after a reboot"],
         (Fault::ResetIfDiskHangs, _) => &["hangs"],
-        (Fault::SplitBrain, _) => &["both nodes are quorate"],
-        (Fault::SplitBrainWithVote, When::Now) => &["both nodes are quorate"],
+        (Fault::SplitBrain, _) | (Fault::SplitBrainWithVote, When::Now) => {
+            &["both nodes are quorate"]
+        }
         (Fault::SplitBrainWithVote, When::AfterReboot) => &[
             "both nodes are quorate",
             "must be switched off",

@@ -1,6 +1,6 @@
 //! Random clusters and wishes: with interruptions at any step, nodes that fail or reboot, and the nodes in any order.
 
-use super::faults::{Faults, faults, is_announced};
+use super::faults::{Faults, When, faults, is_announced};
 use super::world::{Machine, SbdModel, World};
 use super::{Run, cluster, join, run};
 use crate::setup::judge::judge;
@@ -52,7 +52,7 @@ impl Dice {
     }
 }
 
-/// Returns the plan with each mistake that a planner could make: a step or a key is missing, or a step comes last.
+/// Returns the plan with each mistake that a planner could make: a step is missing or comes last, or `two_node` is wrong.
 fn damaged(steps: &[Step]) -> Vec<Vec<Step>> {
     let mut plans = Vec::new();
     for (at, step) in steps.iter().enumerate() {
@@ -62,8 +62,15 @@ fn damaged(steps: &[Step]) -> Vec<Vec<Step>> {
         if let Step::Change(file, Edits(edits)) = step {
             let mut edits = edits.clone();
             edits.retain(|edit| !matches!(edit, Edit::Key(_)));
-            let deleting = [&edits[..], &[Edit::Key(Remedy::Remove(TWO_NODE))]].concat();
-            for edits in [edits, deleting] {
+            for key in [
+                Remedy::Remove(TWO_NODE),
+                Remedy::Set(TWO_NODE, "1".to_owned()),
+            ] {
+                // Without a device, two_node is a choice of the planner.
+                if matches!(key, Remedy::Set(..)) && edits.contains(&Edit::RemoveDevice) {
+                    continue;
+                }
+                let edits = [&edits[..], &[Edit::Key(key)]].concat();
                 plans.push([before, &[Step::Change(*file, Edits(edits))], after].concat());
             }
         }
@@ -129,7 +136,12 @@ impl Trial {
             }
             return Ok(Run::default());
         }
-        let known = faults(&before);
+        let mut known = faults(&before);
+        if before.nodes[node].loaded.is_none() {
+            // Any start of this node would have these effects.
+            let at_start = known.iter().map(|(fault, _)| (*fault, When::Now));
+            known.extend(at_start.collect::<Faults>());
+        }
         self.try_damaged_plans(node, wish, &known);
         let history = &self.history;
         let run = run(&mut self.world, node, wish, limit, &mut |world, asked| {
@@ -169,9 +181,10 @@ impl Trial {
             return;
         };
         if nodes.len() > 2 && nodes[node].loaded.is_some() {
-            let wish = match first.algorithm() {
-                Algorithm::Lms => join("a", Algorithm::FfSplit),
-                _ => join("a", Algorithm::Lms),
+            let wish = if first.algorithm() == Algorithm::Lms {
+                join("a", Algorithm::FfSplit)
+            } else {
+                join("a", Algorithm::Lms)
             };
             let run = run(&mut self.world.clone(), node, &wish, 0, &mut |_, _| {});
             assert!(run.is_err(), "{wish:?} after {:#?}", self.history);
@@ -293,7 +306,7 @@ impl Trial {
             match &refusal {
                 None => self.check_goal(&wish),
                 Some(text) => {
-                    // Nothing else stands in the way of the first command.
+                    // Only a short watchdog timeout can stop the first command.
                     let has_reason = !results.is_empty() || self.has_short_watchdog();
                     assert!(
                         has_reason && text.contains("Fix: "),
@@ -330,7 +343,7 @@ fn commands_reach_their_goal_or_change_nothing() {
 }
 
 #[test]
-fn no_mistake_passes_the_judge_beside_sbd() {
+fn judge_finds_mistakes_beside_sbd() {
     for (running_seconds, configured_seconds) in [(35, 35), (35, 5), (5, 35)] {
         let sbd = SbdModel {
             has_disk: false,
@@ -349,7 +362,7 @@ fn no_mistake_passes_the_judge_beside_sbd() {
 }
 
 #[test]
-fn no_mistake_passes_the_judge_with_a_node_down() {
+fn judge_finds_mistakes_with_a_node_down() {
     let mut trial = Trial::thorough(cluster(2, "two_node: 1\n", None));
     trial.run_on(&[0, 1], &join("a", Algorithm::FfSplit));
     trial.world.nodes[1].switch_off();
@@ -359,7 +372,7 @@ fn no_mistake_passes_the_judge_with_a_node_down() {
 }
 
 #[test]
-fn no_mistake_passes_the_judge_in_a_removal_with_lms() {
+fn judge_finds_mistakes_in_a_removal_with_lms() {
     let mut trial = Trial::thorough(cluster(3, "", None));
     trial.tries_all_damages = false;
     trial.run_on(&[0, 1, 2], &join("a", Algorithm::Lms));
@@ -367,4 +380,15 @@ fn no_mistake_passes_the_judge_in_a_removal_with_lms() {
     trial.run_on(&[0, 1, 2, 1], &Wish::Remove);
     trial.run_on(&[0], &join("a", Algorithm::Lms));
     assert!(trial.world.nodes[0].daemon.is_some() && !trial.world.nodes[1].file.has_device());
+}
+
+#[test]
+fn removal_minds_a_daemon_that_is_only_stopped() {
+    let mut trial = Trial::thorough(cluster(3, "", None));
+    trial.tries_all_damages = false;
+    trial.run_on(&[0, 1, 2], &join("a", Algorithm::Lms));
+    trial.world.nodes[2].daemon = None;
+    trial.run_on(&[0, 1, 0], &Wish::Remove);
+    assert_eq!(trial.finish(&Wish::Remove), None);
+    trial.check_goal(&Wish::Remove);
 }
