@@ -10,7 +10,7 @@ use super::wish::Wish;
 use super::{answers, conf_file};
 use crate::doctor::daemon_socket;
 use crate::site::{ConfFile, Corosync, Site, Votequorum, arbiters_of};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use libqdevice::certs::JoinToken;
 use std::path::PathBuf;
 use tool_common::change::Change;
@@ -182,6 +182,9 @@ impl Procedure<'_> {
     /// Fails unless the site shows the effect of every step.
     fn look_again(&self, steps: &[Step]) -> Result<Site> {
         let site = self.look();
+        // A corosync that does not answer shows nothing about the steps.
+        site.node()
+            .context("All steps are done, but their result is unknown")?;
         for step in steps {
             if !step.has_worked(&site) {
                 bail!(
