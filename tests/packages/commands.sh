@@ -87,6 +87,9 @@ commands_plain() { # ROOT
     shows server 'corosync-qnetd-tool token trial' README.md
     token=$(token_in_output)
     refuses node1 "runuser -u nobody -- $tool join $token" 'as root'
+    on node1 'systemctl mask -q corosync-qdevice'
+    refuses node1 "$tool join $token" 'corosync-qdevice is masked'
+    on node1 'systemctl unmask -q corosync-qdevice'
     shows node1 "$tool join TOKEN" README.md
     check "systemctl status says what is missing" on node1 'systemctl status corosync-qdevice | grep "Status:.*join TOKEN on node2"'
     documented node2 "$tool join TOKEN"

@@ -5,9 +5,10 @@ use super::conf_file;
 use super::retry::retry;
 use super::step::{Step, Stored};
 use crate::site::{
-    CONF, COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, QDEVICE, SHARED_CONF, Site, Votequorum,
+    CONF, COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site,
+    Votequorum,
 };
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
 use std::fs::{self, File};
@@ -41,6 +42,11 @@ impl Machine<'_> {
             let certificates = self.site.daemon.certificates();
             certificates.check_token(token, cluster_name(self.site).as_deref())?;
         }
+        ensure!(
+            !matches!(step, Step::Enable | Step::StartDaemon | Step::RestartDaemon)
+                || !QDEVICE.is_masked(),
+            "corosync-qdevice is masked. Fix: {MASKED_FIX}"
+        );
         Ok(None)
     }
 

@@ -5,6 +5,7 @@ use libqdevice::base::Algorithm;
 use libqdevice::certs::host_text;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 
 #[derive(Debug, Clone)]
 pub(super) enum Wish {
@@ -90,6 +91,10 @@ pub(super) struct Answers {
     /// Reply of the arbiter of the token.
     pub(super) enrolment: Option<Enrolment>,
     pub(super) arbiters: BTreeMap<Address, Answer>,
+    /// Addresses of the hosts that the wish names, as far as they are known.
+    pub(super) addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// Addresses among them that belong to this node.
+    pub(super) own_addresses: Vec<IpAddr>,
 }
 
 /// Reply of an arbiter. Each text is a reason that can follow "because".
@@ -112,6 +117,12 @@ impl Answer {
 }
 
 impl Answers {
+    /// Whether a host has one of these addresses.
+    pub(super) fn is_at(&self, host: &str, addresses: &[IpAddr]) -> bool {
+        let mut of_host = self.addresses.get(host).into_iter().flatten();
+        of_host.any(|address| addresses.contains(address))
+    }
+
     pub(super) fn of(&self, arbiter: &Address) -> Answer {
         match self.arbiters.get(arbiter) {
             Some(answer) => answer.clone(),

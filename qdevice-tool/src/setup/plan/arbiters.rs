@@ -30,6 +30,10 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     check_new_arbiters(&before, &after, answers)?;
     if new.bytes() != node.conf.text.bytes() {
         plan.change_port(&before, after.port, answers)?;
+        check_different_machines(&wish.hosts, answers)?;
+        if let [host] = &wish.hosts[..] {
+            plan.check_place(host, answers);
+        }
         plan.questions.extend(dangers(node, wish.hosts.len())?);
     }
     if node.corosync.is_some() {
@@ -60,6 +64,17 @@ fn check_new_arbiters(
             ),
         };
         bail!("{arbiter} cannot be an arbiter of this node, because {fault}. Fix: {fix}");
+    }
+    Ok(())
+}
+
+/// Fails if two names lead to one server. It counts once, so the vote would need more of the other arbiters.
+fn check_different_machines(hosts: &[String], answers: &Answers) -> Result<()> {
+    for (one, addresses) in &answers.addresses {
+        let mut others = hosts.iter().filter(|other| *other != one);
+        if let Some(other) = others.find(|other| answers.is_at(other, addresses)) {
+            bail!("{one} and {other} are the same machine. Fix: name each arbiter only once");
+        }
     }
     Ok(())
 }

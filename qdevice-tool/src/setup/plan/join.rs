@@ -34,6 +34,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         (None, true) => check_certificates(node)?,
         (Some(arbiter), false) => {
             plan.enrol(arbiter, wish, answers);
+            plan.check_place(&arbiter.host, answers);
             edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
         }
         (Some(arbiter), true) => {

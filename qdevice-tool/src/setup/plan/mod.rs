@@ -124,6 +124,16 @@ impl Plan {
         }
     }
 
+    /// Asks before this node becomes the only arbiter of its own cluster.
+    fn check_place(&mut self, host: &str, answers: &Answers) {
+        if answers.is_at(host, &answers.own_addresses) {
+            self.questions.push(format!(
+                "The arbiter {host} runs on this node. If the node fails, its vote and that of the arbiter are lost together, \
+                 so the other nodes may stop. Use a machine outside the cluster."
+            ));
+        }
+    }
+
     /// Guards a change of the port: fails while an arbiter answers on the old one, and asks whether that stays closed.
     ///
     /// The nodes agree on hosts, but not on the port. So a node uses a new port at once, also for the earlier arbiters, while

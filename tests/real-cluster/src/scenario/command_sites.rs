@@ -82,6 +82,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             stopped_cluster,
         ),
         scenario(
+            "site-shared-machine",
+            "join asks about an arbiter on the node itself, and arbiters set refuses two names of one server",
+            shared_machine,
+        ),
+        scenario(
             "site-host-names",
             "udpu with host names and without nodeid; both nodes join and remove",
             host_names,
@@ -362,6 +367,18 @@ fn stopped_cluster(stage: &Stage<'_>) -> Result<Outcome> {
         expect_waiting(&first, &[2])?;
         ensure!(!first.to_string().contains("--take-over"), "{first}");
         expect_state(&on_node(cluster, 2, join)?, "voting")
+    })
+}
+
+fn shared_machine(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let node = cluster.node(1)?.host();
+        let own = quick_token(cluster, node, CLUSTER, "10.77.0.1")?;
+        expect_refusal(cluster, 1, &format!("join {own}"), "runs on this node")?;
+        both_join(cluster, join)?;
+        node.set_names(&format!("{QNETD} arbiter\n"))?;
+        let twice = format!("arbiters set arbiter {QNETD} --yes");
+        expect_refusal(cluster, 1, &twice, "are the same machine")
     })
 }
 
