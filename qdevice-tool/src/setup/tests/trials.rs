@@ -1,6 +1,6 @@
 //! Random clusters and wishes: with interruptions at any step, nodes that fail or reboot, and the nodes in any order.
 
-use super::faults::{Faults, When, faults, is_announced};
+use super::faults::{Fault, Faults, When, faults, is_announced};
 use super::world::{Machine, SbdModel, World};
 use super::{Run, cluster, join, run};
 use crate::setup::judge::judge;
@@ -141,6 +141,16 @@ impl Trial {
             // Any start of this node would have these effects.
             let at_start = known.iter().map(|(fault, _)| (*fault, When::Now));
             known.extend(at_start.collect::<Faults>());
+        }
+        let has_two_node = |node: &Machine| node.file.is_set(TWO_NODE);
+        if !self.may_get_two_node_back
+            && before.has_fence_devices
+            && before.nodes.iter().any(has_two_node)
+        {
+            // At the `remove` that has written two_node, the administrator has agreed that the fence devices decide.
+            known.extend(
+                [When::Now, When::AfterReboot].map(|when| (Fault::SplitBrainWithVote, when)),
+            );
         }
         self.try_damaged_plans(node, wish, &known);
         let history = &self.history;
