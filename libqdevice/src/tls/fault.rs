@@ -26,12 +26,10 @@ pub enum Fix {
 impl Fix {
     const fn advice(self) -> &'static str {
         match self {
-            Self::Enrol => {
-                ". Fix: corosync-qdevice-net-certutil -Q --replace -n CLUSTER SERVER NODE... (on one node)"
-            }
+            // Only the doctor can tell a node with old certificates from an arbiter that lacks the keys of the others.
+            Self::Enrol => ". Fix: run corosync-qdevice-tool doctor on the node",
             Self::Clock => {
-                ". Compare the clocks of both hosts. If they agree, the fix is: \
-                 corosync-qdevice-net-certutil -Q --replace -n CLUSTER SERVER NODE... (on one node)"
+                ". Fix: compare the clocks of both hosts. If they agree, run corosync-qdevice-tool doctor on the node"
             }
         }
     }
@@ -279,7 +277,7 @@ mod tests {
         assert_eq!(
             of_node(48),
             "the server rejected this node's certificate: its authority is unknown there. Fix: \
-             corosync-qdevice-net-certutil -Q --replace -n CLUSTER SERVER NODE... (on one node)"
+             run corosync-qdevice-tool doctor on the node"
         );
         for about_dates in [42, 45] {
             let text = of_node(about_dates);

@@ -52,7 +52,7 @@ impl From<probe::Error> for ServerFault {
             | probe::Error::NotQnetd(why) => Self::Unreachable(why),
             probe::Error::Stalled => Self::Unreachable(error.to_string()),
             probe::Error::Handshake(fault) | probe::Error::Refused(fault) => {
-                Self::Rejected(fault.to_string())
+                Self::Rejected(fault.text().to_owned())
             }
         }
     }

@@ -58,7 +58,9 @@ impl Case<'_> {
         let failure = first.link.last_failure.as_ref();
         let not_connected = match failure {
             Some(failure) => {
-                let reason = failure.text.trim_end_matches('.');
+                // The text is a line of the log, which may have a fix of its own.
+                let reason = failure.text.split(". Fix: ").next().unwrap_or_default();
+                let reason = reason.trim_end_matches('.');
                 format!("This node is not connected to {hosts}: {reason}")
             }
             None => format!("This node is not connected to {hosts}"),
