@@ -28,7 +28,7 @@ pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> Str
         lines.push(why(names, cluster, decision));
     }
     if let Some(decision) = newest_first.next() {
-        lines.extend(partitions(names, &decision.inputs));
+        lines.extend(partitions(names, cluster, &decision.inputs));
     }
     let nodes = cluster.nodes.iter();
     lines.extend(nodes.filter_map(|node| state(names, cluster, node)));
@@ -165,7 +165,7 @@ fn state(names: &NodeNames, cluster: &ClusterReport, node: &NodeReport) -> Optio
 }
 
 /// Lists the partitions that the nodes report.
-fn partitions(names: &NodeNames, inputs: &[Input]) -> Vec<String> {
+fn partitions(names: &NodeNames, cluster: &ClusterReport, inputs: &[Input]) -> Vec<String> {
     let mut rings: BTreeMap<(RingId, &[NodeId]), Vec<&Input>> = BTreeMap::new();
     for input in inputs.iter().filter(|input| !input.membership.is_empty()) {
         let ring = (input.ring, &*input.membership);
@@ -173,9 +173,17 @@ fn partitions(names: &NodeNames, inputs: &[Input]) -> Vec<String> {
     }
     let line = |((ring, members), inputs): ((RingId, &[NodeId]), Vec<&Input>)| {
         let configured = inputs.iter().map(|input| input.configured).max();
+        // A change of the node list need not cause a new decision.
+        let is_current =
+            |node: &NodeReport| u32::try_from(node.configured.len()).ok() == configured;
+        let then = if cluster.nodes.iter().any(is_current) {
+            ""
+        } else {
+            "then "
+        };
         let connected: Vec<NodeId> = inputs.iter().map(|input| input.node).collect();
         format!(
-            "    Partition of {} (ring {ring}): {} of {} configured nodes; connected: {}{}",
+            "    Partition of {} (ring {ring}): {} of {} {then}configured nodes; connected: {}{}",
             words::nodes(names, members),
             members.len(),
             configured.unwrap_or_default(),

@@ -115,9 +115,19 @@ pub fn finding(names: &NodeNames, finding: &Finding) -> String {
         Finding::Unsettled => because(VoteReason::Unsettled).to_owned(),
         Finding::Nobody => because(VoteReason::Nobody).to_owned(),
         Finding::Partition { nodes, reason: why } => {
+            // A node that was removed since has no name.
+            let has_names = nodes.iter().any(|node| names.unique(*node).is_some());
+            let label = |node: &NodeId| {
+                if has_names {
+                    names.phrase(*node)
+                } else {
+                    node.to_string()
+                }
+            };
+            let labels: Vec<String> = nodes.iter().map(label).collect();
             format!(
                 "partition {} gets the vote: {}",
-                names.list(nodes),
+                labels.join(", "),
                 because(*why)
             )
         }
