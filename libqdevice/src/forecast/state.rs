@@ -19,8 +19,10 @@ pub(super) struct Cluster {
     servers: usize,
     /// The nodes on which servers run, once for each server.
     hosting: Vec<NodeId>,
-    /// Whether a quorate partition keeps the vote without a server, until its members change.
+    /// Whether a quorate partition keeps the vote without a server, until its members change. That needs all nodes, or all but one.
     keeps_vote: bool,
+    /// Number of configured nodes.
+    nodes: usize,
 }
 
 /// Nodes and servers that still work, and the votes of the servers.
@@ -150,6 +152,7 @@ impl Cluster {
             quorum: quorum.quorum,
             servers,
             hosting,
+            nodes: status.configured.len(),
             keeps_vote: status.server.algorithm == Algorithm::Lms
                 && status.keeps_vote.unwrap_or(is_waiting),
         }
@@ -189,7 +192,8 @@ impl Cluster {
             }
             SingleFailure::Server { .. } => {
                 next.servers = state.servers.saturating_sub(1);
-                if self.keeps_vote && !self.has_arbiter(&next) {
+                let absent = self.nodes.saturating_sub(state.nodes().count());
+                if self.keeps_vote && absent <= 1 && !self.has_arbiter(&next) {
                     next.kept = self.voters(state);
                 }
             }

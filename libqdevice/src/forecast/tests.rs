@@ -141,6 +141,16 @@ fn lms_and_wait_for_all_need_no_arbiter() {
 }
 
 #[test]
+fn vote_needs_the_arbiter_without_two_nodes() {
+    let row = |members| {
+        let mut sample = Sample::new(3, "lms", &["a"]).with_members(members);
+        sample.quorum["flags"] = json!(["quorate", "wait-for-all"]);
+        sample.forecast().predictions[members].go_on.len()
+    };
+    assert_eq!([row(2), row(1)], [2, 0]);
+}
+
+#[test]
 fn withheld_vote_saves_no_partition() {
     let mut sample = Sample::new(2, "lms", &["a"]);
     sample.quorum["nodes"][0]["votes"] = json!(2);
