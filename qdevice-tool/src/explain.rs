@@ -1,13 +1,14 @@
 //! Explains in sentences whether this node has the vote, and why.
 
 use libqdevice::base::Vote;
+use libqdevice::report::phrases::with_port;
 use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange, judge};
 use tool_common::words;
 
 /// Explains what vote a node casts and why.
 pub(super) fn device(report: &DeviceReport) -> String {
     let names = &report.names();
-    let server = format!("{}:{}", report.server.host, report.server.port);
+    let server = with_port(&report.server.host, report.server.port);
     let link = match report.link.state {
         ConnectionState::Connected => format!("is connected to {server}"),
         ConnectionState::Connecting => format!("is connecting to {server}"),

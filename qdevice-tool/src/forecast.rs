@@ -1,47 +1,45 @@
 //! Implements `--forecast`: shows the effect of every single failure.
 
-use crate::doctor;
+use crate::doctor::{self, Names};
 use crate::site::Votequorum;
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::forecast::forecast;
-use libqdevice::io::clock;
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::checks;
-use libqdevice::report::{DeviceReport, Forecast, Prediction, SingleFailure};
+use libqdevice::report::{Forecast, HeuristicsRun, Prediction, SingleFailure};
 use tool_common::answer::{Failed, Source};
-use tool_common::cli::Format;
-use tool_common::tool::{Exit, Tool, print};
+use tool_common::cli::{Context, Format};
+use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
 /// Runs `--forecast`.
-pub(super) fn run(tool: Tool, daemon: Source<'_>, votequorum: Votequorum, format: Format) -> Exit {
-    let (forecast, names) = match read(daemon, votequorum) {
-        Ok(answer) => answer,
-        Err(fault) => return tool.failed(&fault),
+pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
+    let socket = doctor::daemon_socket(&context.socket);
+    let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Names::Always);
+    let Some(mut forecast) = doctor::forecast(&situation) else {
+        return context.tool.failed(&fault(Source::at(&socket), votequorum));
     };
-    match (format, serde_json::to_string(&forecast)) {
-        (Format::Text, _) => print(&text(&names, &forecast)),
-        (Format::Json, Ok(line)) => print(&(line + "\n")),
-        (Format::Json, Err(_)) => Exit::Internal,
+    let (names, risks) = (situation.names(), diagnosis.verdict.risks);
+    forecast.findings = diagnosis.findings;
+    forecast.findings.retain(doctor::is_risk);
+    forecast.sentences = [sentences(&names, &forecast), risks.clone()].concat();
+    match context.format {
+        Format::Text => print(&text(&names, &forecast, &risks)),
+        Format::Json => print_json(&forecast),
     }
 }
 
-fn read(daemon: Source<'_>, votequorum: Votequorum) -> Result<(Forecast, NodeNames), Failed> {
-    let status: DeviceReport = daemon.read(&QdeviceJson::Status.line())?;
-    let heuristics = daemon.read(&QdeviceJson::Heuristics.line())?;
-    let quorum = votequorum.view().map_err(Failed::Quorum)?;
-    let heading = clock::heading("qdevice-forecast");
-    let places = doctor::Places::default();
-    let site = doctor::site(&places);
-    let mut forecast = forecast(&status, &quorum, &heuristics, &site, heading);
-    forecast.findings = doctor::risky_settings(&places);
-    let names = status.names();
-    forecast.sentences = sentences(&names, &forecast);
-    Ok((forecast, names))
+/// Returns the fault that prevents a forecast.
+fn fault(daemon: Source<'_>, votequorum: Votequorum) -> Failed {
+    let reply: Result<HeuristicsRun, Failed> = daemon.read(&QdeviceJson::Heuristics.line());
+    reply.err().unwrap_or_else(|| {
+        let late =
+            "corosync or corosync-qdevice did not answer in time. Fix: run this command again";
+        Failed::Quorum(votequorum.view().err().unwrap_or_else(|| late.to_owned()))
+    })
 }
 
-/// Formats a forecast as text.
-fn text(names: &NodeNames, forecast: &Forecast) -> String {
+/// Formats a forecast as text. `risks` are the sentences of the verdict about reboots and resets.
+fn text(names: &NodeNames, forecast: &Forecast, risks: &[String]) -> String {
     let failures = forecast.predictions.iter();
     let labels: Vec<String> = failures
         .map(|prediction| label(names, forecast, &prediction.failure))
@@ -60,11 +58,13 @@ fn text(names: &NodeNames, forecast: &Forecast) -> String {
         .collect();
     let rows = rows.concat();
     let findings = checks::text(&forecast.findings, "Fix");
-    let now: String = now(names, forecast)
-        .into_iter()
-        .map(|line| line + "\n")
-        .collect();
-    now + &rows + &assumptions(forecast) + &findings
+    let lines =
+        |lines: &[String]| -> String { lines.iter().flat_map(|line| [line, "\n"]).collect() };
+    lines(now(names, forecast).as_slice())
+        + &rows
+        + &lines(risks)
+        + &assumptions(forecast)
+        + &findings
 }
 
 /// Says what this node cannot know.
@@ -175,9 +175,7 @@ fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
     };
     let go_on = |nodes: &[NodeId]| words::verb(nodes, "goes on", "go on");
     let stop = |nodes: &[NodeId]| words::verb(nodes, "stops", "stop");
-    let serves = |part: &&Vec<NodeId>| part.iter().any(|node| prediction.go_on.contains(node));
-    if matches!(&prediction.failure, SingleFailure::Split { parts } if parts.iter().filter(serves).count() > 1)
-    {
+    if prediction.serving_parts() > 1 {
         return "both halves go on: split brain".to_owned();
     }
     match (&prediction.go_on[..], &prediction.stop[..]) {
@@ -249,7 +247,7 @@ mod tests {
             .map(|(id, name)| (NodeId(id), NodeName::new(name.as_bytes())));
         let mut forecast = serde_json::from_value(forecast).unwrap();
         change(&mut forecast);
-        text(&NodeNames::from_iter(names), &forecast)
+        text(&NodeNames::from_iter(names), &forecast, &[])
     }
 
     fn prediction(failure: &Value, go_on: &[u32], resume: u64, stop: &[u32], end: u64) -> Value {

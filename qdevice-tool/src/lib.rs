@@ -61,8 +61,8 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
     match command {
         Command::Status => status::run(context, votequorum),
         Command::Device => reports::device(context, votequorum),
-        Command::Doctor => doctor::run(&context.socket, format, votequorum.view()),
-        Command::Forecast => forecast::run(tool, daemon, votequorum, format),
+        Command::Doctor => doctor::run(&context.socket, format, votequorum),
+        Command::Forecast => forecast::run(context, votequorum),
         Command::Explain => reports::explain(context),
         Command::History(table) => reports::history(context, table.layout()),
         Command::Heuristics(table) => reports::heuristics(context, table.layout()),

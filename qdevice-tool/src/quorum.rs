@@ -1,8 +1,9 @@
 //! Shows the state of votequorum on this node.
 
-use crate::site::Votequorum;
-use crate::{doctor, table};
+use crate::site::{ConfFile, Votequorum, cmap_of};
+use crate::table;
 use libqdevice::base::NodeNames;
+use libqdevice::client::node_names;
 use tool_common::cli::Format;
 use tool_common::screen::Screen;
 use tool_common::tool::{Exit, Tool, print};
@@ -23,7 +24,9 @@ pub(super) fn run(tool: Tool, votequorum: Votequorum, format: Format) -> Exit {
         };
     }
     let screen = Screen::of_stdout();
-    let names = doctor::node_names(&doctor::Places::default());
+    let names = ConfFile::Own.read().map(|conf| node_names(&cmap_of(&conf)));
+    // The table then shows only the ids.
+    let names = names.unwrap_or_default();
     print(&screen.paint(&table::quorum(&names, &view, screen.width)))
 }
 

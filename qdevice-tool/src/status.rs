@@ -1,15 +1,13 @@
 //! The command `status`: the verdict about the cluster, then its nodes and arbiters.
 
-use crate::doctor::{self, Places, Situation, redundancy};
+use crate::doctor::{self, Diagnosis, Names, Situation, Verdict};
 use crate::site::Votequorum;
-use libqdevice::base::{Algorithm, NodeId, NodeName, NodeNames, NodeState, Protection, Vote};
+use libqdevice::base::{Algorithm, NodeId, NodeName, NodeState, Protection, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{
-    BackingServer, Code, ConnectionState, Heading, QuorumView, SingleFailure, diagnose,
-};
+use libqdevice::report::phrases::with_port;
+use libqdevice::report::{BackingServer, ConnectionState, Heading, SingleFailure};
 use serde::Serialize;
-use tool_common::answer::Source;
 use tool_common::cli::{Context, Format};
 use tool_common::doctor::describe;
 use tool_common::screen::Screen;
@@ -18,15 +16,15 @@ use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum) -> Exit {
-    let (socket, places) = (doctor::daemon_socket(&context.socket), Places::default());
-    let situation = Situation::read(&places, Source::at(&socket), votequorum.view());
-    let summary = Summary::of(&situation, clock::heading("qdevice-summary"));
+    let socket = doctor::daemon_socket(&context.socket);
+    let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Names::IfSafe);
+    let summary = Summary::of(&situation, diagnosis, clock::heading("qdevice-summary"));
     let printed = match context.format {
         Format::Json => print_json(&summary),
         Format::Text => print(&summary.text(Screen::of_stdout())),
     };
     let is_incomplete =
-        summary.quorate.is_none() || situation.has_device() && situation.report.is_err();
+        summary.quorate.is_none() || situation.has_device() && situation.report().is_none();
     if printed == Exit::Done && is_incomplete {
         Exit::Unreachable
     } else {
@@ -46,9 +44,7 @@ struct Summary {
     votes: Option<Votes>,
     /// Single failures after which no node is quorate.
     fatal_failures: Option<Vec<SingleFailure>>,
-    /// Whether `two_node` makes both nodes quorate after a split.
-    #[serde(skip)]
-    has_two_node: bool,
+    verdict: Verdict,
     /// The most urgent problem, if there is one.
     findings: Vec<Finding>,
     nodes: Vec<Node>,
@@ -84,12 +80,9 @@ struct Arbiter {
 }
 
 impl Summary {
-    fn of(situation: &Situation<'_>, heading: Heading) -> Self {
-        let (report, view) = (
-            situation.report.as_ref().ok(),
-            situation.quorum.as_ref().ok(),
-        );
-        let conf = situation.conf.as_ref().ok();
+    fn of(situation: &Situation, diagnosis: Diagnosis, heading: Heading) -> Self {
+        let (report, view) = (situation.report(), situation.view());
+        let conf = situation.file.as_ref().ok();
         let configured_name = || conf?.text("totem.cluster_name");
         let servers = report.iter().flat_map(|report| report.all_servers());
         Self {
@@ -109,16 +102,22 @@ impl Summary {
                 expected: view.expected_votes,
                 quorum: view.quorum,
             }),
-            fatal_failures: situation.fatal_failures(),
-            has_two_node: situation.has_two_node(),
-            findings: Vec::from_iter(problem(situation)),
+            findings: Vec::from_iter(worst_finding(situation, &diagnosis)),
+            fatal_failures: diagnosis.verdict.fatal.clone(),
+            verdict: diagnosis.verdict,
             nodes: nodes(situation),
             arbiters: servers.map(Arbiter::from).collect(),
         }
     }
 
     fn text(&self, screen: Screen) -> String {
-        let verdict = [self.quorum_line()].into_iter().chain(self.survival_line());
+        let severity = match self.verdict.survives {
+            Some(true) => Severity::Ok,
+            Some(false) | None => Severity::Warning,
+        };
+        let sentences = self.verdict.sentences.iter();
+        let survival = sentences.map(|line| (severity, line.clone()));
+        let verdict = [self.quorum_line()].into_iter().chain(survival);
         let sections = [
             verdict
                 .map(|(severity, line)| screen.tint(severity, &line) + "\n")
@@ -166,37 +165,6 @@ impl Summary {
         (severity, line)
     }
 
-    fn survival_line(&self) -> Option<(Severity, String)> {
-        if self.quorate != Some(true) {
-            return None;
-        }
-        Some(match self.fatal_failures.as_deref() {
-            Some([]) if self.has_two_node => (
-                Severity::Warning,
-                "After a split, both nodes are quorate (two_node). Only fence devices then prevent split brain.".to_owned(),
-            ),
-            Some([]) => (
-                Severity::Ok,
-                "The cluster survives any single failure.".to_owned(),
-            ),
-            Some(fatal) => {
-                let named = self
-                    .nodes
-                    .iter()
-                    .filter_map(|node| Some((node.id, node.name.clone()?)));
-                let failures = redundancy::describe(&named.collect::<NodeNames>(), fatal);
-                (
-                    Severity::Warning,
-                    format!("The cluster does NOT survive {failures}."),
-                )
-            }
-            None => (
-                Severity::Warning,
-                "It is unknown whether the cluster survives the next failure.".to_owned(),
-            ),
-        })
-    }
-
     fn node_table(&self, width: u16) -> String {
         let row = |node: &Node| {
             let mark = if self.node == Some(node.id) {
@@ -222,13 +190,14 @@ impl Summary {
         let row = |arbiter: &Arbiter| {
             let vote = match (arbiter.vote, arbiter.state) {
                 _ if !arbiter.counts => "does not count",
-                (Vote::Ack, _) => "granted",
+                (Vote::Ack, ConnectionState::Connected) => "granted",
+                (Vote::Ack, _) => "last vote still valid",
                 (Vote::Nack, ConnectionState::Connected) => "refused",
                 (_, ConnectionState::Connected) => "undecided",
                 (_, _) => "-",
             };
             vec![
-                format!("{}:{}", arbiter.host.escape_debug(), arbiter.port),
+                with_port(&arbiter.host, arbiter.port),
                 arbiter.state.word().to_owned(),
                 arbiter.protection.map_or("-", Protection::word).to_owned(),
                 self.algorithm.map_or("-", Algorithm::word).to_owned(),
@@ -243,52 +212,28 @@ impl Summary {
     }
 }
 
-/// Returns the most urgent problem that needs no test connection. `doctor` finds the others.
-fn problem(situation: &Situation<'_>) -> Option<Finding> {
-    let found = if let Err(fault) = &situation.report {
-        let unreadable = situation.conf.as_ref().err().cloned();
-        let of_daemon = || situation.problems_without_report(fault).into_iter().next();
-        unreadable
-            .or_else(|| situation.corosync_problem())
-            .or_else(of_daemon)
-    } else {
-        let report = situation.report_of_listed_nodes()?;
-        Some(diagnose(&report, situation.quorum.as_ref().ok()).finding)
+/// Returns the first problem. Without one, a daemon that sends no report is worth a line: it is the C program.
+fn worst_finding(situation: &Situation, diagnosis: &Diagnosis) -> Option<Finding> {
+    let Some(worst) = diagnosis.problems().next() else {
+        let silence = situation.silence.clone();
+        return silence.filter(|finding| finding.severity == Severity::Ok);
     };
-    match found {
-        // A daemon without a report may be the C program, which is worth a line.
-        Some(finding) if finding.code != Code::Passed || situation.report.is_err() => Some(finding),
-        Some(_) | None => {
-            let conf = situation.conf.as_ref().ok()?;
-            let causes = [
-                situation.missing_device(),
-                redundancy::check(situation, conf),
-                situation.check_boot(),
-            ];
-            causes
-                .into_iter()
-                .flatten()
-                .find(|cause| cause.severity != Severity::Ok)
-        }
-    }
+    // The first line of the output has the quorum.
+    let text = worst.text.trim_start_matches("No quorum. ").to_owned();
+    Some(Finding {
+        text,
+        ..worst.clone()
+    })
 }
 
-fn nodes(situation: &Situation<'_>) -> Vec<Node> {
+fn nodes(situation: &Situation) -> Vec<Node> {
     let names = situation.names();
     let node = |id: NodeId| {
-        let voter = situation
-            .quorum
-            .as_ref()
-            .ok()
-            .and_then(|view: &QuorumView| {
-                view.nodes
-                    .iter()
-                    .find(|voter| voter.id == id && voter.state == NodeState::Member)
-            });
+        let mut voters = situation.view().into_iter().flat_map(|view| &view.nodes);
+        let voter = voters.find(|voter| voter.id == id && voter.state == NodeState::Member);
         let is_in_ring = situation
-            .report
-            .as_ref()
-            .is_ok_and(|report| report.membership.contains(&id));
+            .report()
+            .is_some_and(|report| report.membership.contains(&id));
         let device = match voter {
             Some(voter) if situation.has_device() => Some(device_vote(&voter.device)),
             Some(_) | None => None,
@@ -301,7 +246,7 @@ fn nodes(situation: &Situation<'_>) -> Vec<Node> {
             device,
         }
     };
-    if situation.quorum.is_err() && situation.report.is_err() {
+    if situation.view().is_none() && situation.report().is_none() {
         // Nothing is known about the other nodes.
         return Vec::new();
     }

@@ -1,6 +1,7 @@
 //! Formats the reports of the daemon as tables.
 
 use libqdevice::base::{NodeId, NodeNames, NodeState, Vote};
+use libqdevice::report::phrases::with_port;
 use libqdevice::report::{
     CommandEnd, CommandResult, DeviceReport, HeuristicsRun, Moment, QuorumView, VoteChange,
     VoterReport, judge,
@@ -22,10 +23,7 @@ pub(crate) fn node(report: &DeviceReport, width: u16) -> String {
     let mut rows = vec![
         ("Node", format!("{node} of cluster {}", report.cluster)),
         ("Health", judge(report, None).state.word().to_owned()),
-        (
-            "Server",
-            format!("{}:{}", report.server.host, report.server.port),
-        ),
+        ("Server", with_port(&report.server.host, report.server.port)),
         ("State", link.state.word().to_owned()),
         ("Last echo reply", when(link.echo_reply_at_ms)),
         ("Algorithm", report.server.algorithm.word().to_owned()),

@@ -35,6 +35,7 @@ use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::Requests;
 use libqdevice::notify::hooks::{self, HookOptions};
+use libqdevice::report::phrases::with_port;
 use libqdevice::tls::{Connector, with_remedy};
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -128,7 +129,7 @@ impl Start<'_> {
         let facts = corosync.vote_facts(config.nodes.ids().collect()).await;
         let (keys, connector) = keys;
         publish_events(&config, settings, &event_publisher, hub_requests);
-        let server = format!("{}:{}", config.host, config.port);
+        let server = with_port(&config.host, config.port);
         let left_vote = left_vote::take(&settings.lock_file);
         let mut last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
         last_servers.bind(&snapshot, config.node);

@@ -21,7 +21,11 @@ pub(crate) fn run(context: &Context, cluster: Option<ClusterName>) -> Exit {
     let reports = read(Source::at(&socket), cluster.clone());
     let heading = clock::heading("qnetd-summary");
     let summary = match &reports {
-        Ok((server, list)) => Summary::of(heading, server, &list.clusters),
+        Ok((server, list)) => {
+            let mut summary = Summary::of(heading, server, &list.clusters);
+            summary.findings.extend(doctor::risks(Source::at(&socket)));
+            summary
+        }
         Err(fault) => Summary {
             heading,
             listen: None,
@@ -60,7 +64,7 @@ struct Summary<'a> {
     heading: Heading,
     /// Listening address. `None` if the daemon has sent no report.
     listen: Option<&'a str>,
-    /// The most urgent problem of each cluster, or why the daemon has sent no report.
+    /// The most urgent problem of each cluster and the risky settings of the server, or why the daemon has sent no report.
     findings: Vec<Finding>,
     /// The connected clusters, worst first.
     clusters: Vec<Cluster<'a>>,

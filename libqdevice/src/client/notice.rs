@@ -1,6 +1,7 @@
 use super::{ConfigFault, LinkFault, Reason};
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
 use crate::report::ForcedEnd;
+use crate::report::phrases::with_port;
 
 /// Notice for the operator. `Display` is the log line.
 ///
@@ -53,7 +54,7 @@ pub enum Notice {
     )]
     NotEncrypted,
     /// The server has accepted this node.
-    #[error("Connected to qnetd server {host}:{port}")]
+    #[error("Connected to qnetd server {}", with_port(host, *port))]
     Connected { host: String, port: u16 },
     /// The connection to the server ends, or the daemon exits.
     #[error("{0}")]

@@ -15,7 +15,7 @@ words! {
         CheckFailed = "check-failed";
         /// The daemon on this machine does not run.
         DaemonStopped = "daemon-stopped";
-        /// corosync starts at boot, but corosync-qdevice does not.
+        /// The daemon runs now, but does not start at boot.
         NotEnabled = "not-enabled";
         /// corosync-qdevice still runs with settings that corosync.conf no longer has.
         RestartDaemon = "restart-daemon";
@@ -25,6 +25,8 @@ words! {
         HookRefused = "hook-refused";
         /// corosync does not run on this node.
         CorosyncStopped = "corosync-stopped";
+        /// corosync runs on this node, but Pacemaker does not.
+        PacemakerStopped = "pacemaker-stopped";
         /// corosync.conf has a value that corosync applies only at its next start.
         RestartCorosync = "restart-corosync";
         /// This machine has no readable corosync.conf.
@@ -55,6 +57,8 @@ words! {
         Watchdog = "watchdog";
         /// Proxmox VE cannot read some lines of corosync.conf.
         ProxmoxSyntax = "proxmox-syntax";
+        /// The corosync.conf of this node differs from the one that Proxmox VE shares.
+        ProxmoxCopy = "proxmox-copy";
         /// Removing the device with pvecm would delete the hooks.
         ProxmoxHooks = "proxmox-hooks";
         /// A heuristics command is missing or cannot be executed.
@@ -111,6 +115,8 @@ words! {
         ServerUnreachable = "server-unreachable";
         /// The program at the address of the server does not answer like corosync-qnetd.
         NotQnetd = "not-qnetd";
+        /// The server passes the vote on before the lease of its holder has ended.
+        EarlyHandover = "early-handover";
         /// The server listens only on a loopback address.
         LoopbackOnly = "loopback-only";
         /// Another program uses the port of the server.

@@ -184,10 +184,16 @@ impl DeviceReport {
         if !self.servers.is_empty() {
             return self.servers.clone();
         }
+        // A forced vote is not that of the server.
+        let is_forced = self.forced.is_some_and(|forced| forced.is_cast);
         vec![BackingServer {
             host: self.server.host.clone(),
             port: self.server.port,
-            vote: self.cast.vote,
+            vote: if is_forced {
+                Vote::Nack
+            } else {
+                self.cast.vote
+            },
             counts: true,
             same_as: None,
             link: self.link.clone(),

@@ -54,6 +54,17 @@ pub struct Prediction {
     pub next_stops_all: bool,
 }
 
+impl Prediction {
+    /// Returns the number of partitions that are quorate afterwards. More than one is split brain.
+    pub fn serving_parts(&self) -> usize {
+        let serves = |part: &&Vec<NodeId>| part.iter().any(|node| self.go_on.contains(node));
+        match &self.failure {
+            Failure::Split { parts } => parts.iter().filter(serves).count(),
+            Failure::Node { .. } | Failure::Server { .. } => usize::from(!self.go_on.is_empty()),
+        }
+    }
+}
+
 /// Single failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]

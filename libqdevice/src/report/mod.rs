@@ -32,7 +32,8 @@ pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Health, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use judgement::{
-    CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
+    CANCEL_WAIT, FORCE_IF_NO_ARBITER, RENAME_CLUSTER, check_take_over, diagnose, judge,
+    same_on_all_nodes,
 };
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{

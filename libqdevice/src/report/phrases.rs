@@ -1,4 +1,4 @@
-//! Nodes in English sentences.
+//! Nodes and servers in English sentences.
 
 use crate::base::{NodeId, NodeNames};
 
@@ -15,6 +15,15 @@ pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
     }
     let some: Vec<String> = some.iter().map(|id| names.phrase(*id)).collect();
     format!("{} and {}", some.join(", "), names.phrase(*last))
+}
+
+/// Formats `HOST:PORT`, with brackets around an IPv6 address.
+pub fn with_port(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("[{}]:{port}", host.escape_debug())
+    } else {
+        format!("{}:{port}", host.escape_debug())
+    }
 }
 
 /// Selects the singular or the plural of a verb.

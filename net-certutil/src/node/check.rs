@@ -15,6 +15,7 @@ use libqdevice::client::server_names;
 use libqdevice::corosync_conf::{ConfFault, CorosyncConf};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::Code;
+use libqdevice::report::phrases::with_port;
 use libqdevice::tls::{Connector, Fix, Misdated, TlsFault};
 use std::io;
 use std::net::SocketAddr;
@@ -288,15 +289,6 @@ fn report(
             }
         }
         Err(error) => report_error(target, conf, error, findings),
-    }
-}
-
-/// Formats `HOST:PORT`, with brackets around an IPv6 address.
-fn with_port(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{}]:{port}", host.escape_debug())
-    } else {
-        format!("{}:{port}", host.escape_debug())
     }
 }
 

@@ -2,6 +2,7 @@ use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::vote::WaitForAll;
 
 /// Finds numbers of nodes with which a quorum device does more harm than good.
 pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
@@ -11,6 +12,17 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
             Code::NoRedundancy,
             "The only node depends on the arbiter: if one of them fails, both stop",
             "add a second node, or run corosync-qdevice-tool remove",
+        ));
+    }
+    let is_lms = config.strategy.algorithm() == Algorithm::Lms;
+    if is_lms
+        && config.wait_for_all == WaitForAll::Yes
+        && nodes > 2
+        && config.each_server().len() == 1
+    {
+        return Some(Finding::ok(
+            "With wait_for_all, the vote outlasts the arbiter only while at most one node is missing. For more, use three \
+             arbiters: see several-arbiters.md in the manual",
         ));
     }
     if nodes % 2 == 0 || config.strategy.algorithm() != Algorithm::FfSplit {

@@ -1,60 +1,73 @@
 //! Finds out why corosync does not run on this node or on another one.
 
-use crate::site::{COROSYNC, MASKED_FIX};
-use libqdevice::base::NodeId;
+use super::situation::Situation;
+use crate::site::{MASKED_FIX, Unknown};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use std::fs;
-use std::process::Command;
 use tool_common::doctor::no_permission;
 
-/// State of the process of a corosync that does not answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Process {
-    Stopped,
-    /// It is stopped, and systemd must not start it.
-    Masked,
-    Running,
-    /// It may run, because it answers only to root.
-    Closed,
+/// Finds a node on which corosync must not be started. A removed node is one.
+pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {
+    (situation.site.is_corosync_masked && situation.view().is_none())
+        .then(|| Finding::error(Code::CorosyncStopped, "corosync is masked", MASKED_FIX))
 }
 
-pub(super) fn process() -> Process {
-    if !rustix::process::geteuid().is_root() {
-        return Process::Closed;
+/// Explains a corosync that does not answer, or that exits when it meets the other nodes.
+pub(super) fn check(situation: &Situation) -> Option<Finding> {
+    let log = &situation.machine.corosync_log;
+    if let Some(outdated) = version(situation).and_then(|own| outdated_here(log, own)) {
+        return Some(outdated);
     }
-    let name = fs::read_to_string("/run/corosync.pid")
-        .and_then(|id| fs::read_to_string(format!("/proc/{}/comm", id.trim())));
-    if name.is_ok_and(|name| name == "corosync\n") {
-        Process::Running
-    } else if COROSYNC.is_masked() {
-        Process::Masked
-    } else {
-        Process::Stopped
-    }
-}
-
-/// Describes a corosync that does not answer. `why` is the error of the request.
-pub(super) fn without_answer(process: Process, why: &str) -> Finding {
-    let text = format!("corosync does not answer: {why}");
-    match process {
-        Process::Stopped => {
-            Finding::error(Code::CorosyncStopped, text, "run systemctl start corosync")
-        }
-        Process::Masked => Finding::error(Code::CorosyncStopped, "corosync is masked", MASKED_FIX),
-        Process::Running => Finding::error(
+    Some(match &situation.site.corosync {
+        Ok(Some(_)) => return None,
+        _ if !situation.machine.is_root => no_permission("corosync"),
+        Ok(None) => Finding::error(
+            Code::CorosyncStopped,
+            "corosync does not answer: it does not run",
+            "run systemctl start corosync",
+        ),
+        Err(Unknown(why)) => Finding::error(
             Code::CheckFailed,
-            text,
+            why.split(". Fix: ").next().unwrap_or(why),
             "run this command again in some seconds. If corosync still does not answer, run systemctl restart corosync corosync-qdevice",
         ),
-        Process::Closed => no_permission("corosync"),
-    }
+    })
+}
+
+/// Finds absent nodes that cannot return with the corosync.conf that they had last.
+pub(super) fn check_absent_nodes(situation: &Situation) -> Vec<Finding> {
+    let Some(own) = version(situation) else {
+        return Vec::new();
+    };
+    let names = situation.names();
+    // A node without a version accepts every other one.
+    let versions = situation.machine.last_versions.iter();
+    let older = versions.filter(|(_, its)| (1..own).contains(*its));
+    older
+        .map(|(node, its)| outdated_there(&names.phrase(*node), *its, own))
+        .collect()
+}
+
+/// Finds a node that has its quorum, but cannot run any service.
+pub(super) fn check_pacemaker(situation: &Situation) -> Option<Finding> {
+    situation.machine.is_pacemaker_stopped.then(|| {
+        Finding::warning(
+            Code::PacemakerStopped,
+            "corosync runs on this node, but Pacemaker does not. So this node runs no resource",
+            "run systemctl start pacemaker",
+        )
+    })
+}
+
+fn version(situation: &Situation) -> Option<u64> {
+    let file = situation.file.as_ref().ok()?;
+    file.key("totem.config_version")?.number()
 }
 
 /// Finds that corosync has exited because of the `config_version` that its file still has.
 ///
 /// Only its log shows that. [C: exec/cmap.c, `cmap_sync_activate`]
-pub(super) fn outdated_here(log: &str, version: u64) -> Option<Finding> {
+fn outdated_here(log: &str, version: u64) -> Option<Finding> {
     let end = format!(") is different than my config version ({version})");
     let newer = log.lines().rev().find_map(|line| {
         let (_, rest) = line.split_once("Received config version (")?;
@@ -74,7 +87,7 @@ pub(super) fn outdated_here(log: &str, version: u64) -> Option<Finding> {
 }
 
 /// Describes an absent node that has last run with a lower `config_version` than this one.
-pub(super) fn outdated_there(node: &str, its: u64, own: u64) -> Finding {
+fn outdated_there(node: &str, its: u64, own: u64) -> Finding {
     Finding::warning(
         Code::ConfOutdated,
         format!(
@@ -86,17 +99,6 @@ pub(super) fn outdated_there(node: &str, its: u64, own: u64) -> Finding {
 }
 
 const START: &str = "systemctl restart corosync corosync-qdevice";
-
-/// Returns the `config_version` that a node has last sent. corosync keeps it after the node has left.
-pub(super) fn last_version(node: NodeId) -> Option<u64> {
-    let key = format!("runtime.members.{node}.config_version");
-    let output = Command::new("corosync-cmapctl")
-        .args(["-g", &key])
-        .output()
-        .ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    text.rsplit_once(" = ")?.1.trim().parse().ok()
-}
 
 #[cfg(test)]
 mod tests {

@@ -23,12 +23,6 @@ pub(super) fn check(
     findings.into_iter().flatten().collect()
 }
 
-/// Returns the keys that corosync has read at its start, and that exclude a quorum device.
-pub(super) fn excluding_keys(view: &QuorumView) -> Vec<&'static str> {
-    let keys = EXCLUDED_UNTIL_RESTART.into_iter();
-    keys.filter(|key| runs_with(view, key)).collect()
-}
-
 /// Whether votequorum has the flag of a key in section `quorum`.
 fn runs_with(view: &QuorumView, key: &str) -> bool {
     let flag = key.trim_start_matches("quorum.").replace('_', "-");
@@ -36,9 +30,9 @@ fn runs_with(view: &QuorumView, key: &str) -> bool {
 }
 
 fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
-    let mut keys = excluding_keys(view);
+    let mut keys = EXCLUDED_UNTIL_RESTART.to_vec();
     // A key that is still in the file has a finding of its own.
-    keys.retain(|key| !conf.is_set(key));
+    keys.retain(|key| runs_with(view, key) && !conf.is_set(key));
     if keys.is_empty() {
         return None;
     }

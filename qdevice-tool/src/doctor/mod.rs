@@ -1,68 +1,75 @@
-//! The command `doctor`: finds problems of the quorum device on this node.
+//! The diagnosis: one function from the site to the findings and the verdict.
+//!
+//! `doctor` shows all findings, `status` the verdict and the worst finding, and `forecast` the rows behind the verdict.
 //!
 //! ```text
-//! situation     reads corosync.conf, votequorum and the daemon
-//! places        names the files and programs that the checks use
+//! look          fills the situation: the site, and further facts
+//! reach         connects to the arbiters, and checks the certificates
+//! commands      checks the heuristics commands
+//! ──────────── pure from here down, except the check of the hooks in proxmox
+//! situation     the value that all rules read
 //! conf          checks corosync.conf
 //! corosync      finds out why corosync does not run
 //! timing        compares the timeouts with each other
 //! sbd           finds an sbd that would reset a healthy node
 //! combinations  finds clusters that a quorum device harms
-//! commands      checks the heuristics commands
+//! machines      finds arbiters that fail together with a node
 //! quorum        finds dangerous states of votequorum, and explains a missing quorum if the daemon cannot
 //! loaded        compares the running votequorum with corosync.conf
 //! new_device    says whether the cluster needs a quorum device, and how to add one
-//! proxmox       finds what Proxmox VE cannot read, or would delete
-//! reach         checks the server and the certificates
-//! redundancy    finds a cluster that survives no failure
+//! proxmox       finds what Proxmox VE cannot read, would delete or would overwrite
 //! running       compares the settings of the daemon with corosync.conf
+//! state         adds the state of the daemon and its vote
+//! verdict       says which failures the cluster survives
+//! fixes         lets the planner and the judge of a command review each fix that names it
 //! ```
 
 mod combinations;
 mod commands;
 mod conf;
 mod corosync;
+mod fixes;
 mod loaded;
+mod look;
+mod machines;
 mod new_device;
-mod places;
 mod proxmox;
 mod quorum;
 mod reach;
-pub(crate) mod redundancy;
 mod running;
 mod sbd;
-mod site;
 mod situation;
+mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod timing;
+mod verdict;
 
-pub(crate) use places::Places;
-pub(crate) use site::site;
-pub(crate) use situation::{DAEMON, Situation};
+pub(crate) use situation::Situation;
+pub(crate) use verdict::{Verdict, forecast, is_risk};
 
-use crate::site::cmap_of;
+use crate::site::{CONF, Unknown, Votequorum};
 use conf::Edit;
-use libqdevice::base::{NodeNames, Protection};
-use libqdevice::client::{self, ClientConfig, ConfigFault, QdeviceSettings};
+use libqdevice::base::Protection;
+use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf;
 use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::{Code, DeviceReport, QuorumView, judge};
+use libqdevice::report::phrases::with_port;
+use libqdevice::report::{Code, DeviceReport};
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
-use tool_common::answer::Source;
 use tool_common::cli::Format;
-use tool_common::doctor::{self, DaemonOptions};
+use tool_common::doctor;
 use tool_common::tool::Exit;
 
-pub(super) fn run(socket: &Path, format: Format, quorum: Result<QuorumView, String>) -> Exit {
-    let (socket, places) = (daemon_socket(socket), Places::default());
-    let daemon = Source::at(&socket);
+const DAEMON: &str = "corosync-qdevice";
+const CERTIFICATE_PROGRAM: &str = "corosync-qdevice-net-certutil";
+
+pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit {
     doctor::run("qdevice-doctor", format, || {
-        let settings = DaemonOptions::of(daemon, DAEMON).settings();
-        let mut findings = examine(&Situation::read(&places, daemon, quorum), &settings);
-        findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
-        findings
+        let mut situation = Situation::look(&daemon_socket(socket), votequorum);
+        situation.test_network(CERTIFICATE_PROGRAM.as_ref());
+        diagnose(&situation).findings
     })
 }
 
@@ -71,184 +78,200 @@ pub(crate) fn daemon_socket(given: &Path) -> PathBuf {
     doctor::socket(given, DAEMON, |it: QdeviceSettings| it.local_socket_file)
 }
 
-/// Runs all checks.
-fn examine(situation: &Situation<'_>, settings: &QdeviceSettings) -> Vec<Finding> {
-    let conf = match &situation.conf {
+/// When to wait for the name servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Names {
+    Always,
+    IfSafe,
+}
+
+/// Diagnoses this node without waiting for a network that has failed.
+///
+/// It makes the test connections of `doctor` only before it would call the cluster safe.
+pub(crate) fn diagnose_quickly(
+    socket: &Path,
+    votequorum: Votequorum,
+    names: Names,
+) -> (Situation, Diagnosis) {
+    let mut situation = Situation::look(socket, votequorum);
+    if diagnose(&situation).needs_test_connections() {
+        situation.test_network(CERTIFICATE_PROGRAM.as_ref());
+    } else if names == Names::Always {
+        situation.look_up_names();
+    }
+    let diagnosis = diagnose(&situation);
+    (situation, diagnosis)
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Diagnosis {
+    /// The most urgent one comes first.
+    pub(crate) findings: Vec<Finding>,
+    pub(crate) verdict: Verdict,
+}
+
+impl Diagnosis {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.findings
+            .iter()
+            .filter(|one| one.severity != Severity::Ok)
+    }
+
+    /// Whether only the network could still show that the cluster is not safe. A missing machine would make the tests slow.
+    pub(crate) fn needs_test_connections(&self) -> bool {
+        let is_lost = |finding: &Finding| finding.code == Code::ArbiterMissing;
+        self.verdict.survives == Some(true) && !self.problems().any(is_lost)
+    }
+}
+
+/// Runs all rules.
+pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
+    let mut findings = findings(situation);
+    let verdict = Verdict::of(situation, &findings);
+    findings.extend(verdict.finding(situation, &findings));
+    for finding in &mut findings {
+        fixes::review(&situation.site, finding);
+    }
+    // Within these groups, the order of the checks stays: causes before effects.
+    findings.sort_by_key(|one| {
+        let concerns_quorum = verdict::explains_fatal_failure(one) || is_risk(one);
+        Reverse((one.severity, concerns_quorum))
+    });
+    Diagnosis { findings, verdict }
+}
+
+fn findings(situation: &Situation) -> Vec<Finding> {
+    // The fixes of all other findings would start a node that must not start like this.
+    if let Some(masked) = corosync::check_masked(situation) {
+        return vec![masked];
+    }
+    let conf = match &situation.file {
         Ok(conf) => conf,
-        Err(unreadable) => return vec![unreadable.clone()],
+        Err(unreadable) => {
+            let mut findings = vec![unreadable.clone()];
+            if situation.report().is_some() {
+                state::add(situation, &mut findings);
+            }
+            return findings;
+        }
     };
-    let places = situation.places;
-    let syntax = conf::check_syntax(conf, (places.corosync_test)(&conf.bytes()), places.edit());
-    let corosync = situation.corosync_problem();
-    // All other findings would follow from these, and their fixes would start a node that must not start like this.
+    let machine = &situation.machine;
+    let syntax = conf::check_syntax(conf, machine.corosync_test.clone(), machine.edit);
+    let corosync = corosync::check(situation);
     for cause in syntax.iter().chain(&corosync) {
         if [Code::NotANode, Code::ConfOutdated].contains(&cause.code) {
             return vec![cause.clone()];
         }
     }
-    let mut causes = Vec::from_iter(syntax);
-    if conf.fault().is_none() {
-        causes.extend(check_configuration(
-            situation,
-            conf,
-            settings,
-            worst(&causes),
-        ));
+    let mut findings = Vec::from_iter(syntax);
+    // Any other fix could change the file that Proxmox VE is going to overwrite.
+    findings.extend(proxmox::check_copy(situation));
+    match situation.config() {
+        Some(Ok(config)) => {
+            let syntax = worst(&findings);
+            findings.extend(check_device(situation, conf, &config, syntax));
+        }
+        Some(Err(ConfigFault::NoModel)) => findings.push(check_missing_device(situation, conf)),
+        Some(Err(fault)) => findings.push(Finding::error(
+            Code::ConfValue,
+            format!("{CONF}: {fault}"),
+            machine
+                .edit
+                .remedy_for_device("correct this value (corosync-qdevice(8) lists all keys)"),
+        )),
+        None => {}
     }
-    causes.extend(corosync);
-    let mut findings = with_state(situation, causes);
-    findings.extend(situation.outdated_nodes());
-    // A missing node or arbiter has a finding of its own.
-    if !findings.iter().any(explains_lack_of_redundancy) {
-        findings.extend(redundancy::check(situation, conf));
+    if let (Err(Unknown(why)), true) = (&situation.site.conf, worst(&findings) < Severity::Error) {
+        let (text, fix) = why
+            .split_once(". Fix: ")
+            .unwrap_or((why, "correct that, then run this command again"));
+        findings.push(if machine.is_root {
+            Finding::warning(Code::CheckFailed, text, fix)
+        } else {
+            doctor::no_permission("the shared corosync.conf")
+        });
     }
+    findings.extend(machine.file_tests.iter().cloned());
+    findings.extend(corosync);
+    state::add(situation, &mut findings);
+    findings.extend(corosync::check_absent_nodes(situation));
+    findings.extend(corosync::check_pacemaker(situation));
     findings
 }
 
-fn explains_lack_of_redundancy(finding: &Finding) -> bool {
-    let causes = [
-        Code::ArbiterMissing,
-        Code::ConfConflict,
-        Code::NoDevice,
-        Code::NodeApart,
-        Code::NodeMissing,
-        Code::NoRedundancy,
-        Code::Waiting,
-    ];
-    finding.severity == Severity::Error || causes.contains(&finding.code)
-}
-
-/// Adds the state of the node to the results of the other checks. Leaves it out where one of them says more.
-fn with_state(situation: &Situation<'_>, mut causes: Vec<Finding>) -> Vec<Finding> {
-    let Some(report) = situation.report_of_listed_nodes() else {
-        if let Err(fault) = &situation.report {
-            causes.extend(situation.problems_without_report(fault));
-        }
-        return causes;
+/// Checks a file without a device. A template may have replaced it while the daemon runs.
+fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
+    let Some(view) = situation.view() else {
+        return new_device::check(conf);
     };
-    let mut health = judge(&report, situation.quorum.as_ref().ok()).finding;
-    if health.severity == Severity::Ok {
-        causes.push(health);
-        causes.extend(report.agreement.map(|agreement| {
-            Finding::ok(format!(
-                "All nodes count the vote of {}",
-                agreement.servers.join(", ")
-            ))
-        }));
-        return causes;
+    let mut others = situation.members();
+    others.retain(|node| *node != view.node && view.is_device_registered(*node));
+    // votequorum expects the votes of a device that any node has loaded, also while its daemon is stopped.
+    let expects_device =
+        view.device_votes != 0 && u64::from(view.expected_votes) > conf.votes().node_votes();
+    let other = match others.first() {
+        Some(other) => situation.names().phrase(*other),
+        None if expects_device => "another node".to_owned(),
+        None => return new_device::check(conf),
+    };
+    if situation.report().is_none() || others.is_empty() {
+        return new_device::beside_device(conf, &other, view.device_votes);
     }
-    let is_link = [Code::NoArbiter, Code::ArbiterMissing].contains(&health.code);
-    match causes.iter().find(|cause| prevents_connection(cause)) {
-        Some(_) if is_link && report.quorate => return causes,
-        // The daemon can only guess that the server is down.
-        Some(cause) if is_link && cause.code != Code::ServerUnreachable => {
-            health.remedy.clone_from(&cause.remedy);
-        }
-        Some(_) | None => {}
-    }
-    causes.insert(0, health);
-    causes
-}
-
-fn prevents_connection(finding: &Finding) -> bool {
-    let codes = [
-        Code::Clock,
-        Code::ClusterCertificateExpiry,
-        Code::DatabaseUnusable,
-        Code::NameUnresolved,
-        Code::NoCertificate,
-        Code::NoDatabase,
-        Code::NoRoute,
-        Code::NotQnetd,
-        Code::RestartDaemon,
-        Code::ServerUnreachable,
-        Code::TlsFailed,
-        Code::TlsOff,
-        Code::TlsStalls,
-        Code::WeakKey,
-        Code::WrongCertificate,
-    ];
-    finding.severity == Severity::Error && codes.contains(&finding.code)
+    Finding::error(
+        Code::ConfNotLoaded,
+        format!("{CONF} has lost the quorum device with which this node and {other} still run"),
+        format!(
+            "copy corosync.conf from {other} to this node. If a template has replaced the file, also put the device into \
+             that template"
+        ),
+    )
 }
 
 /// Checks the device in corosync.conf, and everything that it names. `syntax` is the result of the check of the file's syntax.
-fn check_configuration(
-    situation: &Situation<'_>,
+fn check_device(
+    situation: &Situation,
     conf: &CorosyncConf,
-    settings: &QdeviceSettings,
+    config: &ClientConfig,
     syntax: Severity,
 ) -> Vec<Finding> {
-    let (places, edit) = (situation.places, situation.places.edit());
-    let file = places.conf.display().to_string();
-    let cmap = cmap_of(conf);
-    let config = match ClientConfig::from_cmap(&cmap, settings) {
-        Ok(config) => config,
-        Err(ConfigFault::NoModel) => {
-            return vec![new_device::check(
-                &file,
-                conf,
-                situation.quorum.as_ref().ok(),
-                edit,
-            )];
-        }
-        Err(fault) => {
-            let remedy =
-                edit.remedy_for_device("correct this value (corosync-qdevice(8) lists all keys)");
-            return vec![Finding::error(
-                Code::ConfValue,
-                format!("{file}: {fault}"),
-                remedy,
-            )];
-        }
-    };
-    let mut findings = check_values(situation, conf, &config);
+    let edit = situation.machine.edit;
+    let mut findings = check_values(situation, conf, config);
     if worst(&findings).max(syntax) != Severity::Error {
-        let (name, host) = (&config.cluster_name, config.host.escape_debug());
-        let text = format!(
-            "{file} is valid: cluster \"{name}\", server {host}:{}",
-            config.port
-        );
+        let (name, server) = (&config.cluster_name, with_port(&config.host, config.port));
+        let text = format!("{CONF} is valid: cluster \"{name}\", server {server}");
         findings.insert(0, Finding::ok(text));
     }
-    findings.extend(sbd::check(places, conf, &config));
-    findings.extend(situation.check_boot());
-    let last_run = situation.heuristics.as_ref();
-    findings.extend(commands::check(&config, settings, last_run, edit));
-    findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
+    findings.extend(sbd::check(situation, conf, config));
+    findings.extend(state::check_boot(situation));
     if edit == Edit::Proxmox {
         findings.extend(proxmox::check_lines(conf));
-        findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));
     }
-    let (program, database) = (&places.certificate_program, &settings.net_nss_db_dir);
-    let mut network = reach::network(&config, &cmap, program, database, edit);
-    if let Ok(report) = &situation.report {
-        if works_without_tls(report) {
-            let unused = [
-                Code::NoDatabase,
-                Code::NoCertificate,
-                Code::DatabaseUnusable,
-            ];
-            for finding in network.iter_mut().filter(|one| unused.contains(&one.code)) {
-                finding.severity = Severity::Warning;
-            }
+    let mut tests = situation.network.tests.clone();
+    if situation.report().is_some_and(works_without_tls) {
+        let unused = [
+            Code::NoDatabase,
+            Code::NoCertificate,
+            Code::DatabaseUnusable,
+        ];
+        for finding in tests.iter_mut().filter(|one| unused.contains(&one.code)) {
+            finding.severity = Severity::Warning;
         }
-        network.extend(running::old_settings(report, &config));
-        let view = situation.quorum.as_ref().ok();
+    }
+    findings.extend(tests);
+    findings.extend(machines::check(situation, config));
+    if let Some(report) = situation.report() {
+        findings.extend(running::old_settings(report, config));
+        let view = situation.view();
         if let Some(ring_ms) = view.and_then(|view| Some(view.token_ms? + view.consensus_ms?)) {
-            network.extend(timing::check_c_nodes(report, ring_ms, edit));
+            findings.extend(timing::check_c_nodes(report, ring_ms, edit));
         }
     }
-    findings.extend(network);
     findings
 }
 
 /// Checks the values in corosync.conf against each other and against the running votequorum.
-fn check_values(
-    situation: &Situation<'_>,
-    conf: &CorosyncConf,
-    config: &ClientConfig,
-) -> Vec<Finding> {
-    let edit = situation.places.edit();
+fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfig) -> Vec<Finding> {
+    let edit = situation.machine.edit;
     let mut findings = conf::check_conflicts(conf, edit);
     for notice in &config.notices {
         let remedy = edit.remedy_for_device("correct this value");
@@ -258,12 +281,8 @@ fn check_values(
             remedy,
         ));
     }
-    if let Ok(view) = &situation.quorum {
-        let loaded_nodes = situation
-            .report
-            .as_ref()
-            .ok()
-            .map(|report| report.configured.len());
+    if let Some(view) = situation.view() {
+        let loaded_nodes = situation.report().map(|report| report.configured.len());
         findings.extend(quorum::check_state(view, edit));
         findings.extend(loaded::check(conf, view, loaded_nodes));
     }
@@ -278,25 +297,4 @@ fn works_without_tls(report: &DeviceReport) -> bool {
     servers
         .iter()
         .all(|server| server.link.protection == Some(Protection::Plain))
-}
-
-/// Returns the names of the nodes in corosync.conf. Empty if it cannot be read.
-pub(super) fn node_names(places: &Places) -> NodeNames {
-    let bytes = corosync_conf::read(&places.conf).unwrap_or_default();
-    client::node_names(&cmap_of(&CorosyncConf::parse(&bytes)))
-}
-
-/// Finds settings that make failures worse. Empty if corosync.conf cannot be read.
-pub(super) fn risky_settings(places: &Places) -> Vec<Finding> {
-    let Ok(bytes) = corosync_conf::read(&places.conf) else {
-        return Vec::new();
-    };
-    let conf = CorosyncConf::parse(&bytes);
-    let Ok(config) = ClientConfig::from_cmap(&cmap_of(&conf), &QdeviceSettings::default()) else {
-        return Vec::new();
-    };
-    let mut findings = Vec::from_iter(combinations::check(&config));
-    findings.extend(sbd::check(places, &conf, &config));
-    findings.retain(|finding| finding.severity != Severity::Ok);
-    findings
 }

@@ -1,4 +1,6 @@
 use super::conf::Edit;
+use super::situation::Situation;
+use crate::site::{CONF, SHARED_CONF, arbiters_of};
 use libqdevice::base::shell_word;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
@@ -28,6 +30,43 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
                 "put each command with arguments into a script, and write these lines as \"KEY: WORD\" or \"NAME {\"",
             ),
         ))
+}
+
+/// Finds a local corosync.conf that differs from the shared one. Without quorum, the site has only the local one.
+pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
+    let conf = situation.conf()?;
+    let changes = conf.text.changes_to(&conf.local);
+    let keys: Vec<&str> = changes.iter().take(3).map(|one| &*one.key).collect();
+    if keys.is_empty() {
+        return None;
+    }
+    let own = arbiters_of(&conf.local);
+    let counts_own = situation
+        .report()
+        .and_then(|report| report.agreement.as_ref())
+        .is_some_and(|agreement| agreement.servers == own);
+    // A take-over without quorum could change only the local file. The shared one still names the lost arbiter.
+    let remedy = if counts_own && own != arbiters_of(&conf.text) {
+        format!("run corosync-qdevice-tool arbiters set {}", own.join(" "))
+    } else {
+        format!(
+            "run cp {SHARED_CONF} {CONF}, then run corosync-cfgtool -R. If you want to keep the edit, {}",
+            Edit::Proxmox.remedy("make it again")
+        )
+    };
+    Some(Finding::warning(
+        Code::ProxmoxCopy,
+        format!(
+            "{CONF} differs from {SHARED_CONF} in {}{}. Proxmox VE overwrites it at the next reboot",
+            keys.join(", ").escape_debug(),
+            if changes.len() > keys.len() {
+                " and more"
+            } else {
+                ""
+            }
+        ),
+        remedy,
+    ))
 }
 
 /// Finds hooks that `pvecm qdevice remove` would delete.

@@ -1,8 +1,10 @@
+//! Test connections to the arbiters, and the check of the certificates.
+
 use super::conf::Edit;
-use crate::site::{Addresses, RESOLVE_TIMEOUT, resolve};
+use crate::site::{Addresses, RESOLVE_TIMEOUT};
 use libqdevice::base::{TlsSupport, shell_word};
 use libqdevice::certs::host_text;
-use libqdevice::client::{AddressFamily, ClientConfig, CmapSnapshot};
+use libqdevice::client::{AddressFamily, ClientConfig};
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
@@ -14,23 +16,21 @@ use std::thread;
 use std::time::Duration;
 use tool_common::doctor::check_certificates;
 
-/// Checks everything that needs the network: name servers, arbiters and certificates.
+/// Connects to the arbiters, and checks the certificates.
 ///
-/// All look-ups and connections run at the same time, because each may take seconds if it fails.
-pub(crate) fn network(
+/// All connections run at the same time, because each may take seconds if it fails.
+pub(super) fn test(
     config: &ClientConfig,
-    cmap: &CmapSnapshot,
+    addresses: impl FnOnce() -> Addresses,
     certificate_program: &Path,
     database: &str,
     edit: Edit,
-) -> Vec<Finding> {
+) -> (Addresses, Vec<Finding>) {
     thread::scope(|scope| {
         let certificates =
             scope.spawn(|| certificates(config, certificate_program, database, edit));
-        let servers = config.each_server();
-        let names = servers.iter().map(|server| server.host.clone());
-        let addresses = resolve(names.chain(node_names(config, cmap)).collect());
-        let mut findings = at_once(&servers, |one| server(one, &addresses, edit));
+        let addresses = addresses();
+        let mut findings = at_once(&config.each_server(), |one| server(one, &addresses, edit));
         let mut certificates = certificates
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic));
@@ -39,9 +39,8 @@ pub(crate) fn network(
             let same = [Code::NameUnresolved, Code::ServerUnreachable];
             certificates.retain(|finding| !same.contains(&finding.code));
         }
-        findings.extend(hosts(config, cmap, &addresses));
         findings.extend(certificates);
-        findings
+        (addresses, findings)
     })
 }
 
@@ -88,7 +87,7 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
         Some(Err(error)) => {
             return Finding::error(
                 Code::NameUnresolved,
-                format!("Cannot resolve the server name {shown}: {}", Plain(error)),
+                format!("Cannot resolve the server name {shown}: {error}"),
                 "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, run \
                  corosync-qdevice-tool arbiters set HOST on every node",
             );
@@ -138,53 +137,6 @@ fn has_route(address: &SocketAddr) -> bool {
     !connected.is_err_and(|error| error.kind() == io::ErrorKind::NetworkUnreachable)
 }
 
-/// Returns the names and addresses of the cluster's nodes.
-fn node_names(config: &ClientConfig, cmap: &CmapSnapshot) -> Vec<String> {
-    let links = (0..config.nodes.len()).flat_map(|node| (0..8).map(move |link| (node, link)));
-    links
-        .filter_map(|(node, link)| cmap.text(&format!("nodelist.node.{node}.ring{link}_addr")))
-        .map(std::borrow::Cow::into_owned)
-        .collect()
-}
-
-/// Checks that the failure of one machine cannot take two servers, or a server and a node.
-fn hosts(config: &ClientConfig, cmap: &CmapSnapshot, addresses: &Addresses) -> Vec<Finding> {
-    let addresses = |name: &String| match addresses.get(name) {
-        Some(Ok(found)) => found.as_slice(),
-        Some(Err(_)) | None => &[],
-    };
-    let names = node_names(config, cmap);
-    let nodes: Vec<&IpAddr> = names.iter().flat_map(addresses).collect();
-    let mut findings = Vec::new();
-    let servers = config.each_server();
-    for (index, server) in servers.iter().enumerate() {
-        let own = addresses(&server.host);
-        let shown = server.host.escape_debug();
-        if own.iter().any(|address| nodes.contains(&address)) {
-            findings.push(Finding::warning(
-                Code::SharedMachine,
-                format!("The server {shown} is a node of this cluster: if it fails, two votes are lost at once"),
-                format!("set up an arbiter on another machine. {MOVE}"),
-            ));
-        }
-        let is_same = |other: &&ClientConfig| {
-            let other = addresses(&other.host);
-            own.iter().any(|one| other.contains(one))
-        };
-        if let Some(other) = servers[..index].iter().find(is_same) {
-            let other = other.host.escape_debug();
-            findings.push(Finding::warning(
-                Code::SharedMachine,
-                format!(
-                    "The servers {other} and {shown} are the same machine, so they fail together"
-                ),
-                format!("set up each arbiter on a machine of its own. {MOVE}"),
-            ));
-        }
-    }
-    findings
-}
-
 /// Checks the certificates of this node. Returns a warning if TLS is off.
 fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edit) -> Vec<Finding> {
     if config.tls == TlsSupport::Unsupported {
@@ -231,7 +183,7 @@ fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -
 }
 
 /// Returns the instruction that gives nodes a certificate. `place` says which, such as `on every node`.
-fn enrol(config: &ClientConfig, place: &str) -> String {
+pub(super) fn enrol(config: &ClientConfig, place: &str) -> String {
     format!(
         "run corosync-qnetd-tool token {} --add on the server, and the command that it prints {place}",
         token_words(config)
@@ -249,14 +201,13 @@ fn token_words(config: &ClientConfig) -> String {
     )
 }
 
-const MOVE: &str = "Then run corosync-qdevice-tool arbiters set HOST... on every node";
-
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::site::resolve;
     use std::collections::BTreeSet;
     use std::fs;
     use std::net::UdpSocket;

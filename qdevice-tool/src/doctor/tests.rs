@@ -1,17 +1,66 @@
 //! Runs all checks with files in a temporary directory.
 
+use super::situation::{Machine, Network};
 use super::*;
-use crate::site::SbdFiles;
-use libqdevice::base::NodeId;
+use crate::site::{Conf, Corosync, Daemon, Fencing, Process, Sbd, SbdFiles, Site};
+use libqdevice::base::{NodeId, NodeState};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::text;
-use libqdevice::report::{Heading, Moment};
+use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
 use serde_json::{from_value, json};
+use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::net::TcpListener;
 use test_support::refusing::RefusingPort;
+use tool_common::answer::Failed;
+use tool_common::service::Start;
 
-/// Configuration files of a node in a temporary directory.
+/// Returns the situation of a site on a machine that starts corosync at boot, before any test connection.
+pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
+    let stopped = Failed::Connect(ErrorKind::NotFound.into());
+    let is_silent = site.daemon.report().is_none();
+    Situation {
+        site,
+        file: Ok(file),
+        silence: is_silent.then(|| doctor::without_report(DAEMON, &stopped)),
+        heuristics: Some(crate::fixture::run()),
+        machine: Machine {
+            is_root: true,
+            edit: Edit::EachNode,
+            corosync_test: TestResult::Accepted,
+            corosync_log: String::new(),
+            starts_corosync_at_boot: Ok(true),
+            last_versions: BTreeMap::new(),
+            is_conf_newer_than_sbd: false,
+            is_pacemaker_stopped: false,
+            has_proxmox_ha: false,
+            file_tests: Vec::new(),
+        },
+        network: Network::default(),
+    }
+}
+
+/// Adds the results that the test connection and the check of the certificates would have.
+pub(crate) fn model_test_connection(situation: &mut Situation, is_up: bool, has_certificate: bool) {
+    let Some(Ok(config)) = situation.config() else {
+        return;
+    };
+    let tests = &mut situation.network.tests;
+    if !is_up {
+        tests.push(Finding::error(
+            Code::ServerUnreachable,
+            "It is off",
+            "start corosync-qnetd",
+        ));
+    }
+    if !has_certificate {
+        let remedy = reach::enrol(&config, "on this node");
+        tests.push(Finding::error(Code::NoDatabase, "There is none", remedy));
+    }
+}
+
+/// Files of a node in a temporary directory.
 struct Node(tempfile::TempDir);
 
 impl Node {
@@ -32,28 +81,63 @@ impl Node {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let places = self.places();
-        examine(&stopped(&places), &QdeviceSettings::default())
+        let mut situation = self.stopped();
+        situation.test_network(&self.0.path().join("certutil"));
+        diagnose(&situation).findings
     }
 
-    fn places(&self) -> Places {
+    /// Returns the situation while neither corosync nor the daemon runs.
+    fn stopped(&self) -> Situation {
         let place = |name: &str| self.0.path().join(name);
-        Places {
-            conf: place("conf"),
-            proxmox: place("pve"),
-            sbd: SbdFiles {
+        let file = CorosyncConf::parse(&fs::read(place("conf")).unwrap());
+        let conf = Conf::new(file.clone(), BTreeMap::new());
+        let site = Site {
+            conf: conf.map(Some).map_err(Unknown::from),
+            corosync: Ok(None),
+            is_corosync_masked: false,
+            daemon: Daemon {
+                settings: QdeviceSettings::default(),
+                process: Process::Stopped,
+                start: Ok(Start::Together),
+                is_joining: false,
+                has_voted: true,
+                is_interrupted: false,
+                has_certificates: true,
+            },
+            sbd: Sbd::look(&SbdFiles {
                 conf: [place("sbd"), place("sbd2")],
                 pid: place("sbd.pid"),
                 link: place("sbd.service"),
-            },
-            certificate_program: place("certutil"),
-            joining: place("joining"),
-            corosync_test: |_| TestResult::Accepted,
-            is_missing_at_boot: || Ok(false),
-            corosync_process: || corosync::Process::Stopped,
-            corosync_log: |_| String::new(),
-            last_version: |_| None,
+            }),
+            fencing: Ok(Fencing::default()),
+        };
+        let mut situation = situation_of(site, file);
+        if place("pve").exists() {
+            situation.machine.edit = Edit::Proxmox;
         }
+        situation
+    }
+
+    /// Returns the situation of node 1 while both nodes have the vote, after a change of what votequorum and the daemon say.
+    fn running(&self, change: impl FnOnce(&mut QuorumView, &mut DeviceReport)) -> Situation {
+        let mut situation = self.stopped();
+        let flags: &[&str] = &["registered", "alive", "cast-vote"];
+        let mut view = QuorumView::example(&[(NodeState::Member, flags); 2]);
+        let mut report = crate::fixture::device();
+        report.membership.push(NodeId(2));
+        let config =
+            ClientConfig::from_cmap(&situation.cmap().unwrap(), &QdeviceSettings::default());
+        if let Ok(config) = config {
+            let server = &mut report.server;
+            (server.host, server.tls, server.tie_breaker) =
+                (config.host, config.tls, config.tie_breaker);
+        }
+        change(&mut view, &mut report);
+        let corosync = Corosync::with(view, situation.file.as_ref().unwrap());
+        situation.site.corosync = Ok(Some(corosync));
+        situation.site.daemon.process = Process::Running(Box::new(report));
+        situation.silence = None;
+        situation
     }
 
     /// Lets sbd start with corosync, with this configuration.
@@ -70,10 +154,11 @@ impl Node {
     }
 }
 
-/// Returns the situation of a node on which neither corosync nor the daemon runs.
-fn stopped(places: &Places) -> Situation<'_> {
-    let daemon = Source::at(Path::new("/no/such/socket"));
-    Situation::read(places, daemon, Err("Error CS_ERR_LIBRARY".to_owned()))
+/// Returns the verdict and the worst finding, as `status` shows them.
+fn status(situation: &Situation) -> String {
+    let diagnosis = diagnose(situation);
+    let worst = Vec::from_iter(diagnosis.problems().next().cloned());
+    diagnosis.verdict.sentences.join("\n") + "\n" + &text(&worst, "Fix")
 }
 
 fn conf() -> String {
@@ -157,7 +242,7 @@ fn proposes_shared_file_on_proxmox() {
 fn reports_stopped_corosync() {
     let (text, _) = Node::new(&conf()).examined();
     assert!(
-        text.contains("ERROR    corosync does not answer: Error CS_ERR_LIBRARY"),
+        text.contains("ERROR    corosync does not answer: it does not run"),
         "{text}"
     );
 }
@@ -195,60 +280,133 @@ fn reports_unreachable_server_with_fix() {
 }
 
 #[test]
-fn forecast_warns_about_watchdog() {
+fn verdict_includes_reboot_and_reset() {
     let node = Node::new(&conf());
-    let risky = || text(&risky_settings(&node.places()), "Fix");
-    assert_eq!(risky(), "");
+    let healthy = node.running(|_, _| {});
+    assert_eq!(
+        status(&healthy),
+        "The cluster survives any single failure.\n"
+    );
+
+    let mut disabled = healthy.clone();
+    disabled.site.daemon.start = Ok(Start::ByHand);
+    assert!(status(&disabled).starts_with("After a reboot, this node has NO VOTE"));
+
+    let conflict = Node::new(&conf().replace("quorum {", "quorum {\n two_node: 1"));
+    assert!(
+        status(&conflict.running(|_, _| {})).starts_with("After a reboot, corosync does NOT START")
+    );
+
+    let replaced = Node::new(&conf().replace("device {", "two_node: 1\nother {"));
+    let text = status(&replaced.running(|_, _| {}));
+    assert!(
+        text.starts_with("After a reboot, this node has NO DEVICE"),
+        "{text}"
+    );
+    assert!(
+        text.contains("Fix: copy corosync.conf from east2"),
+        "{text}"
+    );
+
     node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
-    assert!(risky().contains("SBD resets this node although nothing has failed"));
+    assert!(status(&node.running(|_, _| {})).starts_with("SBD can RESET this node"));
+}
+
+#[test]
+fn own_address_of_arbiter_is_a_shared_machine() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.look_up_names();
+    // A tunnel may begin at a loopback address.
+    assert_eq!(diagnose(&situation).verdict.survives, Some(true));
+    situation.network.own_addresses.push([127, 0, 0, 1].into());
+    let text = status(&situation);
+    assert!(
+        text.starts_with("The cluster does NOT survive the failure of east1."),
+        "{text}"
+    );
+    assert!(text.contains("is a node of this cluster"), "{text}");
+}
+
+#[test]
+fn masked_node_gets_no_other_fix() {
+    let mut situation = Node::new(&conf().replace("tls: off", "tls: required")).stopped();
+    situation.site.is_corosync_masked = true;
+    situation.site.daemon.has_certificates = false;
+    let texts: Vec<String> = diagnose(&situation)
+        .findings
+        .into_iter()
+        .map(|one| one.text)
+        .collect();
+    assert_eq!(texts, ["corosync is masked"]);
+}
+
+#[test]
+fn stopped_pacemaker_is_not_called_safe() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.machine.is_pacemaker_stopped = true;
+    let text = status(&situation);
+    assert!(
+        text.starts_with("It is unknown") && text.contains("start pacemaker"),
+        "{text}"
+    );
+}
+
+#[test]
+fn fix_prepares_what_join_would_refuse() {
+    let node = Node::new(&conf().replace("device {", "other {"));
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
+    let fix = node.findings().remove(0).remedy.unwrap();
+    assert!(
+        fix.starts_with("set SBD_WATCHDOG_TIMEOUT=35") && !fix.contains("token"),
+        "{fix}"
+    );
 }
 
 #[test]
 fn deleted_node_is_not_called_down() {
-    let node = Node::new(&conf());
-    let places = node.places();
-    let mut view = loaded::tests::running_with(&[]);
-    let voter = |id, state| json!({"id": id, "state": state, "votes": 1, "device": []});
-    view.nodes = from_value(json!([
-        voter(1, "member"),
-        voter(2, "member"),
-        voter(3, "dead")
-    ]))
-    .unwrap();
-    let mut report = crate::fixture::device();
-    report.membership.push(NodeId(2));
-    report
-        .configured
-        .push(from_value(json!({"id": 3, "data_center": 0})).unwrap());
-    let mut situation = stopped(&places);
-    situation.quorum = Ok(view);
-    for report in [None, Some(report)] {
-        if let Some(report) = report {
-            situation.report = Ok(report);
-        }
-        let found = text(&examine(&situation, &QdeviceSettings::default()), "Fix");
-        assert!(!found.contains("down or cut off"), "{found}");
-    }
+    let mut situation = Node::new(&conf()).running(|view, report| {
+        let voter = json!({"id": 3, "state": "dead", "votes": 1, "device": []});
+        view.nodes.push(from_value(voter).unwrap());
+        let node = json!({"id": 3, "data_center": 0});
+        report.configured.push(from_value(node).unwrap());
+    });
+    assert!(!status(&situation).contains("down or cut off"));
+    situation.site.daemon.process = Process::Stopped;
+    assert!(!status(&situation).contains("down or cut off"));
 }
 
 #[test]
 fn own_certificate_is_not_blamed_on_the_server() {
-    let node = Node::new(&conf());
-    let places = node.places();
-    let mut report = crate::fixture::device();
-    report.link.state = libqdevice::report::ConnectionState::Connecting;
     let cause = Finding::error(Code::WrongCertificate, "It is revoked", "enrol");
-    let mut situation = stopped(&places);
     for (quorate, count) in [(true, 1), (false, 2)] {
-        report.quorate = quorate;
-        situation.report = Ok(report.clone());
-        let found = with_state(&situation, vec![cause.clone()]);
+        let situation = Node::new(&conf()).running(|_, report| {
+            (report.link.state, report.quorate) = (ConnectionState::Connecting, quorate);
+        });
+        let mut found = vec![cause.clone()];
+        state::add(&situation, &mut found);
         assert_eq!(found.len(), count);
         assert!(
             found.iter().all(|one| one.remedy == cause.remedy),
             "{found:?}"
         );
     }
+}
+
+#[test]
+fn force_quorum_stays_beside_a_lost_name_server() {
+    let mut situation = Node::new(&conf()).running(|view, report| {
+        (view.quorate, view.expected_votes, view.nodes[1].state) = (false, 2, NodeState::Dead);
+        (report.quorate, report.expected_votes) = (false, 2);
+        report.link.state = ConnectionState::ConnectFailed;
+        report.membership.pop();
+    });
+    let cause = Finding::error(Code::NameUnresolved, "No such name", "add the name");
+    situation.network.tests.push(cause);
+    let text = status(&situation);
+    assert!(
+        text.contains("Fix: add the name. If no arbiter is left and east2 is certainly off"),
+        "{text}"
+    );
 }
 
 #[test]

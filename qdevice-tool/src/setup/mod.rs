@@ -16,11 +16,13 @@
 //! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
 //! answers              asks the arbiters
 //! ───────────────────── pure from here down
+//! advice               plans and judges a command that the doctor wants to propose
 //! judge                finds the harm that a plan would do
 //! plan                 from site and wish to steps
 //! step, wish           what a command does, and what the administrator wants
 //! ```
 
+mod advice;
 mod answers;
 mod apply;
 pub(crate) mod arbiters;
@@ -37,4 +39,5 @@ mod step;
 mod tests;
 mod wish;
 
+pub(crate) use advice::{Proposal, dry_run};
 pub(crate) use result::status_unless_joining;

@@ -159,6 +159,14 @@ pub(crate) fn cmap_of(conf: &CorosyncConf) -> CmapSnapshot {
     cmap_with(conf, &node_addresses(conf))
 }
 
+/// Like [`cmap_of`], but takes the addresses of the nodes from an earlier look.
+pub(crate) fn cmap_without_lookup(text: &CorosyncConf, conf: Option<&Conf>) -> CmapSnapshot {
+    match conf {
+        Some(conf) => cmap_with(text, &conf.addresses),
+        None => cmap_with(text, &NodeAddresses::new()),
+    }
+}
+
 fn cmap_with(conf: &CorosyncConf, addresses: &NodeAddresses) -> CmapSnapshot {
     let mut cmap = CmapSnapshot::from(conf);
     // No result depends on which node this is.

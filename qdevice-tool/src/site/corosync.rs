@@ -43,10 +43,14 @@ impl Corosync {
             Err(why) if is_started() => return Err(silent(why)),
             Err(_) => return Ok(None),
         };
-        let cmap = output_of("corosync-cmapctl", &[]);
-        let loaded = parse_cmap(&cmap.map_err(|error| silent(format!("{error:#}")))?);
         // A file that cannot be read is an unknown fact of its own.
         let file = ConfFile::Own.read().ok();
+        let loaded = if matches!(votequorum, Votequorum::Simulated(_)) {
+            file.iter().flat_map(keys_of).collect()
+        } else {
+            let cmap = output_of("corosync-cmapctl", &[]);
+            parse_cmap(&cmap.map_err(|error| silent(format!("{error:#}")))?)
+        };
         Ok(Some(Self {
             view,
             moved_address: file.and_then(|file| moved_address(&loaded, &keys_of(&file))),

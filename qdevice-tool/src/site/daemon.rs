@@ -55,22 +55,19 @@ impl Process {
 }
 
 impl Daemon {
-    /// Whether a reboot brings corosync back, but not the daemon.
-    pub(crate) fn is_missing_at_boot() -> Known<bool> {
-        Ok(COROSYNC.is_part_of_boot()? && QDEVICE.start_beside(COROSYNC)? == Start::ByHand)
-    }
-
-    pub(super) fn look(socket: &Path) -> Self {
+    /// Also returns why the daemon has sent no report.
+    pub(super) fn look(socket: &Path) -> (Self, Option<Failed>) {
         let source = Source::at(socket);
         let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
-        let process = match source.read(&QdeviceJson::Status.line()) {
-            Ok(report) => Process::Running(report),
+        let reply: Result<Box<DeviceReport>, Failed> = source.read(&QdeviceJson::Status.line());
+        let process = match &reply {
+            Ok(report) => Process::Running(report.clone()),
             // Without a service manager, nothing starts the daemon again.
             Err(Failed::Connect(_)) if QDEVICE.is_started().unwrap_or(false) => Process::Starting,
             Err(Failed::Connect(_)) => Process::Stopped,
             Err(_) => Process::WithoutReport,
         };
-        Self {
+        let daemon = Self {
             process,
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             is_joining: Path::new(JOINING_FILE).exists(),
@@ -78,7 +75,8 @@ impl Daemon {
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,
-        }
+        };
+        (daemon, reply.err())
     }
 
     pub(crate) fn report(&self) -> Option<&DeviceReport> {

@@ -5,7 +5,7 @@
 use super::{Known, Unknown};
 use std::collections::BTreeMap;
 use std::path::Path;
-use tool_common::service::output_of;
+use tool_common::service::{Service, output_of};
 
 /// The devices that can switch off a quorate node. A watchdog is not one.
 #[derive(Debug, Clone, Default)]
@@ -22,7 +22,7 @@ struct Device {
 impl Fencing {
     /// Asks Pacemaker. A machine on which it has never run has no devices.
     pub(super) fn look() -> Known<Self> {
-        if !Path::new("/var/lib/pacemaker/cib/cib.xml").exists() {
+        if !Path::new(CIB).exists() {
             return Ok(Self::default());
         }
         match output_of("cibadmin", &["--query", "--scope", "configuration"]) {
@@ -58,6 +58,18 @@ impl Fencing {
         })
     }
 }
+
+/// Whether Pacemaker has run on this node, and is still installed, but does not run now.
+pub(crate) fn is_pacemaker_stopped() -> bool {
+    let unit = Service("pacemaker");
+    Path::new("/usr/sbin/pacemakerd").exists()
+        && Path::new(CIB).exists()
+        && unit.is_started().is_ok_and(|is_started| !is_started)
+        && !unit.is_masked()
+        && Fencing::look().is_err()
+}
+
+const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
 /// Returns `None` unless a resource is a fence device that is enabled.
 fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<Device> {

@@ -1,6 +1,6 @@
 //! This node and its cluster as they run, in one value.
 //!
-//! Only this folder looks at the machine. A look changes nothing and never fails: a fact that cannot be read is
+//! The commands and the diagnosis share it. A look changes nothing and never fails: a fact that cannot be read is
 //! [`Unknown`], which is not the same as "no". The commands decide from the value alone.
 //!
 //! ```text
@@ -21,17 +21,20 @@ mod names;
 mod sbd;
 mod votequorum;
 
-pub(crate) use conf::{CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of};
+pub(crate) use conf::{
+    CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of, cmap_without_lookup,
+};
 pub(crate) use corosync::{COROSYNC, Corosync, corosync_log};
 pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
-pub(crate) use fencing::Fencing;
-pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
+pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
+pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, is_own_address, resolve};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
 pub use votequorum::Votequorum;
 
 use libqdevice::base::NodeId;
 use libqdevice::report::QuorumView;
 use std::path::Path;
+use tool_common::answer::Failed;
 
 /// Advice for a node whose corosync is masked.
 pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave it so, and install the machine anew. With its old \
@@ -68,16 +71,29 @@ pub(crate) struct Site {
 impl Site {
     /// Looks at this machine. `socket` is that of the daemon.
     pub(crate) fn look(socket: &Path, votequorum: Votequorum) -> Self {
-        let corosync = Corosync::look(votequorum);
-        let view = corosync.iter().flatten().next().map(|one| &one.view);
         Self {
+            fencing: Fencing::look(),
+            ..Self::look_without_pacemaker(socket, votequorum).0
+        }
+    }
+
+    /// Leaves the fence devices unknown, because Pacemaker may be slow. Also returns why the daemon has sent no report.
+    pub(crate) fn look_without_pacemaker(
+        socket: &Path,
+        votequorum: Votequorum,
+    ) -> (Self, Option<Failed>) {
+        let corosync = Corosync::look(votequorum);
+        let (daemon, silence) = Daemon::look(socket);
+        let view = corosync.iter().flatten().next().map(|one| &one.view);
+        let site = Self {
             conf: Conf::look(view),
             corosync,
             is_corosync_masked: COROSYNC.is_masked(),
-            daemon: Daemon::look(socket),
+            daemon,
             sbd: Sbd::look(&SbdFiles::default()),
-            fencing: Fencing::look(),
-        }
+            fencing: Err(Unknown("Pacemaker was not asked".to_owned())),
+        };
+        (site, silence)
     }
 
     /// Returns the site of a machine with a corosync.conf, or `None` without one.

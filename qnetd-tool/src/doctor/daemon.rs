@@ -1,12 +1,14 @@
 //! Checks that the daemon runs, and the options with which it runs.
 
-use libqdevice::base::TlsSupport;
+use crate::installed::QNETD;
+use libqdevice::base::{Handover, TlsSupport};
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, ServerReport};
+use libqdevice::server::QnetdSettings;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
-use tool_common::answer::Failed;
-use tool_common::doctor::{is_stopped, options_file, without_report};
+use tool_common::answer::{Failed, Source};
+use tool_common::doctor::{DaemonOptions, is_stopped, options_file, without_report};
 
 pub(crate) const DAEMON: &str = "corosync-qnetd";
 
@@ -35,6 +37,32 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
         ),
         Err(fault) => without_report(DAEMON, fault),
     }
+}
+
+/// Finds the option that an upgrade needs only while a node is down.
+pub(super) fn check_handover(daemon: Source<'_>) -> Option<Finding> {
+    let settings: QnetdSettings = DaemonOptions::of(daemon, DAEMON).settings();
+    (settings.vote_handover == Handover::AtOnce).then(|| {
+        Finding::warning(
+            Code::EarlyHandover,
+            "The server runs with -S vote_handover=c, so both halves of a split can be quorate for some seconds. That is \
+             safe only with fencing",
+            format!("when all nodes are connected, {}", with_options("remove vote_handover=c")),
+        )
+    })
+}
+
+/// Finds a server that its service runs now, but not after a reboot.
+pub(super) fn check_boot() -> Option<Finding> {
+    // A container has no service manager to ask.
+    let is_missing = QNETD.is_active().ok()? && !QNETD.is_enabled().ok()?;
+    is_missing.then(|| {
+        Finding::warning(
+            Code::NotEnabled,
+            format!("{DAEMON} does not start at boot. After a reboot of this machine, its clusters have no arbiter"),
+            format!("run systemctl enable {DAEMON}"),
+        )
+    })
 }
 
 /// Checks that only nodes with the certificate of their cluster can connect.

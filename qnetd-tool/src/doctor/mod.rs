@@ -73,9 +73,19 @@ pub(super) fn run(socket: &Path, format: Format) -> Exit {
     let daemon = Source::at(&socket);
     doctor::run("qnetd-doctor", format, || {
         let mut findings = examine(&Places::of(daemon), daemon);
+        findings.extend(risks(daemon));
         findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
         findings
     })
+}
+
+/// Finds settings of a running server that make a failure worse. `status` shows them too.
+pub(crate) fn risks(daemon: Source<'_>) -> Vec<Finding> {
+    if daemon.process().is_none() {
+        return Vec::new();
+    }
+    let findings = [daemon::check_boot(), daemon::check_handover(daemon)];
+    findings.into_iter().flatten().collect()
 }
 
 /// Returns the socket that the daemon is configured to use, unless the command line names one.

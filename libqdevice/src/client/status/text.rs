@@ -10,6 +10,7 @@ use crate::client::config::AddressFamily;
 use crate::client::link::ServerLink;
 use crate::client::node::Node;
 use crate::client::observer::View;
+use crate::report::phrases::with_port;
 use crate::report::{ConnectionState, HeuristicsMode};
 use std::fmt::{self, Write};
 
@@ -33,7 +34,9 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let cast = cast_vote(view.is_cast());
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
-        // Proxmox VE shows the last line with this key.
+        // Proxmox VE shows only the last line with each key. So the state needs a host to which it applies.
+        let (host, port) = (typical_link(view).host(), view.local.config.port);
+        let _ = writeln!(text, "QNetd host:\t\t{host}:{port}");
         let _ = writeln!(text, "State:\t\t\t{}", state_text(combined_state(view)));
     }
     if let Some(at) = view.forced.starts_at() {
@@ -115,7 +118,7 @@ pub fn summary(node: &Node) -> String {
         ConnectionState::Connecting => "Connecting to",
         ConnectionState::Disconnected | ConnectionState::ConnectFailed => "No connection to",
     };
-    format!("{state} {host}:{port}, {vote}")
+    format!("{state} {}, {vote}", with_port(host, port))
 }
 
 struct Report<'a> {

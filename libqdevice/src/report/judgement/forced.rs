@@ -1,11 +1,15 @@
 //! Advice on a vote that an administrator has forced, or could force.
 
 use super::{Case, Problem};
+use crate::base::Algorithm;
 use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::BackingServer;
 use crate::report::health::HealthState;
 use crate::report::phrases::verb;
+
+/// First words of the sentence that proposes `force-quorum`. It is the last one of its fix.
+pub const FORCE_IF_NO_ARBITER: &str = "If no arbiter is left";
 
 impl Case<'_> {
     pub(super) fn forced(&self) -> Problem {
@@ -33,15 +37,22 @@ impl Case<'_> {
             return None;
         }
         Some(format!(
-            "If no arbiter is left and {} {} certainly off, run corosync-qdevice-tool force-quorum",
+            "{FORCE_IF_NO_ARBITER} and {} {} certainly off, run corosync-qdevice-tool force-quorum",
             self.nodes(&self.absent),
             verb(&self.absent, "is", "are")
         ))
     }
 
-    /// Assumes one vote for each node. The daemon checks the real votes when it gets the command.
+    /// Without votequorum, assumes the usual votes. The daemon checks the real ones when it gets the command.
     fn has_enough_votes_with_device(&self) -> bool {
-        let expected = u64::from(self.report.expected_votes);
-        expected.saturating_sub(self.absent.len() as u64) > expected / 2
+        if let Some(view) = self.votequorum {
+            let members = view.nodes.iter().filter(|node| view.is_member(node.id));
+            let votes: u64 = members.map(|node| u64::from(node.votes)).sum();
+            return votes + u64::from(view.device_votes) >= view.quorum.into();
+        }
+        // After a start, votequorum expects fewer votes than all nodes and the device have.
+        let report = self.report;
+        report.server.algorithm != Algorithm::FfSplit
+            || report.membership.len() >= self.absent.len()
     }
 }

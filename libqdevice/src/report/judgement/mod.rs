@@ -5,6 +5,7 @@ mod change;
 mod forced;
 mod link;
 
+pub use forced::FORCE_IF_NO_ARBITER;
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 
 use super::checks::{Finding, Severity};

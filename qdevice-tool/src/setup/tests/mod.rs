@@ -1,5 +1,6 @@
 //! Runs planner and judge on a model of a cluster.
 
+mod advice;
 mod cases;
 mod faults;
 mod trials;

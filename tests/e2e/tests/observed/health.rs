@@ -380,7 +380,8 @@ impl Cluster {
         }
         let summary = json(&self.tool(id, &["status", "--json"]).0);
         assert_eq!(summary["quorate"], is_quorate, "{summary}");
-        let code = if is_well { Value::Null } else { state.into() };
+        // The nodes of this test have no certificates, and that is the worst finding of a healthy one.
+        let code = if is_well { "tls-off" } else { state };
         assert_eq!(summary["findings"][0]["code"], code, "{summary}");
         let metrics = output("--metrics");
         let is_set =

@@ -1,10 +1,11 @@
 //! Follows the doctor's advice about settings of votequorum, and then provokes split brain.
 
 use super::administrator::{edit, type_on_node, watch_for_split_brain};
+use super::commands::{on_node, quick_token, start_without_device};
 use super::doctor::examine;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
-use crate::conf::{Conf, Device};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::reports;
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::Algorithm;
@@ -45,7 +46,7 @@ const NODES: [u32; 2] = [1, 2];
 
 fn device_beside_tie_breaker(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
-        start_with_tie_breaker(cluster)?;
+        start_without_device(cluster, " auto_tie_breaker: 1\n")?;
         let fix = fix_of(cluster, "has no quorum device")?;
         follow(cluster, &fix.context("the doctor misses no device")?)?;
         reboot_and_split(cluster)
@@ -167,15 +168,12 @@ fn follow(cluster: &mut Cluster, fix: &str) -> Result<()> {
                     &Remedy::Set("quorum.expected_votes", votes.to_owned()),
                 )?;
             }
-            // This server has no certificates. The scenario `cure-device` runs the real commands.
             ["corosync-qnetd-tool", "token", ..] => {
-                let device = cluster.conf().device.to_string();
-                let provider = "corosync_votequorum\n";
-                edit_all(cluster, |text| {
-                    text.replace(provider, &format!("{provider}{device}"))
-                })?;
-                type_on_node(cluster, 1, "corosync-cfgtool -R")?;
-                type_on_all(cluster, "systemctl start corosync-qdevice")?;
+                let token =
+                    quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+                for id in NODES {
+                    on_node(cluster, id, &format!("join {token}"))?;
+                }
             }
             ["corosync-cfgtool", "-R", ..] => type_on_node(cluster, 1, "corosync-cfgtool -R")?,
             ["stop", "the", "cluster", ..] => type_on_all(cluster, "systemctl stop corosync")?,

@@ -82,7 +82,11 @@ impl Reader<'_> {
                 ..,
             ] => {
                 let place = if which == "every" { "nodes" } else { self.here };
-                machines.run(place, printed_command(output)?)?;
+                let option = match words[8..] {
+                    ["with", option, value, "added", ..] => format!(" {option} {value}"),
+                    _ => String::new(),
+                };
+                machines.run(place, &(printed_command(output)?.to_owned() + &option))?;
             }
             ["set", key, "to", value, ..] if key.starts_with("quorum.") => {
                 if before.ends_with("When all nodes have joined this one, ") {

@@ -5,6 +5,7 @@
 mod follow;
 mod list;
 mod machines;
+mod verdicts;
 
 pub(super) use machines::Machines;
 
@@ -46,7 +47,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             scenario.by_name_only()
         }
     };
-    GROUPS.map(scenario).into()
+    let groups = GROUPS.map(scenario).into_iter();
+    groups.chain(verdicts::scenarios()).collect()
 }
 
 fn play(stage: &Stage<'_>, group: &str, nodes: u32) -> Result<Outcome> {

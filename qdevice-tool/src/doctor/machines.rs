@@ -1,0 +1,79 @@
+//! Finds arbiters that fail together with a node, or with each other.
+
+use super::situation::Situation;
+use libqdevice::base::NodeId;
+use libqdevice::client::{ClientConfig, node_addresses};
+use libqdevice::report::Code;
+use libqdevice::report::checks::Finding;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding> {
+    let (names, on_nodes) = (situation.names(), arbiters_on_nodes(situation));
+    let mut findings = Vec::new();
+    let servers = config.each_server();
+    for (index, server) in servers.iter().enumerate() {
+        let shown = server.host.escape_debug();
+        if let Some(node) = on_nodes.get(&server.host) {
+            findings.push(Finding::warning(
+                Code::SharedMachine,
+                format!(
+                    "The server {shown} is a node of this cluster: if {} fails, two votes are lost at once",
+                    names.phrase(*node)
+                ),
+                format!("set up an arbiter on another machine. {MOVE}"),
+            ));
+        }
+        let own = addresses(situation, &server.host);
+        let is_same = |other: &&ClientConfig| {
+            let other = addresses(situation, &other.host);
+            own.iter().any(|one| other.contains(one))
+        };
+        if let Some(other) = servers[..index].iter().find(is_same) {
+            let other = other.host.escape_debug();
+            findings.push(Finding::warning(
+                Code::SharedMachine,
+                format!(
+                    "The servers {other} and {shown} are the same machine, so they fail together"
+                ),
+                format!("set up each arbiter on a machine of its own. {MOVE}"),
+            ));
+        }
+    }
+    findings
+}
+
+/// Returns the arbiters that have an address of a node. Of the other nodes, only the addresses in corosync.conf are known.
+pub(super) fn arbiters_on_nodes(situation: &Situation) -> BTreeMap<String, NodeId> {
+    let (Some(cmap), Some(Ok(config))) = (situation.cmap(), situation.config()) else {
+        return BTreeMap::new();
+    };
+    let nodes = node_addresses(&cmap);
+    let node_at = |address: &IpAddr| {
+        let mut listed = nodes.iter();
+        match listed.find(|(_, name)| addresses(situation, name).contains(address)) {
+            Some((node, _)) => Some(*node),
+            None if situation.network.own_addresses.contains(address) => {
+                situation.view().map(|view| view.node)
+            }
+            None => None,
+        }
+    };
+    let with_node = |server: ClientConfig| {
+        let node = addresses(situation, &server.host)
+            .iter()
+            .find_map(node_at)?;
+        Some((server.host, node))
+    };
+    let servers = config.each_server().into_iter();
+    servers.filter_map(with_node).collect()
+}
+
+fn addresses<'a>(situation: &'a Situation, name: &str) -> &'a [IpAddr] {
+    match situation.network.addresses.get(name) {
+        Some(Ok(found)) => found,
+        Some(Err(_)) | None => &[],
+    }
+}
+
+const MOVE: &str = "Then run corosync-qdevice-tool arbiters set HOST... on every node";

@@ -1,0 +1,185 @@
+//! The state of the daemon and its vote, and how it relates to the causes that the other checks have found.
+
+use super::situation::Situation;
+use super::{DAEMON, quorum, reach};
+use libqdevice::base::{NodeId, TlsSupport, shell_word};
+use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{Code, DeviceReport, FORCE_IF_NO_ARBITER, judge};
+use tool_common::service::Start;
+use tool_common::words;
+
+/// Adds the state of the node to the results of the other checks. Leaves it out where one of them says more.
+pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
+    match situation.report_of_listed_nodes() {
+        None => findings.extend(without_report(situation)),
+        Some(report) => {
+            let health = judge(&report, situation.view()).finding;
+            if health.severity == Severity::Ok {
+                findings.push(health);
+                findings.extend(report.agreement.map(|agreement| {
+                    let servers = agreement.servers.join(", ");
+                    Finding::ok(format!("All nodes count the vote of {servers}"))
+                }));
+            } else if health.code == Code::Joining {
+                // Another node can join only after the fixes of the causes.
+                findings.push(health);
+            } else if let Some(health) = beside_causes(health, report.quorate, findings) {
+                findings.insert(0, health);
+            }
+        }
+    }
+    if let Some(remedy) = for_replaced_arbiter(situation) {
+        let unreachable = [Code::NoArbiter, Code::ServerUnreachable];
+        for finding in findings
+            .iter_mut()
+            .filter(|one| unreachable.contains(&one.code))
+        {
+            finding.remedy = Some(remedy.clone());
+        }
+    }
+}
+
+/// Lets a test connection explain a lost arbiter, because the daemon can only guess that it is down.
+fn beside_causes(mut health: Finding, is_quorate: bool, causes: &[Finding]) -> Option<Finding> {
+    let is_link = [Code::NoArbiter, Code::ArbiterMissing].contains(&health.code);
+    match causes.iter().find(|cause| prevents_connection(cause)) {
+        Some(_) if is_link && is_quorate => return None,
+        Some(cause) if is_link && cause.code != Code::ServerUnreachable => {
+            // The name server or the router may be lost for good, together with the arbiter.
+            let is_network = [Code::NameUnresolved, Code::NoRoute].contains(&cause.code);
+            let guess = health.remedy.take().unwrap_or_default();
+            let last_resort = match guess.find(FORCE_IF_NO_ARBITER) {
+                Some(start) if is_network => format!(". {}", &guess[start..]),
+                Some(_) | None => String::new(),
+            };
+            health.remedy = cause.remedy.clone().map(|remedy| remedy + &last_resort);
+        }
+        Some(_) | None => {}
+    }
+    Some(health)
+}
+
+pub(super) fn prevents_connection(finding: &Finding) -> bool {
+    let codes = [
+        Code::Clock,
+        Code::ClusterCertificateExpiry,
+        Code::DatabaseUnusable,
+        Code::NameUnresolved,
+        Code::NoCertificate,
+        Code::NoDatabase,
+        Code::NoRoute,
+        Code::NotQnetd,
+        Code::RestartDaemon,
+        Code::ServerUnreachable,
+        Code::TlsFailed,
+        Code::TlsOff,
+        Code::TlsStalls,
+        Code::WeakKey,
+        Code::WrongCertificate,
+    ];
+    finding.severity == Severity::Error && codes.contains(&finding.code)
+}
+
+/// Returns the fix for a node that has reached no arbiter since its start, while other nodes have the vote.
+///
+/// They may have taken over with another arbiter while this node was down. The earlier one must then stay off.
+fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
+    let view = situation.view()?;
+    let servers = situation.report().map(DeviceReport::all_servers);
+    let has_connected = servers.iter().flatten().any(|one| one.link.connects > 0);
+    let mut voters = situation.members();
+    voters.retain(|node| view.has_vote(*node));
+    let other = *voters.first()?;
+    if has_connected || voters.contains(&view.node) {
+        return None;
+    }
+    let config = situation.config()?.ok()?;
+    let cluster = shell_word(&config.cluster_name.to_text().0);
+    let (own, other) = (config.host.escape_debug(), situation.names().phrase(other));
+    Some(format!(
+        "{other} has the vote, so run corosync-qdevice-tool status on {other} to see its arbiter. If that is not {own}, \
+         leave {own} off: run corosync-qnetd-tool token {cluster} --add on the arbiter of {other}, and the command that it \
+         prints on this node. Otherwise run corosync-qnetd-tool doctor on {own}, and repair the network to it"
+    ))
+}
+
+/// Returns what is wrong if the daemon has sent no report: with the daemon itself, then with the quorum.
+fn without_report(situation: &Situation) -> Vec<Finding> {
+    let view = situation.view();
+    let of_quorum =
+        view.and_then(|view| quorum::without_report(&situation.names(), view, &situation.absent()));
+    let (true, Some(silence)) = (situation.has_device(), &situation.silence) else {
+        return Vec::from_iter(of_quorum);
+    };
+    let mut of_daemon = silence.clone();
+    if silence.code == Code::DaemonStopped {
+        if let Some(finding) = not_joined(situation).or_else(|| joining(situation)) {
+            of_daemon = finding;
+        } else if let Some(view) = view.filter(|view| !view.quorate) {
+            let cause = format!("{DAEMON} does not run");
+            let remedy = format!("run systemctl start {DAEMON}");
+            return vec![quorum::no_quorum(Code::DaemonStopped, view, &cause, remedy)];
+        }
+    }
+    [of_daemon].into_iter().chain(of_quorum).collect()
+}
+
+/// Finds a daemon that cannot start, because the device has come with the file of another node.
+fn not_joined(situation: &Situation) -> Option<Finding> {
+    let config = situation.config()?.ok()?;
+    let lacks_certificate = !situation.site.daemon.has_certificates && situation.machine.is_root;
+    (lacks_certificate && config.tls == TlsSupport::Required).then(|| {
+        Finding::error(
+            Code::DaemonStopped,
+            format!("{DAEMON} does not run, because this node has not joined its arbiter"),
+            reach::enrol(&config, "on this node"),
+        )
+    })
+}
+
+/// Finds a daemon that has no socket yet, because it waits for the devices of the other nodes.
+fn joining(situation: &Situation) -> Option<Finding> {
+    let view = situation.view()?;
+    let mut awaited: Vec<NodeId> = situation.nodes();
+    awaited.retain(|node| !view.is_device_registered(*node));
+    if !situation.site.daemon.is_joining || awaited.is_empty() || awaited.contains(&view.node) {
+        return None;
+    }
+    let nodes = words::nodes(&situation.names(), &awaited);
+    let mut remedy = format!(
+        "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that this node has used"
+    );
+    if !awaited.iter().any(|node| view.is_member(*node)) {
+        remedy.push_str(
+            ". To go on while a node is off, run corosync-qdevice-tool join --take-over here",
+        );
+    }
+    Some(Finding::warning(
+        Code::Joining,
+        format!("The device casts no vote until all nodes have joined. It waits for {nodes}"),
+        remedy,
+    ))
+}
+
+/// Finds a daemon that runs now, but not after a reboot.
+pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
+    let daemon = &situation.site.daemon;
+    if !daemon.process.answers() {
+        return None;
+    }
+    match (&situation.machine.starts_corosync_at_boot, &daemon.start) {
+        (Ok(true), Ok(Start::ByHand)) => Some(Finding::warning(
+            Code::NotEnabled,
+            format!(
+                "corosync starts at boot, but {DAEMON} does not. After a reboot, this node has no vote"
+            ),
+            "run corosync-qdevice-tool join",
+        )),
+        (Ok(false), _) | (Ok(true), Ok(_)) => None,
+        (Err(why), _) | (_, Err(why)) => Some(Finding::warning(
+            Code::CheckFailed,
+            format!("It is unknown whether {DAEMON} starts at boot: {why}"),
+            format!("run systemctl is-enabled {DAEMON}"),
+        )),
+    }
+}

@@ -1,0 +1,365 @@
+//! The verdict: whether every single failure, and a reboot of this node, leaves exactly one half serving without a reset.
+
+use super::machines::arbiters_on_nodes;
+use super::situation::Situation;
+use super::state::prevents_connection;
+use libqdevice::base::{NodeId, NodeNames};
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::forecast;
+use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{
+    BackingServer, Code, DeviceReport, Forecast, Heading, QuorumView, SingleFailure,
+};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use tool_common::words;
+
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct Verdict {
+    /// `None` if it is unknown, or without quorum.
+    pub(crate) survives: Option<bool>,
+    /// Empty without quorum.
+    pub(crate) sentences: Vec<String>,
+    /// Single failures after which no node is quorate.
+    #[serde(skip)]
+    pub(crate) fatal: Option<Vec<SingleFailure>>,
+    /// The sentences that the rows of the forecast do not show.
+    #[serde(skip)]
+    pub(crate) risks: Vec<String>,
+}
+
+impl Verdict {
+    pub(super) fn of(situation: &Situation, findings: &[Finding]) -> Self {
+        let Some(view) = situation.view().filter(|view| view.quorate) else {
+            let is_quorate = situation.report().is_some_and(|report| report.quorate);
+            let sentences = is_quorate.then(|| unknown("votequorum does not answer"));
+            return Self {
+                sentences: Vec::from_iter(sentences),
+                ..Self::default()
+            };
+        };
+        let rows = rows(situation, view);
+        let fatal = rows.as_ref().ok().map(|rows| {
+            let stopping = rows.iter().filter(|(_, serving)| *serving == 0);
+            stopping
+                .map(|(failure, _)| failure.clone())
+                .collect::<Vec<_>>()
+        });
+        let mut harms = Vec::new();
+        if let Some(fatal @ [_, ..]) = fatal.as_deref() {
+            let failures = describe(&situation.names(), fatal);
+            harms.push(format!("The cluster does NOT survive {failures}."));
+        }
+        if has_flag(view, "two-node") {
+            harms.push("After a split, both nodes are quorate (two_node). Only fence devices then prevent split brain.".to_owned());
+        } else if rows.iter().flatten().any(|(_, serving)| *serving > 1) {
+            harms.push("After a split, both halves are quorate: SPLIT BRAIN.".to_owned());
+        }
+        let mut risks = Vec::from_iter(node_without_device(situation, view));
+        let mut doubt = rows.err();
+        for finding in findings {
+            match effect(situation, finding) {
+                Some(Effect::Harm(text)) if !risks.iter().any(|known| known == text) => {
+                    risks.push(text.to_owned());
+                }
+                Some(Effect::Doubt(why)) => doubt = doubt.or(Some(why)),
+                Some(Effect::Harm(_)) | None => {}
+            }
+        }
+        harms.extend(risks.clone());
+        let (survives, sentences) = match doubt {
+            _ if !harms.is_empty() => (Some(false), harms),
+            Some(why) => {
+                risks.push(unknown(why));
+                (None, risks.clone())
+            }
+            None => {
+                risks.extend(lacks_leases(situation).then(|| NO_LEASES.to_owned()));
+                (
+                    Some(true),
+                    [vec![format!("{SURVIVES}.")], risks.clone()].concat(),
+                )
+            }
+        };
+        Self {
+            survives,
+            sentences,
+            fatal,
+            risks,
+        }
+    }
+
+    /// Returns the verdict as a finding, unless one of the others explains it.
+    pub(super) fn finding(&self, situation: &Situation, findings: &[Finding]) -> Option<Finding> {
+        if self.survives == Some(true) {
+            return Some(Finding::ok(self.sentences.join(" ").trim_end_matches('.')));
+        }
+        if findings.iter().any(explains_fatal_failure) {
+            return None;
+        }
+        let fatal = self.fatal.as_deref().filter(|fatal| !fatal.is_empty())?;
+        let text = format!(
+            "The cluster does not survive {}",
+            describe(&situation.names(), fatal)
+        );
+        Some(lack_of_votes(
+            situation,
+            situation.file.as_ref().ok()?,
+            situation.view()?,
+            &text,
+        ))
+    }
+}
+
+const SURVIVES: &str = "The cluster survives any single failure";
+const NO_LEASES: &str = "But both halves can be quorate for some seconds: the arbiter is the C program, or has vote_handover=c.";
+
+fn unknown(why: &str) -> String {
+    format!("It is unknown whether the cluster survives the next failure, because {why}.")
+}
+
+fn has_flag(view: &QuorumView, wanted: &str) -> bool {
+    view.flags.iter().any(|flag| flag == wanted)
+}
+
+fn lacks_leases(situation: &Situation) -> bool {
+    let mut servers = situation
+        .report()
+        .into_iter()
+        .flat_map(DeviceReport::all_servers);
+    servers.any(|server| server.counts && server.link.has_lease == Some(false))
+}
+
+/// Predicts the effect of each single failure. `None` unless both corosync and the daemon answer.
+pub(crate) fn forecast(situation: &Situation) -> Option<Forecast> {
+    let (report, view) = (situation.report_of_listed_nodes()?, situation.view()?);
+    let site = forecast::Site {
+        servers_on_nodes: arbiters_on_nodes(situation),
+        has_proxmox_ha: situation.machine.has_proxmox_ha,
+    };
+    let heading = Heading {
+        report: "qdevice-forecast".to_owned(),
+        ..view.heading.clone()
+    };
+    let heuristics = situation.heuristics.as_ref()?;
+    Some(forecast::forecast(
+        &report, view, heuristics, &site, heading,
+    ))
+}
+
+/// Each single failure, with the number of partitions that are quorate after it.
+type Rows = Vec<(SingleFailure, usize)>;
+
+/// An error says why the rows are unknown.
+fn rows(situation: &Situation, view: &QuorumView) -> Result<Rows, &'static str> {
+    if has_flag(view, "auto-tie-breaker") {
+        return Err("corosync breaks ties by a rule of its own (auto_tie_breaker)");
+    }
+    if !situation.has_device() {
+        return Ok(rows_without_device(view, &situation.members()));
+    }
+    let forecast = forecast(situation).ok_or("corosync-qdevice sends no report")?;
+    let predictions = forecast.predictions.iter();
+    Ok(predictions
+        .map(|one| (one.failure.clone(), one.serving_parts()))
+        .collect())
+}
+
+fn rows_without_device(view: &QuorumView, members: &[NodeId]) -> Rows {
+    let serves = |nodes: &[NodeId]| {
+        let voters = view.nodes.iter().filter(|voter| nodes.contains(&voter.id));
+        usize::from(voters.map(|voter| voter.votes).sum::<u32>() >= view.quorum)
+    };
+    let mut rows = Rows::new();
+    for &node in members {
+        let others: Vec<NodeId> = members
+            .iter()
+            .copied()
+            .filter(|other| *other != node)
+            .collect();
+        rows.push((SingleFailure::Node { node }, serves(&others)));
+    }
+    if members.len() > 1 {
+        let parts = closest_halves(view, members);
+        let serving = parts.iter().map(|part| serves(part)).sum();
+        rows.push((SingleFailure::Split { parts }, serving));
+    }
+    rows
+}
+
+/// Returns the split whose halves differ least in their votes. If any split leaves none or both of them quorate, this one does.
+fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
+    // One set of nodes for each sum of votes.
+    let mut sets = BTreeMap::from([(0, Vec::new())]);
+    let mut all = 0;
+    for node in members {
+        let found = view.nodes.iter().find(|one| one.id == *node);
+        let votes = found.map_or(0, |one| u64::from(one.votes));
+        all += votes;
+        for (sum, set) in sets.clone() {
+            sets.entry(sum + votes)
+                .or_insert([set, vec![*node]].concat());
+        }
+    }
+    let lighter = sets.range(..=all / 2).next_back().map(|(_, set)| set);
+    let (left, right) = members
+        .iter()
+        .partition(|node| lighter.is_some_and(|set| set.contains(node)));
+    vec![left, right]
+}
+
+/// A node without a device may have another corosync.conf. votequorum does not show its rules to the other node.
+fn node_without_device(situation: &Situation, view: &QuorumView) -> Option<String> {
+    let (true, &[one, other]) = (view.has_vote(view.node), &situation.members()[..]) else {
+        return None;
+    };
+    let other = if one == view.node { other } else { one };
+    (situation.nodes().len() == 2 && !view.is_device_alive(other)).then(|| {
+        format!(
+            "No device runs on {}. If its corosync has two_node, both nodes are quorate after a split.",
+            situation.names().phrase(other)
+        )
+    })
+}
+
+/// Addition of a finding to the rows of the forecast.
+enum Effect {
+    Harm(&'static str),
+    /// The rows may be wrong, for this reason.
+    Doubt(&'static str),
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the rows show the other findings, or they do not concern the quorum"
+)]
+fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
+    const NO_VOTE: Effect = Effect::Harm("After a reboot, this node has NO VOTE of the device.");
+    const NO_START: Effect = Effect::Harm("After a reboot, corosync does NOT START on this node.");
+    let is_error = finding.severity == Severity::Error;
+    let file = situation.file.as_ref().ok();
+    let report = situation.report();
+    Some(match finding.code {
+        Code::Watchdog => Effect::Harm("SBD can RESET this node although it is quorate."),
+        Code::NotEnabled => NO_VOTE,
+        Code::NoConf | Code::ConfSyntax | Code::NotANode => NO_START,
+        Code::ConfConflict if file.and_then(CorosyncConf::conflict_at_start).is_some() => NO_START,
+        Code::ConfValue if is_error => NO_VOTE,
+        Code::ConfNotLoaded if !file.is_some_and(CorosyncConf::has_device) => {
+            Effect::Harm("After a reboot, this node has NO DEVICE.")
+        }
+        Code::ConfConflict | Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon
+            if is_error =>
+        {
+            Effect::Doubt("the settings of the quorum contradict each other")
+        }
+        Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
+        Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
+        Code::PacemakerStopped => Effect::Doubt("Pacemaker does not run on this node"),
+        Code::SharedMachine if arbiters_on_nodes(situation).is_empty() => {
+            Effect::Doubt("two arbiters fail together")
+        }
+        // The rows know a connection that is lost already.
+        _ if prevents_connection(finding)
+            && report
+                .is_some_and(|it| it.all_servers().iter().all(BackingServer::is_connected)) =>
+        {
+            Effect::Doubt("this node could not connect to its arbiter again after a reboot")
+        }
+        _ => return None,
+    })
+}
+
+/// Whether a finding names a setting that makes failures worse.
+pub(crate) fn is_risk(finding: &Finding) -> bool {
+    let codes = [
+        Code::NoRedundancy,
+        Code::NotEnabled,
+        Code::OddNodes,
+        Code::ProxmoxCopy,
+        Code::SharedMachine,
+        Code::Watchdog,
+    ];
+    codes.contains(&finding.code)
+}
+
+/// Whether the fix of a finding may change the rows of the forecast.
+pub(super) fn explains_fatal_failure(finding: &Finding) -> bool {
+    let causes = [
+        Code::ArbiterMissing,
+        Code::ConfConflict,
+        Code::Joining,
+        Code::NoDevice,
+        Code::NodeApart,
+        Code::NodeMissing,
+        Code::NoRedundancy,
+        Code::SharedMachine,
+        Code::Waiting,
+    ];
+    finding.severity == Severity::Error || causes.contains(&finding.code)
+}
+
+/// Explains a cluster that a single failure stops, although all its nodes and arbiters are there.
+fn lack_of_votes(
+    situation: &Situation,
+    conf: &CorosyncConf,
+    view: &QuorumView,
+    text: &str,
+) -> Finding {
+    let mut without_vote = situation.members();
+    without_vote.retain(|node| !view.has_vote(*node));
+    if situation.has_device() && !without_vote.is_empty() {
+        let nodes = words::nodes(&situation.names(), &without_vote);
+        return Finding::warning(
+            Code::NodeApart,
+            format!("{text}, because the device casts no vote on {nodes}"),
+            format!("run corosync-qdevice-tool doctor on {nodes}"),
+        );
+    }
+    let (votes, edit) = (conf.votes(), situation.machine.edit);
+    let of_device = if situation.has_device() {
+        votes.device_votes()
+    } else {
+        0
+    };
+    let (all, expected) = (votes.node_votes() + of_device, view.expected_votes);
+    let too_many = format!("it expects {expected} votes, but has only {all}");
+    let (cause, remedy) = if u64::from(expected) <= all {
+        let remedy = edit.remedy("give every node the same number of votes in quorum_votes");
+        ("its votes are spread unevenly".to_owned(), remedy)
+    } else if votes.expected_at_start() > all && conf.is_set("quorum.expected_votes") {
+        (
+            too_many,
+            edit.remedy(&format!("set quorum.expected_votes to {all}")),
+        )
+    } else {
+        (too_many, format!("run corosync-quorumtool -e {all}"))
+    };
+    Finding::warning(
+        Code::NoRedundancy,
+        format!("{text}, because {cause}"),
+        remedy,
+    )
+}
+
+/// Lists failures as the object of a sentence, such as `the failure of n1 or arbiter a, or a split`.
+fn describe(names: &NodeNames, failures: &[SingleFailure]) -> String {
+    let machines: Vec<String> = failures
+        .iter()
+        .filter_map(|failure| match failure {
+            SingleFailure::Node { node } => Some(names.phrase(*node)),
+            SingleFailure::Server { host } => Some(format!("arbiter {}", host.escape_debug())),
+            SingleFailure::Split { .. } => None,
+        })
+        .collect();
+    let text = match &machines[..] {
+        [] => return "a split into halves".to_owned(),
+        [only] => format!("the failure of {only}"),
+        [some @ .., last] => format!("the failure of {} or {last}", some.join(", ")),
+    };
+    if machines.len() < failures.len() {
+        text + ", or a split"
+    } else {
+        text
+    }
+}

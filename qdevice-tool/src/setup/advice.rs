@@ -1,0 +1,60 @@
+//! Tries the commands that the doctor wants to propose, on the site alone.
+
+use super::judge::judge;
+use super::plan::{arbiters_to_ask, plan};
+use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
+use crate::site::Site;
+use anyhow::Result;
+use libqdevice::base::Algorithm;
+use libqdevice::client::server_names;
+
+/// A command that a fix names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proposal {
+    /// `join` with a token of the present arbiter, or of a first one.
+    Enrol(Option<Algorithm>),
+    /// `join` without a token.
+    Join,
+    /// `arbiters set` with a copy of the present arbiter.
+    Move,
+    Remove,
+}
+
+/// Plans and judges a command as `--dry-run` does, but assumes that every arbiter accepts this node.
+///
+/// Returns the dangers of its steps. An error is its refusal.
+pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
+    let node = site.node()?;
+    let settings = &site.daemon.settings;
+    let config = node.and_then(|node| node.conf.config(&node.conf.text, settings).ok());
+    let present = config.as_ref().and_then(|config| {
+        let host = server_names(&config.host).next()?;
+        Some(Address::new(host, config.port))
+    });
+    let wish = match proposal {
+        Proposal::Enrol(algorithm) => Wish::Join(Join {
+            arbiter: Some(present.unwrap_or_else(|| Address::new(NEW_ARBITER, 5403))),
+            algorithm,
+            enrolled: Some(Enrolled::WithSameCa),
+            ..Join::default()
+        }),
+        Proposal::Join => Wish::Join(Join::default()),
+        Proposal::Move => Wish::SetArbiters(SetArbiters {
+            hosts: vec![NEW_ARBITER.to_owned()],
+            port: None,
+            take_over: false,
+        }),
+        Proposal::Remove => Wish::Remove,
+    };
+    let mut answers = Answers::default();
+    for arbiter in config
+        .iter()
+        .flat_map(|it| arbiters_to_ask(it, &wish, None))
+    {
+        answers.arbiters.insert(arbiter, Answer::Accepts);
+    }
+    let plan = plan(site, &wish, &answers)?;
+    judge(site, &[&plan.steps[..], &plan.by_hand].concat())
+}
+
+const NEW_ARBITER: &str = "HOST";

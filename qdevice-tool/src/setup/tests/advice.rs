@@ -1,0 +1,371 @@
+//! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and follows its fixes.
+
+use super::world::{Machine, World};
+use super::{Dice, join, run};
+use crate::doctor::tests::{model_test_connection, situation_of};
+use crate::doctor::{Diagnosis, Situation, diagnose};
+use crate::setup::step::Step;
+use crate::setup::wish::{Join, Wish};
+use crate::site::Process;
+use libqdevice::base::{Algorithm, NodeId, NodeState, SplitMix64, Vote};
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{ConfiguredNode, QuorumView};
+use std::collections::BTreeSet;
+
+const ARBITER: &str = "a";
+
+/// Completes the site of the model with what the real daemon and votequorum would say.
+fn situation(world: &World, index: usize) -> Situation {
+    let (mut site, node) = (world.site(index), &world.nodes[index]);
+    let (Ok(Some(conf)), Ok(Some(corosync)), Some(loaded)) =
+        (&site.conf, &mut site.corosync, &node.loaded)
+    else {
+        return situation_of(site, node.file.clone());
+    };
+    let view = &mut corosync.view;
+    let members = members(view);
+    let present = u32::try_from(members.len()).unwrap();
+    let all = u32::try_from(world.nodes.len()).unwrap();
+    let at_start = if loaded.has_device() {
+        loaded.votes().expected_at_start().try_into().unwrap()
+    } else {
+        all
+    };
+    view.expected_votes = at_start
+        .max(present + view.device_votes)
+        .max(view.quorum * 2 - 2);
+    view.total_votes = present
+        + if view.has_vote(view.node) {
+            view.device_votes
+        } else {
+            0
+        };
+    view.flags.extend(
+        loaded
+            .is_set("quorum.two_node")
+            .then(|| "two-node".to_owned()),
+    );
+    if let Process::Running(report) = &mut site.daemon.process {
+        let config = conf.config(loaded, &site.daemon.settings).unwrap();
+        let listed = |id: &NodeId| ConfiguredNode {
+            id: *id,
+            data_center: 0,
+            name: conf.names.get(*id).cloned(),
+        };
+        report.configured = conf.nodes.iter().map(listed).collect();
+        (report.node, report.quorate, report.membership) = (view.node, view.quorate, members);
+        (report.server.algorithm, report.server.tie_breaker) =
+            (loaded.algorithm(), config.tie_breaker);
+        if !view.has_vote(view.node) {
+            report.cast.vote = Vote::Nack;
+        }
+    }
+    situation_of(site, node.file.clone())
+}
+
+fn members(view: &QuorumView) -> Vec<NodeId> {
+    let members = view
+        .nodes
+        .iter()
+        .filter(|one| one.state == NodeState::Member);
+    members.map(|one| one.id).collect()
+}
+
+/// Returns the diagnoses of `status` and of `doctor`.
+fn diagnoses(world: &World, index: usize) -> (Diagnosis, Diagnosis) {
+    let mut situation = situation(world, index);
+    let quick = diagnose(&situation);
+    let (is_up, has_certificate) = (
+        world.arbiters.contains_key(ARBITER),
+        world.nodes[index].ca.is_some(),
+    );
+    model_test_connection(&mut situation, is_up, has_certificate);
+    let whole = diagnose(&situation);
+    let status = if quick.needs_test_connections() {
+        whole.clone()
+    } else {
+        quick
+    };
+    (status, whole)
+}
+
+/// Returns why the model does not survive a single failure, or a reboot of a node.
+fn refutation(world: &World, index: usize) -> Option<&'static str> {
+    let mut rebooted = world.clone();
+    rebooted.nodes[index].boot();
+    rebooted.settle();
+    if rebooted.up() != world.up() || rebooted.can_vote(index) != world.can_vote(index) {
+        return Some("a reboot");
+    }
+    let up = world.up();
+    if [world, &rebooted]
+        .iter()
+        .any(|it| it.nodes[index].is_distrusted(up.len() - 1))
+    {
+        return Some("a reset");
+    }
+    let serves = |part: &[usize], is_chosen| {
+        part.iter()
+            .any(|node| world.is_quorate(*node, part, is_chosen))
+    };
+    for lost in &up {
+        let others: Vec<usize> = up.iter().copied().filter(|node| node != lost).collect();
+        if !serves(&others, true) {
+            return Some("the failure of a node");
+        }
+    }
+    let (left, right) = up.split_at(up.len().div_ceil(2));
+    let has_one_winner = |(chosen, other)| serves(chosen, true) && !serves(other, false);
+    if ![(left, right), (right, left)]
+        .into_iter()
+        .any(has_one_winner)
+    {
+        return Some("a split");
+    }
+    (!serves(&up, false)).then_some("the failure of the arbiter")
+}
+
+fn mishap(world: &mut World, dice: &mut Dice, first_file: &CorosyncConf) -> String {
+    let index = dice.below(world.nodes.len());
+    let node = &mut world.nodes[index];
+    let kind = dice.pick(&[
+        "stop",
+        "disable",
+        "fail",
+        "reboot",
+        "lose keys",
+        "template",
+        "watchdog",
+        "lose arbiter",
+    ]);
+    match kind {
+        "stop" => node.daemon = None,
+        "disable" => node.is_enabled = false,
+        "fail" => (node.loaded, node.daemon) = (None, None),
+        "reboot" => node.boot(),
+        "lose keys" => (node.ca, node.daemon) = (None, None),
+        "template" => node.file = first_file.clone(),
+        "watchdog" => node
+            .sbd
+            .iter_mut()
+            .for_each(|sbd| sbd.configured_seconds = 5),
+        _ => drop(world.arbiters.remove(ARBITER)),
+    }
+    world.settle();
+    format!("n{}: {kind}", index + 1)
+}
+
+/// An administrator who does what the first alternative of a fix says, from left to right.
+struct Reader<'a> {
+    world: &'a mut World,
+    here: usize,
+}
+
+impl Reader<'_> {
+    fn follow(&mut self, finding: &Finding) -> Result<(), String> {
+        let fix = finding.remedy.as_deref().unwrap();
+        let mut has_acted = false;
+        for (at, _) in fix
+            .char_indices()
+            .filter(|(at, _)| *at == 0 || fix[..*at].ends_with([' ', '\n']))
+        {
+            let rest = &fix[at..];
+            if has_acted
+                && ["If ", "Or ", "To go on", "or start"]
+                    .iter()
+                    .any(|word| rest.starts_with(word))
+            {
+                break;
+            }
+            has_acted |= self.act(rest)?;
+            self.world.settle();
+        }
+        has_acted.then_some(()).ok_or("nothing to do".to_owned())
+    }
+
+    /// Does the step with which `rest` begins. Returns whether there is one.
+    fn act(&mut self, rest: &str) -> Result<bool, String> {
+        let clause = rest
+            .split(". ")
+            .next()
+            .unwrap()
+            .split(", or ")
+            .next()
+            .unwrap();
+        let all = 0..self.world.nodes.len();
+        let mut places: Vec<usize> = all
+            .clone()
+            .filter(|node| clause.contains(&format!(" n{}", node + 1)))
+            .collect();
+        if clause.contains("every node") || clause.contains("all nodes") {
+            places = all.collect();
+        } else if places.is_empty() {
+            places.push(self.here);
+        }
+        let begins = |words: &[&str]| words.iter().any(|one| rest.starts_with(one));
+        if begins(&[
+            "the command that it prints",
+            "run corosync-qdevice-tool join TOKEN",
+        ]) {
+            let Wish::Join(mut wish) = join(ARBITER, Algorithm::Lms) else {
+                unreachable!()
+            };
+            // The fix asks for the algorithm of the other nodes where it cannot know it.
+            let mut files = self.world.nodes.iter().map(|node| &node.file);
+            let is_lms_elsewhere =
+                files.any(|file| file.has_device() && file.algorithm() == Algorithm::Lms);
+            let asks = rest.contains(" uses lms, add") && is_lms_elsewhere
+                || rest.contains("join TOKEN") && is_lms_elsewhere;
+            wish.algorithm = if asks || clause.contains("--algorithm lms") {
+                Some(Algorithm::Lms)
+            } else {
+                (clause.contains("--algorithm ffsplit") || rest.contains("join TOKEN"))
+                    .then_some(Algorithm::FfSplit)
+            };
+            self.command(&places, &Wish::Join(wish))?;
+        } else if begins(&["run corosync-qdevice-tool join"]) {
+            self.command(&places, &Wish::Join(Join::default()))?;
+        } else if begins(&["run corosync-qdevice-tool remove"]) {
+            self.command(&places, &Wish::Remove)?;
+        } else if begins(&["run corosync-qdevice-tool doctor on"]) {
+            let (_, doctor) = diagnoses(self.world, places[0]);
+            let finding = doctor.problems().next().ok_or("that doctor is content")?;
+            Reader {
+                world: self.world,
+                here: places[0],
+            }
+            .follow(finding)?;
+        } else if begins(&["run corosync-qnetd-tool token", "start corosync-qnetd"]) {
+            // token also starts the server.
+            self.world.arbiters.insert(ARBITER, 1);
+        } else if begins(&["run systemctl start corosync-qdevice"]) {
+            self.start(&places);
+            self.world.take(self.here, &Step::StartDaemon);
+        } else if begins(&["run systemctl start corosync", "start n"]) {
+            self.start(&places);
+        } else if begins(&["start it again"]) {
+            self.world.nodes.iter_mut().for_each(Machine::boot);
+        } else if begins(&["run corosync-cfgtool -R"]) {
+            self.world.take(self.here, &Step::Reload);
+        } else if begins(&["copy corosync.conf from n"]) {
+            self.world.nodes[self.here].file = self.world.nodes[places[0]].file.clone();
+        } else if begins(&["set SBD_WATCHDOG_TIMEOUT=35", "Run sbd -d"]) {
+            let all = self
+                .world
+                .nodes
+                .iter_mut()
+                .filter_map(|node| node.sbd.as_mut());
+            all.for_each(|sbd| sbd.configured_seconds = 35);
+        } else if begins(&["Start the cluster again"]) {
+            self.world.nodes.iter_mut().for_each(Machine::boot);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    fn start(&mut self, places: &[usize]) {
+        for place in places {
+            let node = &mut self.world.nodes[*place];
+            if node.loaded.is_none() {
+                node.boot();
+            }
+        }
+    }
+
+    /// Runs a command on some nodes. It must not refuse on the node whose doctor has proposed it.
+    fn command(&mut self, places: &[usize], wish: &Wish) -> Result<(), String> {
+        if matches!(wish, Wish::Join(join) if join.arbiter.is_some())
+            && !self.world.arbiters.contains_key(ARBITER)
+        {
+            return Err("the arbiter is off".to_owned());
+        }
+        let mut places = places.to_vec();
+        places.sort_by_key(|place| *place != self.here);
+        for place in places {
+            match run(self.world, place, wish, usize::MAX, &mut |_, _| {}) {
+                Err(refusal) if place == self.here => return Err(refusal),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the codes whose fixes the trial has followed, and whether `status` has ever been content.
+fn trial(seed: u64) -> (Vec<&'static str>, bool) {
+    let mut dice = Dice(SplitMix64::new(seed));
+    let mut world = dice.world();
+    let (count, first_file) = (world.nodes.len(), world.nodes[0].file.clone());
+    let wish = join(ARBITER, dice.pick(&[Algorithm::FfSplit, Algorithm::Lms]));
+    let joined = dice.pick(&[0, 1, count, count, count]);
+    for node in 0..joined {
+        // A refusal leaves a cluster without a device, which is a site too.
+        let _ = run(&mut world, node, &wish, usize::MAX, &mut |_, _| {});
+    }
+    let mut history = vec![format!(
+        "seed {seed}: {joined} of {count} nodes run {wish:?}"
+    )];
+    for _ in 0..dice.below(4) {
+        history.push(mishap(&mut world, &mut dice, &first_file));
+    }
+    let (mut earlier, mut codes, mut was_content) = (Vec::new(), Vec::new(), false);
+    loop {
+        let mut first_findings = Vec::new();
+        for index in 0..count {
+            let (status, doctor) = diagnoses(&world, index);
+            let first = doctor.problems().next().cloned();
+            if status.verdict.survives == Some(true) {
+                assert_eq!(
+                    refutation(&world, index),
+                    None,
+                    "n{} after {history:#?}",
+                    index + 1
+                );
+                let is_content = status.problems().next().is_none();
+                assert!(
+                    !is_content || first.is_none(),
+                    "{first:?} after {history:#?}"
+                );
+                was_content |= is_content;
+            }
+            first_findings.extend(first.map(|finding| (index, finding)));
+        }
+        // The administrator may sit at any node that has an error, or else a warning.
+        if first_findings
+            .iter()
+            .any(|(_, one)| one.severity == Severity::Error)
+        {
+            first_findings.retain(|(_, one)| one.severity == Severity::Error);
+        }
+        if first_findings.is_empty() {
+            return (codes, was_content);
+        }
+        let (here, finding) = dice.pick(&first_findings);
+        history.push(format!(
+            "n{}: {}. Fix: {}",
+            here + 1,
+            finding.text,
+            finding.remedy.as_ref().unwrap()
+        ));
+        assert!(!earlier.contains(&world), "a circle: {history:#?}");
+        earlier.push(world.clone());
+        codes.push(finding.code.word());
+        let followed = Reader {
+            world: &mut world,
+            here,
+        }
+        .follow(&finding);
+        assert_eq!(followed, Ok(()), "{history:#?}");
+    }
+}
+
+/// `ADVICE_SEEDS` sets another number of trials.
+#[test]
+fn verdict_holds_and_fixes_end() {
+    let seeds = std::env::var("ADVICE_SEEDS").map_or(30, |seeds| seeds.parse().unwrap());
+    let (codes, content): (Vec<_>, Vec<bool>) = (0..seeds).map(trial).unzip();
+    let codes: BTreeSet<&str> = codes.into_iter().flatten().collect();
+    assert!(codes.len() >= 7 && content.contains(&true), "{codes:?}");
+}

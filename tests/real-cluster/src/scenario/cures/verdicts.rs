@@ -1,0 +1,517 @@
+//! Situations in which `status` has been wrong: its verdict, the failure that the verdict names, and the fix.
+
+use super::follow::Reader;
+use super::list::{Line, Shell};
+use super::machines::{Machines, printed_command};
+use crate::arbiters::addresses;
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use crate::host::Host;
+use crate::interrupt;
+use crate::pacemaker::service::{Resource, Service};
+use crate::scenario::administrator::{edit, run_tool};
+use crate::scenario::commands::{
+    STOP, expect_partitions, expect_state, heal, on_node, places, quick_token, reboot, split,
+    start_without_device,
+};
+use crate::scenario::{Outcome, Scenario, Stage, only_ours};
+use anyhow::{Context as _, Result, ensure};
+use libqdevice::report::Code;
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
+        Scenario::new(name, about, only_ours(play)).by_name_only()
+    };
+    vec![
+        scenario(
+            "verdict-two-node",
+            "two nodes with two_node are both quorate after a split",
+            two_node,
+        ),
+        scenario("verdict-no-device", "two nodes without a device", |stage| {
+            without_device(stage, &[1, 1])
+        }),
+        scenario(
+            "verdict-votes-2-1",
+            "the same with 2 votes on node 1",
+            |stage| without_device(stage, &[2, 1]),
+        ),
+        scenario(
+            "verdict-votes-1-1-0",
+            "the same with a third node without a vote",
+            |stage| without_device(stage, &[1, 1, 0]),
+        ),
+        scenario(
+            "verdict-template",
+            "a template puts two_node back on node 2",
+            template,
+        ),
+        scenario(
+            "verdict-arbiter-on-node",
+            "the arbiter runs on node 1, at an address that corosync does not use",
+            arbiter_on_node,
+        ),
+        scenario(
+            "verdict-reboot",
+            "the unit of the device is disabled",
+            disabled_unit,
+        ),
+        scenario(
+            "verdict-replaced",
+            "node 2 returns after a take-over with another CA",
+            replaced_arbiter,
+        ),
+        scenario(
+            "verdict-power-cut",
+            "one node boots after a power cut, and the arbiter is gone",
+            power_cut,
+        ),
+        scenario(
+            "verdict-last-arbiter",
+            "the last of three arbiters is lost",
+            last_arbiter,
+        ),
+        scenario(
+            "verdict-proxmox",
+            "the local file differs from the shared one, and a node has not joined",
+            edited_copy,
+        ),
+        scenario(
+            "verdict-watchdog",
+            "the timeout of SBD is too short, and then has a unit",
+            watchdog,
+        ),
+        scenario(
+            "verdict-pacemaker",
+            "corosync runs without its Pacemaker",
+            stopped_pacemaker,
+        ),
+    ]
+}
+
+const SURVIVES: &str = "The cluster survives any single failure.";
+
+/// Waits until `status` on a node has all these words. Returns its output.
+fn says(machines: Machines<'_>, node: &str, words: &[&str]) -> Result<String> {
+    let mut text = String::new();
+    let found = interrupt::until(&format!("{words:?} on {node}"), EVENT_TIMEOUT, || {
+        text = machines.run(node, "corosync-qdevice-tool status || true")?;
+        Ok(words.iter().all(|one| text.contains(one)).then_some(()))
+    });
+    found.with_context(|| text.clone())?;
+    ensure!(
+        words.contains(&SURVIVES) || !text.contains(SURVIVES),
+        "{text}"
+    );
+    Ok(text)
+}
+
+/// Waits until the first finding of the doctor has this code. Returns its fix.
+fn first_fix(machines: Machines<'_>, node: &str, code: Code) -> Result<String> {
+    machines.until(node, code.word(), |problems| {
+        problems
+            .first()
+            .filter(|one| one.code == code)?
+            .remedy
+            .clone()
+    })
+}
+
+/// Follows the first fix, after which every node must be content.
+fn cure(machines: Machines<'_>, here: &str, code: Code, lines: &[Line]) -> Result<()> {
+    let fix = first_fix(machines, here, code)?;
+    Reader {
+        machines,
+        here,
+        lines,
+    }
+    .follow(&fix)?;
+    expect_content(machines)
+}
+
+fn expect_content(machines: Machines<'_>) -> Result<()> {
+    machines.until_healthy()?;
+    for id in machines.0.ids() {
+        says(machines, &format!("n{id}"), &[SURVIVES])?;
+    }
+    Ok(())
+}
+
+const fn hand(words: &'static str, machines: &'static str, command: &'static str) -> Line {
+    Line::Hand(words, Shell { machines, command })
+}
+
+/// Plays on two nodes that have joined the server `arbiter`.
+fn with_device(
+    stage: &Stage<'_>,
+    play: impl FnOnce(Machines<'_>) -> Result<()>,
+) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let machines = Machines::set_up(cluster)?;
+        expect_content(machines)?;
+        play(machines)
+    })
+}
+
+/// Stops node 1, and waits until exactly these of the others are quorate. Then starts it again.
+fn lose_first_node(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
+    Machines(cluster).run("n1", STOP)?;
+    expect_partitions(cluster, &cluster.ids()[1..], &[], quorate)?;
+    reboot(cluster, 1)?;
+    heal(cluster)
+}
+
+fn without_device(stage: &Stage<'_>, votes: &[u32]) -> Result<Outcome> {
+    let conf = Conf::of_nodes(votes.len().try_into()?, Device::default());
+    stage.with_cluster(conf, |cluster, _| {
+        let machines = Machines(cluster);
+        start_without_device(cluster, "")?;
+        machines.run("nodes", STOP)?;
+        for id in cluster.ids() {
+            cluster
+                .node(id)?
+                .host()
+                .set_names(&format!("{QNETD} arbiter\n"))?;
+            for (node, votes) in (1..).zip(votes).filter(|(_, votes)| **votes != 1) {
+                let line = format!("nodeid: {node}\n");
+                edit(cluster, id, |text| {
+                    text.replace(&line, &format!("{line}  quorum_votes: {votes}\n"))
+                })?;
+            }
+        }
+        machines.run("nodes", "systemctl start corosync")?;
+        machines.run(
+            "server",
+            "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256",
+        )?;
+        heal(cluster)?;
+        says(
+            machines,
+            "n2",
+            &["does NOT survive the failure of n1", "Code: no-device"],
+        )?;
+        lose_first_node(cluster, &[])?;
+        cure(machines, "n2", Code::NoDevice, &[])?;
+        lose_first_node(cluster, &cluster.ids()[1..])
+    })
+}
+
+fn two_node(stage: &Stage<'_>) -> Result<Outcome> {
+    // The split brain is the result that the verdict predicts.
+    stage.with_cluster_tolerating(
+        Duration::MAX,
+        Conf::of_nodes(2, Device::default()),
+        |cluster, _| {
+            start_without_device(cluster, " two_node: 1\n")?;
+            says(
+                Machines(cluster),
+                "n1",
+                &["After a split, both nodes are quorate"],
+            )?;
+            cluster.cut(&places(&[1]), &places(&[2]))?;
+            cluster
+                .votes()
+                .settle("two quorate halves", EVENT_TIMEOUT, |now| {
+                    now.all(&[1, 2], |node| node.in_service() && node.members.len() == 1)
+                })?;
+            Ok(())
+        },
+    )
+}
+
+fn template(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        let cluster = machines.0;
+        let two_node = cluster
+            .conf()
+            .to_string()
+            .replace(&cluster.conf().device.to_string(), " two_node: 1\n");
+        edit(cluster, 2, |_| two_node.clone())?;
+        says(machines, "n2", &["After a reboot, this node has NO DEVICE"])?;
+        let copy = hand(
+            "copy corosync.conf from n1",
+            "n2",
+            r#"cp "$N1/corosync.conf" ."#,
+        );
+        cure(machines, "n2", Code::ConfNotLoaded, &[copy])?;
+
+        edit(cluster, 2, |_| two_node.clone())?;
+        machines.run("n2", &format!("{STOP} && systemctl start corosync"))?;
+        says(
+            machines,
+            "n2",
+            &["After a split, both nodes are quorate (two_node)"],
+        )?;
+        says(
+            machines,
+            "n1",
+            &["If its corosync has two_node, both nodes are quorate after a split"],
+        )?;
+        cure(machines, "n2", Code::NoDevice, &[])?;
+        split(cluster, &[1], &[2], &[1])
+    })
+}
+
+/// Returns a command that gives a server the keys of a machine's arbiter.
+fn restore_from(cluster: &Cluster, from: &Host) -> Result<String> {
+    run_tool(
+        cluster,
+        from,
+        "rm -f keys.tar; corosync-qnetd-tool backup keys.tar",
+    )?;
+    let file = from.outside("/etc/corosync/keys.tar")?;
+    Ok(format!(
+        "mkdir -p qnetd && corosync-qnetd-tool restore '{}' --yes",
+        file.display()
+    ))
+}
+
+fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let (machines, address) = (Machines(cluster), addresses(2)[1]);
+        start_without_device(cluster, "")?;
+        machines.run("n1", &format!(r#"ip address add {address}/24 dev "$(link)""#))?;
+        let first = cluster.node(1)?.host();
+        let token = quick_token(cluster, first, CLUSTER, &address.to_string())?;
+        machines.run("nodes", &format!("corosync-qdevice-tool join {token}"))?;
+        says(machines, "n1", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
+        machines.run("n1", "systemctl stop corosync-qnetd")?;
+        lose_first_node(cluster, &[])?;
+        machines.run("n1", "systemctl start corosync-qnetd")?;
+        let fix = first_fix(machines, "n1", Code::SharedMachine)?;
+
+        // The package gives a new server keys of its own.
+        machines.run("server", "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256 && systemctl start corosync-qnetd")?;
+        let refusal = machines.run("n1", &format!("! corosync-qdevice-tool arbiters set {QNETD} 2>&1"))?;
+        let fixes: Vec<&str> = refusal.split("Fix: ").skip(1).collect();
+        ensure!(matches!(fixes[..], [only] if only.starts_with("restore a backup")), "{refusal}");
+        machines.run("server", &restore_from(cluster, first)?)?;
+
+        let lines = [Line::Word("HOST..", QNETD.to_string().leak())];
+        Reader { machines, here: "n1", lines: &lines }.follow(&fix)?;
+        expect_content(machines)?;
+        machines.run("n1", "systemctl stop corosync-qnetd")?;
+        lose_first_node(cluster, &[2])
+    })
+}
+
+fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        let cluster = machines.0;
+        machines.run(
+            "n2",
+            "systemctl enable corosync; systemctl disable corosync-qdevice",
+        )?;
+        says(
+            machines,
+            "n2",
+            &["After a reboot, this node has NO VOTE", "Code: not-enabled"],
+        )?;
+        let forecast = machines.run("n2", "corosync-qdevice-tool forecast")?;
+        ensure!(
+            forecast.contains("After a reboot, this node has NO VOTE"),
+            "{forecast}"
+        );
+        let plugin = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../examples/monitoring/check_corosync_qdevice"
+        );
+        let line = machines.run("n2", &format!("'{plugin}' || true"))?;
+        ensure!(line.starts_with("WARNING: After a reboot"), "{line}");
+        reboot(cluster, 2)?;
+        heal(cluster)?;
+        lose_first_node(cluster, &[])?;
+        machines.run("n2", "systemctl start corosync-qdevice")?;
+        cure(machines, "n2", Code::NotEnabled, &[])?;
+        reboot(cluster, 2)?;
+        expect_content(machines)?;
+        lose_first_node(cluster, &[2])
+    })
+}
+
+fn replaced_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        let (cluster, address) = (machines.0, addresses(2)[1]);
+        machines.run("n2", STOP)?;
+        machines.run("server", "systemctl stop corosync-qnetd")?;
+        let second = cluster.add_host("second", address)?;
+        let token = quick_token(cluster, &second, CLUSTER, &address.to_string())?;
+        says(machines, "n1", &["NO QUORUM"])?;
+        expect_state(
+            &on_node(cluster, 1, &format!("join {token} --take-over --yes"))?,
+            "voting",
+        )?;
+        reboot(cluster, 2)?;
+        let leave_off = "If that is not arbiter, leave arbiter off";
+        let text = says(
+            machines,
+            "n2",
+            &["does NOT survive the failure of n1", leave_off],
+        )?;
+        let fix = first_fix(machines, "n2", Code::ServerUnreachable)?;
+        ensure!(
+            fix.contains(leave_off) && !(text + &fix).contains("start corosync-qnetd"),
+            "{fix}"
+        );
+        says(machines, "n1", &[&address.to_string()])?;
+        let (_, command) = fix.split_once("off: run ").context("no command")?;
+        let (command, _) = command.split_once(" on ").context("no place")?;
+        let printed = run_tool(cluster, &second, command)?;
+        machines.run("n2", printed_command(&printed)?)?;
+        expect_content(machines)?;
+        lose_first_node(cluster, &[2])
+    })
+}
+
+fn power_cut(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        machines.run("nodes", STOP)?;
+        machines.run("server", "systemctl stop corosync-qnetd")?;
+        reboot(machines.0, 1)?;
+        says(machines, "n1", &["NO QUORUM", "force-quorum"])?;
+        let fix = first_fix(machines, "n1", Code::NoArbiter)?;
+        let lines = [
+            Line::Choose("If no arbiter is left"),
+            Line::Word("force-quorum", "force-quorum --yes"),
+        ];
+        Reader {
+            machines,
+            here: "n1",
+            lines: &lines,
+        }
+        .follow(&fix)?;
+        expect_partitions(machines.0, &[1], &[], &[1])?;
+        let text = says(
+            machines,
+            "n1",
+            &["does NOT survive the failure of n1", "Code: forced"],
+        )?;
+        ensure!(
+            !text.contains("granted") && !text.contains("still valid"),
+            "{text}"
+        );
+        Ok(())
+    })
+}
+
+fn last_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        let (cluster, all) = (machines.0, addresses(3));
+        let restore = restore_from(cluster, cluster.qnetd_host())?;
+        let others = [
+            cluster.add_host("second", all[1])?,
+            cluster.add_host("third", all[2])?,
+        ];
+        for host in &others {
+            run_tool(
+                cluster,
+                host,
+                &format!("{restore} && systemctl start corosync-qnetd"),
+            )?;
+        }
+        machines.run(
+            "nodes",
+            &format!(
+                "corosync-qdevice-tool arbiters set arbiter {} {}",
+                all[1], all[2]
+            ),
+        )?;
+        expect_content(machines)?;
+        run_tool(cluster, &others[1], "systemctl stop corosync-qnetd")?;
+        let text = says(machines, "n1", &[SURVIVES, "Code: arbiter-missing"])?;
+        ensure!(text.matches("granted").count() == 2, "{text}");
+        // The API of Proxmox VE keeps the last line with each key.
+        let text = machines.run("n1", "corosync-qdevice-tool -sv")?;
+        let last = |key| {
+            text.lines()
+                .rfind(|line| line.starts_with(key))
+                .unwrap_or_default()
+        };
+        let is_lost = last("QNetd host:").contains(&all[2].to_string());
+        ensure!(
+            last("State:").ends_with("\tConnected") && !is_lost,
+            "{text}"
+        );
+        lose_first_node(cluster, &[2])
+    })
+}
+
+/// Gives a host an `/etc` whose changes the real machine does not see.
+const PRIVATE_ETC: &str = "mkdir /run/etc /run/upper /run/work
+    mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /run/etc
+    for own in corosync hosts; do mount --bind /etc/$own /run/etc/$own; done
+    mount --rbind /run/etc /etc";
+
+fn edited_copy(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        machines.run("nodes", PRIVATE_ETC)?;
+        machines.run("nodes", "mkdir /etc/pve && cp corosync.conf /etc/pve")?;
+        expect_content(machines)?;
+        machines.run(
+            "n1",
+            "add cluster_name token_retransmits_before_loss_const: 5",
+        )?;
+        says(
+            machines,
+            "n1",
+            &[
+                "It is unknown",
+                "a reboot changes corosync.conf",
+                "Code: proxmox-copy",
+            ],
+        )?;
+        cure(machines, "n1", Code::ProxmoxCopy, &[])?;
+
+        // A node gets the device with the shared file, but no certificate.
+        machines.run("n2", "systemctl stop corosync-qdevice; systemctl disable corosync-qdevice; rm -r qdevice/net/nssdb")?;
+        let text = says(
+            machines,
+            "n2",
+            &["has not joined", "corosync-qnetd-tool token"],
+        )?;
+        let (_, fix) = text.split_once("Fix: ").context("no fix")?;
+        Reader {
+            machines,
+            here: "n2",
+            lines: &[],
+        }
+        .follow(fix)?;
+        expect_content(machines)?;
+        lose_first_node(machines.0, &[2])
+    })
+}
+
+/// sbd only starts with corosync here. The scenarios `sbd-…` show the reset.
+fn watchdog(stage: &Stage<'_>) -> Result<Outcome> {
+    with_device(stage, |machines| {
+        machines.run("n1", PRIVATE_ETC)?;
+        let folder = "/etc/systemd/system/corosync.service.requires";
+        machines.run("n1", &format!("mkdir -p {folder} && ln -sf unit {folder}/sbd.service && echo SBD_WATCHDOG_TIMEOUT=5 >/etc/default/sbd"))?;
+        says(
+            machines,
+            "n1",
+            &[
+                "SBD can RESET this node",
+                "set SBD_WATCHDOG_TIMEOUT=35 in /etc/default/sbd",
+            ],
+        )?;
+        machines.run("n1", "echo SBD_WATCHDOG_TIMEOUT=35s >/etc/default/sbd")?;
+        expect_content(machines)
+    })
+}
+
+fn stopped_pacemaker(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        Machines::set_up(cluster)?;
+        let mut service = Service::prepare(cluster, Resource::on(1))?;
+        let machines = Machines(service.cluster());
+        says(
+            machines,
+            "n1",
+            &["It is unknown", "Fix: run systemctl start pacemaker"],
+        )?;
+        service.start()?;
+        expect_content(Machines(service.cluster()))
+    })
+}
