@@ -23,7 +23,9 @@ pub(crate) fn run(context: &Context, cluster: Option<ClusterName>) -> Exit {
     let summary = match &reports {
         Ok((server, list)) => {
             let mut summary = Summary::of(heading, server, &list.clusters);
-            summary.findings.extend(doctor::risks(Source::at(&socket)));
+            summary
+                .findings
+                .extend(doctor::worst_risk(Source::at(&socket)));
             summary
         }
         Err(fault) => Summary {
@@ -64,7 +66,7 @@ struct Summary<'a> {
     heading: Heading,
     /// Listening address. `None` if the daemon has sent no report.
     listen: Option<&'a str>,
-    /// The most urgent problem of each cluster and the risky settings of the server, or why the daemon has sent no report.
+    /// The most urgent problem of each cluster and of the server, or why the daemon has sent no report.
     findings: Vec<Finding>,
     /// The connected clusters, worst first.
     clusters: Vec<Cluster<'a>>,

@@ -19,6 +19,8 @@ words! {
         NotEnabled = "not-enabled";
         /// corosync-qdevice still runs with settings that corosync.conf no longer has.
         RestartDaemon = "restart-daemon";
+        /// The daemon does not start with the options in /etc/default or /etc/sysconfig.
+        OptionsInvalid = "options-invalid";
         /// The options in /etc/sysconfig replace those in /etc/default.
         OptionsReplaced = "options-replaced";
         /// A hook cannot be run, or other users than root can change it.

@@ -2,6 +2,7 @@
 //!
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
+use crate::site::Corosync;
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
 };
@@ -22,6 +23,49 @@ pub(super) fn check(
     ];
     findings.into_iter().flatten().collect()
 }
+
+/// Finds an edit of the values by which the nodes find and accept each other. After a reboot, this node could stay alone.
+pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
+    let (name, loaded, wanted) = conf.keys().find_map(|key| {
+        let (name, wanted) = (&key.name, String::from_utf8_lossy(key.value));
+        let of_node = name.starts_with("nodelist.node.")
+            && (name.ends_with("_addr") || name.ends_with(".nodeid"));
+        let default = IDENTITY
+            .iter()
+            .find(|(known, _)| known == name)
+            .map(|(_, default)| *default);
+        if !of_node && default.is_none() {
+            return None;
+        }
+        let loaded = corosync.key(name).or(default)?;
+        let is_same = loaded == wanted
+            || key
+                .number()
+                .is_some_and(|number| loaded.parse() == Ok(number));
+        (!is_same).then(|| (name.clone(), loaded, wanted.into_owned()))
+    })?;
+    Some(Finding::error(
+        Code::ConfNotLoaded,
+        format!(
+            "corosync.conf has {name} {}, but corosync runs with {}",
+            wanted.escape_debug(),
+            loaded.escape_debug()
+        ),
+        format!(
+            "undo this edit of corosync.conf. If you want it, give every node the same file, and run corosync-cfgtool -R. If \
+             corosync refuses that, {RESTART_CLUSTER}"
+        ),
+    ))
+}
+
+/// Keys that must be the same on all nodes, with their defaults.
+const IDENTITY: [(&str, &str); 5] = [
+    ("totem.cluster_name", "none"),
+    ("totem.config_version", "0"),
+    ("totem.crypto_cipher", "none"),
+    ("totem.crypto_hash", "none"),
+    ("totem.transport", "knet"),
+];
 
 /// Whether votequorum has the flag of a key in section `quorum`.
 fn runs_with(view: &QuorumView, key: &str) -> bool {

@@ -4,11 +4,11 @@ use super::conf::Edit;
 use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach};
 use crate::site::{
-    Addresses, CONF, COROSYNC, SHARED_CONF, SbdFiles, Site, Unknown, Votequorum, corosync_log,
-    has_changed_since, is_own_address, is_pacemaker_stopped, resolve,
+    Addresses, CONF, COROSYNC, QDEVICE, SHARED_CONF, SbdFiles, Site, Unknown, Votequorum,
+    corosync_log, has_changed_since, is_own_address, is_pacemaker_stopped, resolve,
 };
 use libqdevice::base::NodeId;
-use libqdevice::client::{ClientConfig, node_addresses};
+use libqdevice::client::{ClientConfig, QdeviceSettings, node_addresses};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::io::os_error::Plain;
@@ -119,6 +119,7 @@ fn machine(site: &Site, file: Option<&CorosyncConf>) -> Machine {
             Some(_) | None => String::new(),
         },
         starts_corosync_at_boot: COROSYNC.is_part_of_boot().map_err(Unknown::from),
+        is_daemon_masked: QDEVICE.is_masked(),
         last_versions: BTreeMap::new(),
         is_conf_newer_than_sbd: has_changed_since(Path::new(CONF), &SbdFiles::default().pid),
         is_pacemaker_stopped: corosync.is_some() && is_pacemaker_stopped(),
@@ -150,6 +151,7 @@ fn test_files(situation: &Situation) -> Vec<Finding> {
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();
         findings.extend(commands::check(&config, settings, last_run, edit));
+        findings.extend(doctor::check_settings::<QdeviceSettings>(DAEMON));
         findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
         if edit == Edit::Proxmox {
             findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));

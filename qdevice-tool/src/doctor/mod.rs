@@ -257,10 +257,21 @@ fn check_device(
             finding.severity = Severity::Warning;
         }
     }
+    let report = situation.report();
+    let mut outdated = report.and_then(|report| running::old_settings(report, config));
+    // A restart would end a connection that works.
+    if report.is_some_and(DeviceReport::reaches_arbiters)
+        && tests.iter().any(state::prevents_connection)
+    {
+        findings.extend(outdated.take().map(|finding| Finding {
+            remedy: Some("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first".to_owned()),
+            ..finding
+        }));
+    }
     findings.extend(tests);
+    findings.extend(outdated);
     findings.extend(machines::check(situation, config));
-    if let Some(report) = situation.report() {
-        findings.extend(running::old_settings(report, config));
+    if let Some(report) = report {
         let view = situation.view();
         if let Some(ring_ms) = view.and_then(|view| Some(view.token_ms? + view.consensus_ms?)) {
             findings.extend(timing::check_c_nodes(report, ring_ms, edit));
@@ -283,8 +294,13 @@ fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfi
     }
     if let Some(view) = situation.view() {
         let loaded_nodes = situation.report().map(|report| report.configured.len());
-        findings.extend(quorum::check_state(view, edit));
+        findings.extend(quorum::check_state(view, conf, edit));
         findings.extend(loaded::check(conf, view, loaded_nodes));
+        // Another number of nodes also moves their keys.
+        if !findings.iter().any(|one| one.code == Code::ConfNotLoaded) {
+            let corosync = situation.site.corosync.iter().flatten().next();
+            findings.extend(corosync.and_then(|it| loaded::check_identity(conf, it)));
+        }
     }
     findings.extend(combinations::check(config));
     findings.extend(timing::check(config, edit));

@@ -1,5 +1,7 @@
 use super::conf::Edit;
+use crate::site::TWO_NODE;
 use libqdevice::base::{NodeId, NodeNames};
+use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
 use tool_common::words;
@@ -50,14 +52,18 @@ pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Stri
 }
 
 /// Finds problems of votequorum that do not go away by themselves.
-pub(crate) fn check_state(view: &QuorumView, edit: Edit) -> Vec<Finding> {
+pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
     let has = |flag: &str| view.flags.iter().any(|found| found == flag);
     let mut findings = Vec::new();
     if has("two-node") {
         findings.push(Finding::error(
             Code::ConfConflict,
             "votequorum runs with two_node and ignores the quorum device: both nodes are quorate after a split",
-            edit.remedy_for_device("remove quorum.two_node"),
+            if conf.is_set(TWO_NODE) {
+edit.remedy_for_device("remove quorum.two_node")
+} else {
+"run corosync-qdevice-tool join on every node".to_owned()
+},
         ));
     }
     if view.expected_votes >= MAX_EXPECTED {
@@ -95,7 +101,7 @@ mod tests {
     fn texts(change: impl FnOnce(&mut QuorumView)) -> Vec<String> {
         let mut view = alone();
         change(&mut view);
-        check_state(&view, Edit::EachNode)
+        check_state(&view, &CorosyncConf::parse(b""), Edit::EachNode)
             .into_iter()
             .map(|finding| finding.text)
             .collect()

@@ -1,6 +1,7 @@
 //! Compares the running daemon with corosync.conf.
 
 use super::conf::RESTART_DEVICE;
+use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, DeviceReport};
@@ -22,11 +23,7 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
     let values = [
         ("host", names(&used), names(&wanted)),
         ("port", server.port.to_string(), config.port.to_string()),
-        (
-            "tls",
-            server.tls.as_str().to_lowercase(),
-            config.tls.as_str().to_lowercase(),
-        ),
+        ("tls", tls_word(server.tls), tls_word(config.tls)),
         (
             "algorithm",
             server.algorithm.word().to_owned(),
@@ -70,6 +67,16 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
         ),
         format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
     ))
+}
+
+/// Returns the value in corosync.conf.
+fn tls_word(tls: TlsSupport) -> String {
+    let word = match tls {
+        TlsSupport::Unsupported => "off",
+        TlsSupport::Supported => "on",
+        TlsSupport::Required => "required",
+    };
+    word.to_owned()
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ pub(crate) struct Machine {
     /// Latest lines of corosync's log. Empty while the node is quorate.
     pub(crate) corosync_log: String,
     pub(crate) starts_corosync_at_boot: Known<bool>,
+    pub(crate) is_daemon_masked: bool,
     /// The `config_version` that each absent node has last sent.
     pub(crate) last_versions: BTreeMap<NodeId, u64>,
     pub(crate) is_conf_newer_than_sbd: bool,

@@ -164,6 +164,18 @@ fn joining(situation: &Situation) -> Option<Finding> {
 /// Finds a daemon that runs now, but not after a reboot.
 pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
     let daemon = &situation.site.daemon;
+    let units = [
+        ("corosync", situation.site.is_corosync_masked),
+        (DAEMON, situation.machine.is_daemon_masked),
+    ];
+    if let Some((unit, _)) = units.into_iter().find(|(_, is_masked)| *is_masked) {
+        let text = format!("{unit} is masked, so it does not start");
+        return Some(Finding::error(
+            Code::NotEnabled,
+            text,
+            format!("run systemctl unmask {unit}"),
+        ));
+    }
     if !daemon.process.answers() {
         return None;
     }

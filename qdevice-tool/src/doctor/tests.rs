@@ -31,6 +31,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
             corosync_test: TestResult::Accepted,
             corosync_log: String::new(),
             starts_corosync_at_boot: Ok(true),
+            is_daemon_masked: false,
             last_versions: BTreeMap::new(),
             is_conf_newer_than_sbd: false,
             is_pacemaker_stopped: false,
@@ -310,6 +311,31 @@ fn verdict_includes_reboot_and_reset() {
 
     node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
     assert!(status(&node.running(|_, _| {})).starts_with("SBD can RESET this node"));
+}
+
+#[test]
+fn masked_unit_and_unloaded_edit_end_the_verdict() {
+    let healthy = Node::new(&conf()).running(|_, _| {});
+    let mut masked = healthy.clone();
+    masked.machine.is_daemon_masked = true;
+    assert!(status(&masked).starts_with("After a reboot, this node has NO VOTE"));
+    masked.site.daemon.process = Process::Stopped;
+    assert!(status(&masked).contains("Fix: run systemctl unmask corosync-qdevice"));
+    masked.site.is_corosync_masked = true;
+    assert!(status(&masked).starts_with("After a reboot, corosync does NOT START"));
+    for (from, to) in [
+        ("192.0.2.2", "192.0.2.9"),
+        ("version: 2", "version: 2\nconfig_version: 4"),
+        ("version: 2", "version: 2\ntransport: udpu"),
+    ] {
+        let mut edited = healthy.clone();
+        edited.file = Ok(CorosyncConf::parse(conf().replace(from, to).as_bytes()));
+        let text = status(&edited);
+        assert!(
+            text.starts_with("It is unknown") && text.contains("Fix: undo"),
+            "{text}"
+        );
+    }
 }
 
 #[test]

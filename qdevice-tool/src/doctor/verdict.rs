@@ -241,17 +241,17 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     let report = situation.report();
     Some(match finding.code {
         Code::Watchdog => Effect::Harm("SBD can RESET this node although it is quorate."),
-        Code::NotEnabled => NO_VOTE,
+        Code::NotEnabled if situation.site.is_corosync_masked => NO_START,
+        Code::NotEnabled | Code::OptionsInvalid => NO_VOTE,
         Code::NoConf | Code::ConfSyntax | Code::NotANode => NO_START,
         Code::ConfConflict if file.and_then(CorosyncConf::conflict_at_start).is_some() => NO_START,
         Code::ConfValue if is_error => NO_VOTE,
         Code::ConfNotLoaded if !file.is_some_and(CorosyncConf::has_device) => {
             Effect::Harm("After a reboot, this node has NO DEVICE.")
         }
-        Code::ConfConflict | Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon
-            if is_error =>
-        {
-            Effect::Doubt("the settings of the quorum contradict each other")
+        Code::ConfConflict if is_error => Effect::Doubt("a setting contradicts the quorum device"),
+        Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon if is_error => {
+            Effect::Doubt("a reboot would load other settings than this node runs with")
         }
         Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
         Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),

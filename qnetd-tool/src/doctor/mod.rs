@@ -23,9 +23,10 @@ use corosync_net_certutil::ServerCertificates;
 use daemon::{check_daemon, check_tls, listens_on_loopback, split_address};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
-use libqdevice::report::checks::Finding;
+use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::{ClusterList, Code, ServerReport};
 use libqdevice::server::QnetdSettings;
+use std::cmp::Reverse;
 use std::fs;
 use std::net::{IpAddr, TcpListener};
 use std::os::unix::fs::MetadataExt as _;
@@ -71,21 +72,63 @@ impl Places {
 pub(super) fn run(socket: &Path, format: Format) -> Exit {
     let socket = daemon_socket(socket);
     let daemon = Source::at(&socket);
-    doctor::run("qnetd-doctor", format, || {
-        let mut findings = examine(&Places::of(daemon), daemon);
-        findings.extend(risks(daemon));
-        findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
-        findings
-    })
+    doctor::run("qnetd-doctor", format, || all_findings(daemon))
 }
 
-/// Finds settings of a running server that make a failure worse. `status` shows them too.
-pub(crate) fn risks(daemon: Source<'_>) -> Vec<Finding> {
-    if daemon.process().is_none() {
-        return Vec::new();
+fn all_findings(daemon: Source<'_>) -> Vec<Finding> {
+    let places = Places::of(daemon);
+    if let Some(moved) = check_moved(&places.database) {
+        return vec![moved];
     }
-    let findings = [daemon::check_boot(), daemon::check_handover(daemon)];
-    findings.into_iter().flatten().collect()
+    let mut findings = Vec::from_iter(doctor::check_settings::<QnetdSettings>(DAEMON));
+    findings.extend(examine(&places, daemon));
+    if daemon.process().is_some() {
+        findings.extend(daemon::check_boot());
+        findings.extend(daemon::check_handover(daemon));
+        // The daemon has started with a database, so its clusters trust that CA.
+        for finding in findings
+            .iter_mut()
+            .filter(|one| one.code == Code::NoDatabase)
+        {
+            let new_ca = finding.remedy.take().unwrap_or_default();
+            finding.remedy = Some(format!(
+                "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
+                 start it again. Without one, all nodes must join again: {new_ca}"
+            ));
+        }
+    }
+    findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
+    findings
+}
+
+/// Returns the worst problem of this server that a failure or a reboot would turn into a lost vote.
+pub(crate) fn worst_risk(daemon: Source<'_>) -> Option<Finding> {
+    let mut findings = all_findings(daemon);
+    let of_clusters = [
+        Code::EarlierServer,
+        Code::NoQuorum,
+        Code::NodeApart,
+        Code::Split,
+    ];
+    let risks = [Code::EarlyHandover, Code::NotEnabled];
+    findings.retain(|one| {
+        !of_clusters.contains(&one.code)
+            && (one.severity == Severity::Error || risks.contains(&one.code))
+    });
+    findings.into_iter().min_by_key(|one| Reverse(one.severity))
+}
+
+/// Finds a server whose keys have moved to another machine. All other fixes would start it again.
+fn check_moved(database: &Path) -> Option<Finding> {
+    let moved = PathBuf::from(format!("{}.moved", database.display()));
+    (moved.exists() && !database.join("cert9.db").exists() && !database.join("cert8.db").exists()).then(|| {
+        Finding::error(
+            Code::NoDatabase,
+            format!("This arbiter has moved to another machine: its keys are in {}", moved.display()),
+            "leave this server off. If the move has failed and no other machine runs with these keys, run \
+             corosync-qnetd-tool restore FILE with the backup",
+        )
+    })
 }
 
 /// Returns the socket that the daemon is configured to use, unless the command line names one.

@@ -103,6 +103,34 @@ pub fn options_file(name: &str) -> String {
     }
 }
 
+/// Finds an advanced setting in the files of the unit with which the daemon does not start.
+pub fn check_settings<S: Settings + Default>(name: &'static str) -> Option<Finding> {
+    let mut settings = S::default();
+    for option in DaemonOptions::in_files(name)
+        .0
+        .iter()
+        .filter(|option| option.letter == 'S')
+    {
+        for (key, value) in split(&option.value.to_string_lossy()) {
+            let setting = format!("{key}={value}");
+            if settings.apply(&setting).is_err() {
+                return Some(Finding::error(
+                    Code::OptionsInvalid,
+                    format!(
+                        "{name} does not start with the option -S {}",
+                        setting.escape_debug()
+                    ),
+                    format!(
+                        "correct this option in {} ({name}(8) lists all settings)",
+                        options_file(name)
+                    ),
+                ));
+            }
+        }
+    }
+    None
+}
+
 /// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.
 pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
     let files = OptionFiles::read(etc, name);

@@ -288,8 +288,8 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
         ensure!(matches!(fixes[..], [only] if only.starts_with("restore a backup")), "{refusal}");
         machines.run("server", &restore_from(cluster, first)?)?;
 
-        let lines = [Line::Word("HOST..", QNETD.to_string().leak())];
-        Reader { machines, here: "n1", lines: &lines }.follow(&fix)?;
+        let fix = fix.replace("HOST...", &QNETD.to_string());
+        Reader { machines, here: "n1", lines: &[] }.follow(&fix)?;
         expect_content(machines)?;
         machines.run("n1", "systemctl stop corosync-qnetd")?;
         lose_first_node(cluster, &[2])
@@ -299,6 +299,11 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
 fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
     with_device(stage, |machines| {
         let cluster = machines.0;
+        let text = machines.run(
+            "server",
+            "mv qnetd/nssdb away; corosync-qnetd-tool status; mv away qnetd/nssdb",
+        )?;
+        ensure!(text.contains("Fix: put the database back"), "{text}");
         machines.run(
             "n2",
             "systemctl enable corosync; systemctl disable corosync-qdevice",
@@ -511,6 +516,7 @@ fn stopped_pacemaker(stage: &Stage<'_>) -> Result<Outcome> {
             "n1",
             &["It is unknown", "Fix: run systemctl start pacemaker"],
         )?;
+        first_fix(machines, "n1", Code::PacemakerStopped)?;
         service.start()?;
         expect_content(Machines(service.cluster()))
     })
