@@ -171,7 +171,10 @@ fn findings(situation: &Situation) -> Vec<Finding> {
             let syntax = worst(&findings);
             findings.extend(check_device(situation, conf, &config, syntax));
         }
-        Some(Err(ConfigFault::NoModel)) => findings.push(check_missing_device(situation, conf)),
+        Some(Err(ConfigFault::NoModel)) => {
+            findings.extend(new_device::check_votes(conf, machine.edit));
+            findings.push(check_missing_device(situation, conf));
+        }
         Some(Err(fault)) => findings.push(Finding::error(
             Code::ConfValue,
             format!("{CONF}: {fault}"),

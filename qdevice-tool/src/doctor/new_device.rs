@@ -1,6 +1,7 @@
 //! Advice for a corosync.conf without a quorum device.
 
-use crate::site::CONF;
+use super::conf::Edit;
+use crate::site::{CONF, TWO_NODE};
 use libqdevice::base::{NodeId, shell_word};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::Code;
@@ -55,6 +56,35 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
             remedy,
         )
     }
+}
+
+/// Finds settings with which two partitions of a cluster without a device can be quorate.
+pub(super) fn check_votes(conf: &CorosyncConf, edit: Edit) -> Option<Finding> {
+    let votes = conf.votes();
+    let (nodes, all) = (votes.node_count(), votes.node_votes());
+    let (cause, change) = if conf.is_set(TWO_NODE) {
+        if nodes <= 2 {
+            return None;
+        }
+        (
+            format!("two_node with {nodes} nodes"),
+            format!("remove {TWO_NODE}"),
+        )
+    } else {
+        let expected = conf.key("quorum.expected_votes")?.number()?;
+        if expected == 0 || expected / 2 >= all / 2 {
+            return None;
+        }
+        (
+            format!("expected_votes {expected}, although the nodes have {all} votes"),
+            format!("set quorum.expected_votes to {all}"),
+        )
+    };
+    Some(Finding::error(
+        Code::ConfConflict,
+        format!("{CONF} has {cause}. So two partitions can be quorate at once"),
+        edit.remedy(&change),
+    ))
 }
 
 /// Describes a node without a device, while another node has one.

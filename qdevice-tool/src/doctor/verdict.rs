@@ -245,6 +245,9 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::NotEnabled | Code::OptionsInvalid => NO_VOTE,
         Code::NoConf | Code::ConfSyntax | Code::NotANode => NO_START,
         Code::ConfConflict if file.and_then(CorosyncConf::conflict_at_start).is_some() => NO_START,
+        Code::ConfConflict if !file.is_some_and(CorosyncConf::has_device) => Effect::Harm(
+            "After a reboot during a split, two partitions can be quorate: SPLIT BRAIN.",
+        ),
         Code::ConfValue if is_error => NO_VOTE,
         Code::ConfNotLoaded if !file.is_some_and(CorosyncConf::has_device) => {
             Effect::Harm("After a reboot, this node has NO DEVICE.")
