@@ -1,7 +1,8 @@
 //! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and follows its fixes.
 
+use super::trials::Dice;
 use super::world::{Machine, World};
-use super::{Dice, join, run};
+use super::{join, run};
 use crate::doctor::tests::{model_test_connection, situation_of};
 use crate::doctor::{Diagnosis, Situation, diagnose};
 use crate::setup::step::Step;
@@ -215,8 +216,8 @@ impl Reader<'_> {
             let mut files = self.world.nodes.iter().map(|node| &node.file);
             let is_lms_elsewhere =
                 files.any(|file| file.has_device() && file.algorithm() == Algorithm::Lms);
-            let asks = rest.contains(" uses lms, add") && is_lms_elsewhere
-                || rest.contains("join TOKEN") && is_lms_elsewhere;
+            let asks = is_lms_elsewhere
+                && (rest.contains(" uses lms, add") || rest.contains("join TOKEN"));
             wish.algorithm = if asks || clause.contains("--algorithm lms") {
                 Some(Algorithm::Lms)
             } else {

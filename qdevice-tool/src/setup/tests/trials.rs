@@ -12,18 +12,18 @@ use libqdevice::base::{Algorithm, SplitMix64};
 use libqdevice::corosync_conf::Remedy;
 
 #[derive(Debug)]
-struct Dice(SplitMix64);
+pub(super) struct Dice(pub(super) SplitMix64);
 
 impl Dice {
-    fn below(&mut self, end: usize) -> usize {
+    pub(super) fn below(&mut self, end: usize) -> usize {
         self.0.below(end.try_into().unwrap()) as usize
     }
 
-    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
+    pub(super) fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len())].clone()
     }
 
-    fn world(&mut self) -> World {
+    pub(super) fn world(&mut self) -> World {
         let nodes = self.pick(&[2, 2, 2, 2, 3, 3, 3, 4, 5]);
         let two_node = nodes == 2 && self.below(3) > 0;
         let mut quorum = String::from(if two_node { "two_node: 1\n" } else { "" });

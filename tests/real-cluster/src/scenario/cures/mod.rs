@@ -5,6 +5,7 @@
 mod follow;
 mod list;
 mod machines;
+mod status;
 mod verdicts;
 
 pub(super) use machines::Machines;

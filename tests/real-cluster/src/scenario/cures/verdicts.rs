@@ -3,11 +3,11 @@
 use super::follow::Reader;
 use super::list::{Line, Shell};
 use super::machines::{Machines, printed_command};
+use super::status::{SURVIVES, cure, expect_content, first_fix, says};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::host::Host;
-use crate::interrupt;
 use crate::pacemaker::service::{Resource, Service};
 use crate::scenario::administrator::{edit, run_tool};
 use crate::scenario::commands::{
@@ -88,54 +88,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             stopped_pacemaker,
         ),
     ]
-}
-
-const SURVIVES: &str = "The cluster survives any single failure.";
-
-/// Waits until `status` on a node has all these words. Returns its output.
-fn says(machines: Machines<'_>, node: &str, words: &[&str]) -> Result<String> {
-    let mut text = String::new();
-    let found = interrupt::until(&format!("{words:?} on {node}"), EVENT_TIMEOUT, || {
-        text = machines.run(node, "corosync-qdevice-tool status || true")?;
-        Ok(words.iter().all(|one| text.contains(one)).then_some(()))
-    });
-    found.with_context(|| text.clone())?;
-    ensure!(
-        words.contains(&SURVIVES) || !text.contains(SURVIVES),
-        "{text}"
-    );
-    Ok(text)
-}
-
-/// Waits until the first finding of the doctor has this code. Returns its fix.
-fn first_fix(machines: Machines<'_>, node: &str, code: Code) -> Result<String> {
-    machines.until(node, code.word(), |problems| {
-        problems
-            .first()
-            .filter(|one| one.code == code)?
-            .remedy
-            .clone()
-    })
-}
-
-/// Follows the first fix, after which every node must be content.
-fn cure(machines: Machines<'_>, here: &str, code: Code, lines: &[Line]) -> Result<()> {
-    let fix = first_fix(machines, here, code)?;
-    Reader {
-        machines,
-        here,
-        lines,
-    }
-    .follow(&fix)?;
-    expect_content(machines)
-}
-
-fn expect_content(machines: Machines<'_>) -> Result<()> {
-    machines.until_healthy()?;
-    for id in machines.0.ids() {
-        says(machines, &format!("n{id}"), &[SURVIVES])?;
-    }
-    Ok(())
 }
 
 const fn hand(words: &'static str, machines: &'static str, command: &'static str) -> Line {

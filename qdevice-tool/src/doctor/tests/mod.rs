@@ -163,7 +163,7 @@ fn status(situation: &Situation) -> String {
 }
 
 fn conf() -> String {
-    include_str!("example.conf").to_owned()
+    include_str!("../example.conf").to_owned()
 }
 
 fn conf_with_port(port: u16) -> String {
@@ -485,7 +485,7 @@ fn json_matches_text_and_schema() {
     assert_eq!(passed["severity"], "ok");
     assert_eq!(passed["remedy"], serde_json::Value::Null);
     let schema: serde_json::Value =
-        serde_json::from_str(include_str!("../../../docs/json-schema.json")).unwrap();
+        serde_json::from_str(include_str!("../../../../docs/json-schema.json")).unwrap();
     let known = &schema["$defs"]["qdevice-doctor"]["properties"];
     for name in report.as_object().unwrap().keys() {
         assert!(known.get(name).is_some(), "{name}");
