@@ -1,4 +1,4 @@
-//! What the grants of all servers allow together.
+//! The grants of all servers, and the polls that they allow together.
 
 use super::arbiters::Quorum;
 use super::link::Backing;

@@ -24,7 +24,7 @@ pub(super) struct Membership {
     pub(super) has_served: bool,
 }
 
-/// What this node knows about the quorum of the nodes outside its ring. Used only with `wait_for_all`.
+/// Quorum of the nodes outside the ring, as far as this node knows it. Used only with `wait_for_all`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) enum AbsentQuorum {
     /// No node is absent, or the absent ones have lost their quorum without ever getting the vote.

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn budget_grows_with_worlds_and_is_zero_without_row() {
+    fn budget_grows_with_worlds() {
         let budgets = Budgets([(Exception::Chance, 1_000)].into());
         assert_eq!(budgets.allowed(Exception::Chance, 10_000), 130);
         assert_eq!(budgets.allowed(Exception::Chance, 1_000_000), 10_300);

@@ -223,7 +223,7 @@ impl World {
     }
 }
 
-/// What corosync does by itself.
+/// Effects of corosync itself.
 impl World {
     pub(crate) fn has_side_restored_vote(&self, overlap: Overlap) -> bool {
         self.any_voter(overlap, |voter| self.nodes[voter].has_restored_vote)

@@ -45,7 +45,7 @@ impl Bound {
     }
 }
 
-/// What a limit allows, and when.
+/// Results that a limit allows, and their conditions.
 #[derive(Clone, Copy)]
 pub(crate) struct Excuse {
     /// Takes the cause out of a plan. `None` if only the order of events causes it.
@@ -181,7 +181,7 @@ limits! {
     /// A delayed message of corosync restores an old vote.
     RestoredVote = "restored-vote",
         Excuse::serve(Bound::Correction, World::has_side_restored_vote);
-    /// The same, and no qdevice corrects it at once.
+    /// No qdevice corrects such a restored vote at once.
     UncorrectedVote = "uncorrected-vote",
         Excuse::serve(Bound::Unbounded, World::has_side_uncorrected_vote);
     /// A new ring waits for a qdevice that cannot poll.

@@ -186,7 +186,7 @@ impl World {
         self.now - polled_at(overlap.node).min(polled_at(overlap.rival))
     }
 
-    /// Returns whether the cause of an unbounded limit has gone less than a round trip ago.
+    /// Returns whether the cause of an unbounded limit ended less than a round trip ago.
     fn has_just_lost_cause(&self, overlap: Overlap, length: u64) -> bool {
         let key = (overlap.node, self.nodes[overlap.node].votequorum.ring());
         let concerned = self.accounts.concerned_until.get(&key);

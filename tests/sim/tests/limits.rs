@@ -6,7 +6,7 @@ const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
 
 #[test]
-fn document_has_the_results_and_bounds_of_the_checks() {
+fn document_has_results_and_bounds() {
     // The second cell of a row has the results, and the last one the name.
     let mut documented: Vec<(&str, String)> = SPLIT_BRAIN
         .lines()

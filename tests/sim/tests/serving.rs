@@ -157,7 +157,7 @@ fn node_moves_to_configured_name_with_its_vote() {
 
 /// The remaining nodes wait for all when they get the vote, and become quorate only by the reload.
 #[test]
-fn list_of_removed_node_goes_when_the_others_serve() {
+fn serving_nodes_end_list_of_removed_node() {
     let faults = vec![
         (10_000, EVER, EndDevice(1)),
         (20_000, EVER, EndDevice(2)),

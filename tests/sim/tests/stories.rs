@@ -140,7 +140,7 @@ fn nodes_of_one_ring_count_the_same_arbiters() {
 
 /// Node 1 gets the vote, and loses the arbiter, which crashes. The daemon of node 2 returns before its ring has formed.
 #[test]
-fn restarted_server_gives_no_vote_beside_kept_one() {
+fn server_crash_doubles_no_kept_vote() {
     let faults = vec![
         (20_000, EVER, Partition(vec![0, 1])),
         (22_500, 24_500, KillDevice(1)),

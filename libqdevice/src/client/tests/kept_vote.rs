@@ -258,7 +258,7 @@ fn votes_against_new_ring_only_when_lease_ends() {
 
 /// A server that does not know the ring of a node gives the vote to others when the lease ends.
 #[test]
-fn reconnected_node_outwaits_lease_only_if_server_knows_its_ring() {
+fn unreported_ring_waits_only_for_lease() {
     for knows_ring in [false, true] {
         let mut bench = lost();
         bench.membership(OTHER_RING, &[1]);

@@ -196,7 +196,7 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
 
 /// The absent node may have a dead daemon, and get the vote from a restarted server before its ring has formed.
 #[test]
-fn vote_has_a_lease_until_absent_node_has_lost_its_quorum() {
+fn lease_outlasts_quorum_of_absent_node() {
     for (time_with_server, is_kept) in [(29_000, false), (40_000, true)] {
         let mut bench = voting_with_lms(Some(3));
         bench.hear_waits_for_all(WaitForAll::Yes);
@@ -219,7 +219,7 @@ fn waiting_alone() -> Bench {
 }
 
 #[test]
-fn node_casts_no_vote_while_old_message_has_ended_its_wait() {
+fn lost_wait_withholds_vote() {
     let mut bench = waiting_alone();
     bench.corosync(Corosync::WaitsForAll(false));
     bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
@@ -240,7 +240,7 @@ fn ended_wait_withholds_no_vote_with_ffsplit() {
 
 /// The absent node has not kept its vote, but it may have had one meanwhile.
 #[test]
-fn node_that_has_served_gets_vote_back_with_a_lease() {
+fn returned_vote_has_a_lease() {
     let mut bench = voting_with_lms(Some(3));
     bench.hear_waits_for_all(WaitForAll::Yes);
     bench.membership(OTHER_RING, &[1]);
