@@ -323,7 +323,13 @@ fn remedies_in_server_log_work() {
     for damage in [no_certificate, of_another_server] {
         let host = host.clone_host();
         host.run_ok("sh", &["-c", &damage]);
-        follow(&host, &logged_rejection(&host));
+        let logged = logged_rejection(&host);
+        assert!(
+            logged.contains("Fix: run corosync-qdevice-tool doctor on the node"),
+            "{logged}"
+        );
+        // The doctor needs corosync. It takes its findings on certificates from this check.
+        follow(&host, &check_beside(&host, &server, "req").out);
         assert_output(&check_beside(&host, &server, "req"), 0, &[]);
     }
 }
