@@ -209,7 +209,16 @@ mod tests {
     #[test]
     fn membership_waits_for_poll_with_its_ring() {
         let mut cluster = Cluster::new(1, &[1, 2]);
-        assert_eq!(cluster.form(WHOLE, &[1, 2]).events.len(), 2);
+        let events = cluster.form(WHOLE, &[1, 2]).events;
+        let is_complete = matches!(
+            events[..],
+            [
+                Event::Membership { .. },
+                Event::ExpectedVotes(3),
+                Event::Quorum { .. }
+            ]
+        );
+        assert!(is_complete, "{events:?}");
         assert_eq!(
             cluster
                 .poll(Poll {
