@@ -2,11 +2,11 @@
 
 use super::plan::arbiters_to_ask;
 use super::wish::{Address, Answer, Answers, Wish};
-use crate::site::{Site, resolve};
+use crate::site::{Site, is_own_address, resolve};
 use corosync_net_certutil::ServerFault;
 use libqdevice::certs::JoinToken;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::IpAddr;
 
 pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answers {
     let certificates = site.daemon.certificates();
@@ -22,7 +22,7 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     };
     for (host, found) in resolve(hosts) {
         let found: Vec<IpAddr> = found.into_iter().flatten().collect();
-        let own = found.iter().filter(|address| is_own(**address));
+        let own = found.iter().filter(|address| is_own_address(**address));
         answers.own_addresses.extend(own);
         answers.addresses.insert(host, found);
     }
@@ -47,19 +47,6 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         answers.arbiters.insert(arbiter, answer);
     }
     answers
-}
-
-/// Whether the kernel would send to an address from that same address. Sends nothing.
-fn is_own(address: IpAddr) -> bool {
-    let any: IpAddr = match address {
-        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let source = UdpSocket::bind((any, 0)).and_then(|socket| {
-        socket.connect((address, 9))?;
-        socket.local_addr()
-    });
-    source.is_ok_and(|source| source.ip() == address)
 }
 
 /// Returns the name that a certificate of this node must have. `None` if the machine has no cluster yet.

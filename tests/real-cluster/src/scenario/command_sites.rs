@@ -373,7 +373,8 @@ fn stopped_cluster(stage: &Stage<'_>) -> Result<Outcome> {
 fn shared_machine(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
         let node = cluster.node(1)?.host();
-        let own = quick_token(cluster, node, CLUSTER, "10.77.0.1")?;
+        shell(cluster, node, "ip address add 10.77.0.201/24 dev eth0")?;
+        let own = quick_token(cluster, node, CLUSTER, "10.77.0.201")?;
         expect_refusal(cluster, 1, &format!("join {own}"), "runs on this node")?;
         both_join(cluster, join)?;
         node.set_names(&format!("{QNETD} arbiter\n"))?;
