@@ -251,7 +251,11 @@ impl World {
     pub(crate) fn waits_for_dead_daemon(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
         // A new process waits with the vote of the last one, for which the servers no longer wait.
-        let is_new = node.device.has_old_vote;
+        // With several servers, the decision of one does not end that wait.
+        let is_new = node.device.has_old_vote
+            || node.device.connections.len() > 1
+                && node.device.has_inherited
+                && self.now <= node.device.started_at + self.longest_lease();
         let holds_up_ring = node.votequorum.awaits_poll() && (!self.can_poll(node) || is_new);
         overlap.kind == OverlapKind::Forming && (holds_up_ring || node.device.has_missed_claim)
     }

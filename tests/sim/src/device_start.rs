@@ -42,6 +42,7 @@ impl World {
         self.add_connections(node);
         let node_state = &mut self.nodes[node];
         node_state.device.started_at = self.now;
+        node_state.device.has_inherited = node_state.casts();
         node_state.device.has_old_vote = node_state.casts();
         node_state.device.incarnation += 1;
         node_state.device.forming_since = None;

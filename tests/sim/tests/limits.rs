@@ -1,5 +1,6 @@
 //! The limits in `docs/split-brain.md` and the exceptions of the checks are one list.
 
+use libqdevice::base::Algorithm;
 use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, judge};
 
 const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
@@ -126,4 +127,37 @@ fn each_difference_has_a_row() {
     for difference in Difference::ALL {
         assert!(numbers.contains(&difference.number()), "{difference:?}");
     }
+}
+
+/// Node 1 restarts with two more arbiters while it has no token. Their votes do not count yet, and do not end its wait.
+#[test]
+fn new_arbiters_do_not_end_old_claim() {
+    let (node, list) = (0, vec![0, 1, 2]);
+    let faults = [
+        (16_000, FaultKind::Partition(vec![0, 1])),
+        (17_500, FaultKind::List { node, list }),
+        (
+            17_600,
+            FaultKind::Only(
+                vec![0],
+                Box::new(FaultKind::Cut {
+                    node,
+                    up: true,
+                    down: true,
+                }),
+            ),
+        ),
+    ];
+    let duration = u64::MAX;
+    let plan = Plan {
+        spare_servers: 2,
+        token: 2_200,
+        faults: faults.map(|(at, kind)| Fault { at, duration, kind }).into(),
+        faults_end: 17_601,
+        ..Plan::quiet(0, Algorithm::FfSplit, 2)
+    };
+    let outcome = judge(&plan, Flaw::None);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.limits.contains(&Limit::DeadDaemon), "{outcome:?}");
+    assert!(judge(&plan, Flaw::UnbackedVote).violation.is_some());
 }
