@@ -187,8 +187,7 @@ impl Local {
     ///
     /// Other rings wait for the servers even if they need no vote, until the lost nodes must have given up their old quorum.
     pub(super) fn needs_no_decision(&self) -> bool {
-        let mut configured = self.config.nodes.ids();
-        !self.needs_device() && configured.all(|node| self.membership.nodes.contains(node))
+        !self.needs_device() && self.absent_nodes() == 0
     }
 
     /// Whether all configured nodes are members, and the partition is quorate without the device's vote.

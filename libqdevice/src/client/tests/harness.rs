@@ -1,6 +1,8 @@
 //! Test bench: a client with a clock and a simulated corosync and server.
 
-use crate::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, TlsSupport, Vote};
+use crate::base::{
+    Heuristics, NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, TlsSupport, Vote,
+};
 use crate::client::config::tests::cmap;
 use crate::client::link::ServerLink;
 use crate::client::{
@@ -322,6 +324,17 @@ impl Bench {
     /// Lets the node take part in the agreement, so that it hears announcements.
     pub(in crate::client) fn take_part(&mut self) {
         self.node = self.node.clone().agreeing(StoredAgreement::default(), 1);
+    }
+
+    /// Returns a node whose first heuristics have passed, and that has sent INIT.
+    pub(in crate::client) fn init_sent_with_heuristics() -> Self {
+        let mut bench = Self::new(config_with_heuristics(HeuristicsMode::On));
+        bench.membership(RING, &[1, 2]);
+        let (run, result) = (1, Heuristics::Pass);
+        bench.handle(Event::Heuristics { run, result });
+        bench.link(Link::Up);
+        bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+        bench
     }
 
     /// Passes on an announcement of each other node.

@@ -380,12 +380,7 @@ fn echo_of_new_server_does_not_renew_kept_vote() {
 
 #[test]
 fn vote_before_first_report_is_accepted() {
-    let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::On));
-    bench.membership(RING, &[1, 2]);
-    let (run, result) = (1, Heuristics::Pass);
-    bench.handle(Event::Heuristics { run, result });
-    bench.link(Link::Up);
-    bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+    let mut bench = Bench::init_sent_with_heuristics();
     accept(&mut bench, 2);
     bench.actions();
     bench.receive(vote_info(1, Vote::Nack, RING));

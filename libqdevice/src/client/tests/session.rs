@@ -1,7 +1,6 @@
-use crate::base::{Heuristics, NodeList, Quorate, TlsSupport, Vote};
+use crate::base::{Heuristics, NodeList, Quorate, Vote};
 use crate::client::tests::harness::{
-    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, preinit_reply,
-    vote_info,
+    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, vote_info,
 };
 use crate::client::{Action, CastFault, Corosync, Event, HeuristicsMode, Link, Reason};
 use crate::wire::{
@@ -352,12 +351,7 @@ fn rejects_early_replies_and_unknown_relay() {
         Message::Relay(Relay::default()),
     ] {
         // The first reports wait for the second run.
-        let mut bench = Bench::new(config_with_heuristics(HeuristicsMode::On));
-        bench.membership(RING, &[1, 2]);
-        let (run, result) = (1, Heuristics::Pass);
-        bench.handle(Event::Heuristics { run, result });
-        bench.link(Link::Up);
-        bench.receive(preinit_reply(1, TlsSupport::Unsupported));
+        let mut bench = Bench::init_sent_with_heuristics();
         bench.receive(Message::InitReply(init_reply(2)));
         let kind = message.msg_type();
         bench.receive(message);
