@@ -2,7 +2,7 @@ use crate::base::{
     Algorithm, ConfiguredVotes, Heuristics, KeepActivePartition, NodeId, NodeList, RingId, Vote,
 };
 use crate::report::{ConfiguredNode, DeviceReport, QuorumView, SingleFailure};
-use crate::vote::{Arbiter, Finding, Member, Members, Simulation, VoteState};
+use crate::vote::{Judge, Member, Members, Simulation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Properties of a cluster that no failure changes.
@@ -60,7 +60,7 @@ impl State {
             devices.remove(&status.node);
         }
         let server = &status.server;
-        let arbiter = Arbiter::new(server.algorithm, server.tie_breaker, VoteState::default());
+        let judge = Judge::new(server.algorithm, server.tie_breaker, BTreeSet::new());
         let configured: NodeList = status.configured.iter().map(|node| node.id).collect();
         let member = Member {
             keep_active_partition: if server.keep_active_partition {
@@ -82,7 +82,7 @@ impl State {
         let parts = vec![members];
         let simulate = |devices: &BTreeSet<NodeId>| {
             let connected: Members = devices.iter().map(of_node).collect();
-            let mut simulation = Simulation::new(arbiter.clone(), connected, Finding::NotJudged);
+            let mut simulation = Simulation::new(judge.clone(), connected);
             simulation.split(&parts, devices);
             simulation
         };

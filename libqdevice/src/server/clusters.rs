@@ -1,8 +1,8 @@
 use super::Refusal;
 use super::cluster::{Candidate, Cluster};
-use super::outstanding_votes::OutstandingVotes;
 use super::turn::Turn;
 use crate::base::{ClusterName, Deadlines, Time};
+use crate::vote::guard::GuardStore;
 use std::collections::BTreeMap;
 
 /// Number of a cluster, ascending in order of creation.
@@ -38,7 +38,7 @@ impl Clusters {
         &mut self,
         name: &ClusterName,
         candidate: &Candidate<'_>,
-        outstanding_votes: &mut OutstandingVotes,
+        guards: &mut GuardStore,
         turn: &mut Turn<'_>,
     ) -> Result<ClusterId, Refusal> {
         if let Some(cluster) = self.named(name) {
@@ -47,10 +47,7 @@ impl Clusters {
         let id = if let Some(&id) = self.by_name.get(name) {
             id
         } else {
-            let vote_state =
-                outstanding_votes.take(turn.now, name, candidate.vote_times(turn.config));
-            let history = turn.history.take(name);
-            self.insert(Cluster::new(name.clone(), candidate, vote_state, history))
+            self.insert(Cluster::new(name.clone(), candidate, guards, turn))
         };
         self.change(id, |cluster| cluster.add(candidate, turn));
         Ok(id)
@@ -68,7 +65,7 @@ impl Clusters {
     pub(super) fn remove_if_empty(
         &mut self,
         id: ClusterId,
-        outstanding_votes: &mut OutstandingVotes,
+        guards: &mut GuardStore,
         turn: &mut Turn<'_>,
     ) {
         if self
@@ -78,11 +75,9 @@ impl Clusters {
             return;
         }
         if let Some(cluster) = self.by_id.remove(&id) {
-            let (name, vote_state, history) = cluster.into_remains();
-            self.by_name.remove(&name);
+            self.by_name.remove(cluster.name());
             self.deadlines.clear(id);
-            outstanding_votes.keep(turn.now, name.clone(), vote_state);
-            turn.history.keep(name, history);
+            cluster.close(guards, turn);
         }
     }
 

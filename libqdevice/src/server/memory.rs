@@ -1,11 +1,8 @@
-//! Vote state and identity, which must survive a restart of the server.
+//! Format of the state file. [`GuardStore`](crate::vote::guard::GuardStore) decides what is saved, and whether to trust it.
 
-use super::config::{ServerConfig, WITHOUT_CERTIFICATES};
-use super::outstanding_votes::OutstandingVotes;
-use crate::base::{
-    ClusterName, Millis, NodeId, RingId, StoredFault, Time, parse_stored, vote_times,
-};
-use crate::vote::{Grant, Known, OutstandingGrant, Until, VoteState};
+use super::config::WITHOUT_CERTIFICATES;
+use crate::base::{ClusterName, Millis, NodeId, RingId, StoredFault, Time, parse_stored};
+use crate::vote::guard::{Grant, Saved, SavedCluster, SavedGrant};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -51,10 +48,10 @@ struct VoteMemory {
     ring: RingId,
     ring_nodes: BTreeSet<NodeId>,
     /// Milliseconds until the vote expires, if the waiting partition has another node of the vote's
-    /// ring. See [`Until::moved`].
+    /// ring. See [`Until::moved`](crate::vote::guard::Until::moved).
     moved_ms: u32,
     /// Milliseconds until the vote expires, if the waiting partition has no other node of the
-    /// vote's ring. See [`Until::apart`].
+    /// vote's ring. See [`Until::apart`](crate::vote::guard::Until::apart).
     apart_ms: u32,
 }
 
@@ -64,32 +61,29 @@ const VERSION: u64 = 3;
 /// Version of 4.0.0-alpha.1. It was written during operation and does not say when.
 const UNDATED_VERSION: u64 = 1;
 
-/// Maximum age of saved state, in milliseconds. Older state is ignored, because another server may
-/// have given votes since.
-const MAX_AGE: u64 = 60_000;
-
 impl Memory {
-    /// Creates the state of a server that stops at `now`, without its clusters.
-    pub(super) fn new(
-        now: Time,
-        boot_id: String,
-        config: &ServerConfig,
-        votes: &OutstandingVotes,
-    ) -> Self {
+    pub(super) fn new(boot_id: String, saved: Saved) -> Self {
         Self {
             version: VERSION,
             boot_id,
-            saved_at_ms: now.as_millis(),
-            identity: Some(config.identity_number()),
-            unknown_votes_age_ms: votes.unknown_votes().map(|at| now.since(at)),
-            clusters: Vec::new(),
+            saved_at_ms: saved.at.as_millis(),
+            identity: saved.identity,
+            unknown_votes_age_ms: saved.unknown_votes_age,
+            clusters: saved
+                .clusters
+                .into_iter()
+                .map(ClusterMemory::from)
+                .collect(),
         }
     }
 
-    /// Adds a cluster, unless all its votes have expired.
-    pub(super) fn add_cluster(&mut self, name: &ClusterName, vote_state: &VoteState) {
-        self.clusters
-            .extend(ClusterMemory::of(self.saved_at(), name, vote_state));
+    pub(super) fn into_saved(self) -> Saved {
+        Saved {
+            at: self.saved_at(),
+            identity: self.identity,
+            unknown_votes_age: self.unknown_votes_age_ms,
+            clusters: self.clusters.into_iter().map(SavedCluster::from).collect(),
+        }
     }
 
     /// Returns the contents of the state file.
@@ -146,89 +140,40 @@ impl Memory {
     }
 }
 
-/// Loads the saved state into `votes` if it can be trusted. Otherwise any node may have a vote that this server does not know.
-pub(super) fn restore(
-    now: Time,
-    saved: Option<Memory>,
-    config: &ServerConfig,
-    votes: &mut OutstandingVotes,
-) {
-    let saved_by = saved.as_ref().and_then(|memory| memory.identity);
-    match saved {
-        Some(memory)
-            if now.since(memory.saved_at()) <= MAX_AGE
-                && !memory.is_of_other_server(config.identity) =>
-        {
-            if let Some(age) = memory.unknown_votes_age_ms {
-                votes.expect_unknown_votes(Time::from_millis(now.as_millis().saturating_sub(age)));
-            }
-            let longest = vote_times::silent_c(config.settings.heartbeat_interval_max);
-            for cluster in memory.clusters {
-                votes.keep(
-                    now,
-                    cluster.cluster_name(),
-                    cluster.vote_state(now, longest),
-                );
-            }
-        }
-        Some(_) | None => votes.expect_unknown_votes(now),
-    }
-    // Step 2 of the argument in ARCHITECTURE.md.
-    debug_assert!(
-        saved_by.is_none_or(|saver| saver == config.identity_number())
-            || votes.unknown_votes() == Some(now),
-        "the state of another identity does not shorten the wait for unknown votes"
-    );
-}
-
-impl ClusterMemory {
-    fn of(now: Time, name: &ClusterName, vote_state: &VoteState) -> Option<Self> {
-        if vote_state.ends()? <= now {
-            return None;
-        }
-        let millis = |end: Time| u32::try_from(end.since(now)).unwrap_or(u32::MAX);
-        let (name, name_hex) = name.to_text();
-        let votes = vote_state
-            .outstanding_grants
-            .iter()
-            .map(|(&node, outstanding)| VoteMemory {
-                node,
-                ring: outstanding.grant.ring,
-                ring_nodes: outstanding.grant.nodes.clone(),
-                moved_ms: millis(outstanding.until.moved),
-                apart_ms: millis(outstanding.until.apart),
-            });
-        Some(Self {
+impl From<SavedCluster> for ClusterMemory {
+    fn from(cluster: SavedCluster) -> Self {
+        let (name, name_hex) = cluster.name.to_text();
+        let votes = cluster.grants.into_iter().map(|saved| VoteMemory {
+            node: saved.node,
+            ring: saved.grant.ring,
+            ring_nodes: saved.grant.nodes,
+            moved_ms: saved.moved.0,
+            apart_ms: saved.apart.0,
+        });
+        Self {
             name,
             name_hex,
-            active: vote_state.active.clone(),
+            active: cluster.active,
             votes: votes.collect(),
-        })
+        }
     }
+}
 
-    fn cluster_name(&self) -> ClusterName {
-        ClusterName::of_text(&self.name, self.name_hex.as_deref())
-    }
-
-    /// Converts the saved votes. Limits their remaining time to `longest`.
-    fn vote_state(self, now: Time, longest: Millis) -> VoteState {
-        let end = |millis: u32| now.after(Millis(millis).min(longest));
-        let outstanding_grants = self.votes.into_iter().map(|vote| {
-            let grant = Grant {
+impl From<ClusterMemory> for SavedCluster {
+    fn from(cluster: ClusterMemory) -> Self {
+        let grants = cluster.votes.into_iter().map(|vote| SavedGrant {
+            node: vote.node,
+            grant: Grant {
                 ring: vote.ring,
                 nodes: vote.ring_nodes,
-            };
-            let until = Until {
-                moved: end(vote.moved_ms),
-                apart: end(vote.apart_ms),
-            };
-            (vote.node, OutstandingGrant { grant, until })
+            },
+            moved: Millis(vote.moved_ms),
+            apart: Millis(vote.apart_ms),
         });
-        VoteState {
-            active: self.active,
-            outstanding_grants: outstanding_grants.collect(),
-            unknown_until: None,
-            known: Known::default(),
+        Self {
+            name: ClusterName::of_text(&cluster.name, cluster.name_hex.as_deref()),
+            active: cluster.active,
+            grants: grants.collect(),
         }
     }
 }
@@ -485,23 +430,22 @@ mod tests {
 
     #[test]
     fn restores_cluster_name_that_is_not_utf8() {
-        let name = ClusterName::new(*b"\xffK");
-        let until = Until {
-            moved: Time::from_millis(9),
-            apart: Time::from_millis(9),
+        let grant = SavedGrant {
+            node: NodeId(1),
+            grant: Grant {
+                ring: RingId::new(1, 8),
+                nodes: [NodeId(1)].into(),
+            },
+            moved: Millis(8),
+            apart: Millis(9),
         };
-        let grant = Grant {
-            ring: RingId::new(1, 8),
-            nodes: BTreeSet::new(),
+        let cluster = SavedCluster {
+            name: ClusterName::new(*b"\xffK"),
+            active: [NodeId(1)].into(),
+            grants: vec![grant],
         };
-        let vote_state = VoteState {
-            active: BTreeSet::new(),
-            outstanding_grants: [(NodeId(1), OutstandingGrant { grant, until })].into(),
-            ..VoteState::default()
-        };
-        let memory = ClusterMemory::of(Time::default(), &name, &vote_state).unwrap();
-        assert_eq!(memory.cluster_name(), name);
-        assert_eq!(memory.vote_state(Time::default(), Millis(100)), vote_state);
+        let stored = ClusterMemory::from(cluster.clone());
+        assert_eq!(SavedCluster::from(stored), cluster);
     }
 
     #[test]

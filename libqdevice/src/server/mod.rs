@@ -7,11 +7,10 @@
 //! | `connections` | how far each client has come in the handshake, and when it was last heard |
 //! | `admission` | who may connect, and what a valid handshake is |
 //! | `clusters`, `cluster` | the sessions and reports of the admitted nodes, their votes, and the relay between them |
-//! | `outstanding_votes` | the votes that nodes may still cast in clusters that have no connection |
-//! | `memory` | what a clean stop passes on to the next start |
+//! | `memory` | the format of the file that a clean stop passes on to the next start |
 //! | `diagnostics` | log lines, history and reports. No decision depends on them |
 //!
-//! The voting algorithms are in [`vote`](crate::vote), the wire format is in [`wire`](crate::wire).
+//! Only the [`guard`](crate::vote::guard) can give the vote. The voting algorithms are in [`vote`](crate::vote), the wire format is in [`wire`](crate::wire).
 
 mod admission;
 mod cluster;
@@ -23,7 +22,6 @@ mod event;
 #[cfg(test)]
 mod fixture;
 mod memory;
-mod outstanding_votes;
 mod parts;
 mod refusal;
 mod settings;
@@ -106,12 +104,17 @@ impl Server {
         Some(cluster.number())
     }
 
-    /// Returns the nodes of a cluster that may cast the vote, with their grants.
+    /// Returns the nodes of a cluster that may cast the vote, with their grants: connected nodes first.
     pub fn grants(&self, cluster: &ClusterName) -> Vec<(NodeId, Grant)> {
-        match self.parts.clusters.named(cluster) {
-            Some(cluster) => cluster.judge().grants(),
-            None => Vec::new(),
-        }
+        let Some(cluster) = self.parts.clusters.named(cluster) else {
+            return Vec::new();
+        };
+        let mut holders: Vec<_> = cluster.guard().holders().collect();
+        holders.sort_by_key(|(_, holder)| holder.until.is_some());
+        holders
+            .into_iter()
+            .map(|(node, holder)| (node, holder.grant.clone()))
+            .collect()
     }
 
     /// Returns the maximum number of clients. `None` without a limit.
@@ -130,16 +133,11 @@ impl Server {
     /// Returns the state to save at a clean stop. `boot_id` identifies the current boot of the machine.
     pub fn memory(&self, now: Time, boot_id: String) -> Memory {
         let parts = &self.parts;
-        let contact_of = |peer| Some(parts.connections.get(peer)?.contact());
-        let mut memory = Memory::new(now, boot_id, &self.config, &parts.outstanding_votes);
-        for cluster in parts.clusters.iter() {
-            let vote_state = cluster.vote_state_after_disconnect(now, contact_of);
-            memory.add_cluster(cluster.name(), &vote_state);
-        }
-        for (name, vote_state) in parts.outstanding_votes.iter() {
-            memory.add_cluster(name, vote_state);
-        }
-        memory
+        let open = parts.clusters.iter().filter_map(|cluster| {
+            cluster.save(now, |peer| Some(parts.connections.get(peer)?.contact()))
+        });
+        let saved = parts.guards.save(now, self.config.identity_number(), open);
+        Memory::new(boot_id, saved)
     }
 
     /// Loads the vote state that the last server process saved, unless it is older than a minute or belongs to another
@@ -149,9 +147,10 @@ impl Server {
     /// reports a kept vote keeps it. Other partitions get no vote until the unknown votes have
     /// expired.
     pub fn restore(&mut self, now: Time, saved: Option<Memory>) {
-        if self.config.waits_for_lost_nodes() {
-            memory::restore(now, saved, &self.config, &mut self.parts.outstanding_votes);
-        }
+        let identity = self.config.identity_number();
+        self.parts
+            .guards
+            .restore(now, identity, saved.map(Memory::into_saved));
     }
 
     /// Returns the identity that new connections get.
@@ -163,9 +162,7 @@ impl Server {
     ///
     /// Another machine may have given votes under that identity until now. So clusters that connect later wait for them.
     pub fn expect_votes_of_other_identity(&mut self, now: Time) {
-        if self.config.waits_for_lost_nodes() {
-            self.parts.outstanding_votes.expect_unknown_votes(now);
-        }
+        self.parts.guards.expect_unknown_votes(now);
     }
 
     /// Gives new connections the identity that a restart would give them. An id that was the old identity follows.

@@ -1,11 +1,12 @@
-use super::handover::{BlockingGrant, Departure, Grant, PendingWinner};
+use super::guard::{Access, Guard};
 use super::lms::{LastMan, Scope};
 use super::merge::ExpectedMerge;
-use super::verdict::{ReportFault, Verdict, VoteState};
-use super::{Announcement, Member, Members, View, Votes, test_algorithm};
+use super::verdict::{ReportFault, Verdict};
+use super::{Member, Round, Votes, test_algorithm};
 use crate::base::{Algorithm, NodeId, TieBreaker, Time, Trigger, Vote};
+use std::collections::BTreeSet;
 
-/// Server half of a decision algorithm, with the vote state of one cluster.
+/// Server half of a decision algorithm, for one cluster. It is policy: it asks the guard for every vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Judge {
     votes: Votes,
@@ -23,13 +24,9 @@ enum Rules {
 }
 
 impl Judge {
-    /// Creates the algorithm for a cluster, continuing from `vote_state`.
-    pub fn new(algorithm: Algorithm, tie_breaker: TieBreaker, vote_state: VoteState) -> Self {
-        let vote_state = match algorithm {
-            Algorithm::Test => VoteState::default(),
-            Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => vote_state,
-        };
-        let votes = Votes::new(tie_breaker, vote_state);
+    /// Creates the algorithm for a cluster whose last winner had the nodes `active`.
+    pub fn new(algorithm: Algorithm, tie_breaker: TieBreaker, active: BTreeSet<NodeId>) -> Self {
+        let votes = Votes::new(tie_breaker, active);
         let rules = match algorithm {
             Algorithm::Test => Rules::Test,
             Algorithm::FfSplit => Rules::FfSplit,
@@ -39,7 +36,7 @@ impl Judge {
         Self { votes, rules }
     }
 
-    /// Decides on the votes after a report. The [subject](View::subject) of the view is the node
+    /// Decides on the votes after a report. The [subject](super::View::subject) of the view is the node
     /// that sent the report.
     ///
     /// The caller stores the report afterwards.
@@ -49,153 +46,97 @@ impl Judge {
     /// The report is rejected, and the caller must not store it.
     pub fn judge(
         &mut self,
-        now: Time,
         trigger: Trigger,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Result<Verdict, ReportFault> {
-        let mut verdict = if trigger == Trigger::Quorum && self.may_find_better_use(view) {
+        let mut verdict = if trigger == Trigger::Quorum && may_find_better_use(access) {
             Verdict {
                 reply: Vote::NoChange,
-                ..self.decide(now, view)
+                ..self.decide(access)
             }
         } else {
-            self.apply_rules(now, trigger, view)?
+            self.apply_rules(trigger, access)?
         };
-        if self.votes.round.has_kept_vote(view) {
+        if has_kept_vote(access) {
             verdict.reply = Vote::Ack;
         }
         Ok(verdict)
     }
 
-    /// Whether a partition has lost or gained its use for the vote in the same ring, and the winner has none.
-    ///
-    /// A winner that can use the vote keeps it, because a node may report such a gain only for a moment.
-    fn may_find_better_use(&self, view: View<'_>) -> bool {
-        let can_use_vote = |node: &NodeId| {
-            view.member(*node)
-                .is_some_and(|member| !member.cannot_use_vote)
-        };
-        let is_useful = |winner: &PendingWinner| winner.nodes.iter().any(can_use_vote);
-        view.changes_use_of_vote() && !self.votes.round.pending_winner().is_some_and(is_useful)
-    }
-
     fn apply_rules(
         &mut self,
-        now: Time,
         trigger: Trigger,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Result<Verdict, ReportFault> {
         let votes = &mut self.votes;
         let verdict = match &mut self.rules {
-            Rules::FfSplit => votes.judge_ffsplit(now, trigger, view),
-            Rules::LastMan(last_man) => last_man.judge(votes, now, trigger, view),
+            Rules::FfSplit => votes.judge_ffsplit(trigger, access),
+            Rules::LastMan(last_man) => last_man.judge(votes, trigger, access),
             Rules::Test => Ok(test_algorithm::judge(trigger)),
         }?;
         votes
             .winner_lists
-            .update(&verdict.finding, &votes.active, view);
+            .update(&verdict.finding, &votes.active, access.view());
         Ok(verdict)
     }
 
-    /// Handles a reconnected node that has kept its vote.
+    /// Decides on the votes without a new report, for example after a disconnect. Ignore the reply in the verdict.
+    pub fn decide(&mut self, access: &mut Access<'_>) -> Verdict {
+        let verdict = match &mut self.rules {
+            Rules::FfSplit => self.votes.decide_ffsplit(access),
+            Rules::LastMan(last_man) => last_man.decide(&mut self.votes, access),
+            Rules::Test => Verdict::only(Vote::NoChange),
+        };
+        self.votes
+            .winner_lists
+            .update(&verdict.finding, &self.votes.active, access.view());
+        verdict
+    }
+
+    /// Makes the ring of a reconnected node the active partition, because the guard has accepted its kept vote.
     ///
     /// Call this before [`judge`](Self::judge), which then replies with an ACK.
-    pub fn reclaim(&mut self, now: Time, node: NodeId, member: &Member) {
-        if !self.votes.round.reclaim(now, node, member) {
-            return;
-        }
+    pub fn on_kept_vote(&mut self, node: NodeId, member: &Member) {
+        self.votes.round = Round::default();
         self.votes.active.clone_from(member.membership.ids());
         if let Rules::LastMan(last_man) = &mut self.rules {
             last_man.establish(node);
         }
     }
 
-    /// See [`Round::expect_votes_until`](super::Round::expect_votes_until).
-    pub fn expect_votes_until(&mut self, until: Time) {
-        if self.rules != Rules::Test {
-            self.votes.round.expect_votes_until(until);
-        }
+    /// Continues the round after a node has confirmed its NACK.
+    pub fn on_confirmation(&mut self, access: &mut Access<'_>) {
+        self.votes.round.advance(access);
     }
 
-    /// Handles a node's report that its last server was this one.
-    pub const fn note_same_server(&mut self) {
-        self.votes.round.note_same_server();
-    }
-
-    /// Handles a node's report that its last server was another one.
-    ///
-    /// Returns true if no partition gets the vote from now on, until all nodes are connected: see
-    /// [`awaits_nodes`](Self::awaits_nodes).
-    pub fn note_other_server(&mut self) -> bool {
-        self.rules != Rules::Test && self.votes.round.note_other_server()
-    }
-
-    /// Whether no partition may have the vote, because a node may still get it from another server.
-    pub fn awaits_nodes(&self) -> bool {
-        self.votes.round.awaits_nodes()
-    }
-
-    /// Handles a node's confirmation of a pushed vote. Returns the votes that can be sent now.
-    pub fn confirm(
-        &mut self,
-        now: Time,
-        node: NodeId,
-        seq: u32,
-        stored: &Members,
-    ) -> Vec<Announcement> {
-        self.votes.round.confirm(now, node, seq, stored)
-    }
-
-    /// Removes expired votes of disconnected nodes. Returns the votes that can be sent now.
-    ///
-    /// Call this when the [`blocking_grant`](Self::blocking_grant) expires.
-    pub fn expire_grants(&mut self, now: Time, stored: &Members) -> Vec<Announcement> {
-        let announcements = self.votes.round.expire_grants(now, stored);
+    /// Continues the round when the [`Guard::blocking_grant`] expires.
+    pub fn on_expiry(&mut self, access: &mut Access<'_>) {
+        access.expire();
+        self.votes.round.advance(access);
         if let Rules::LastMan(last_man) = &mut self.rules {
-            last_man.forget_absent(&mut self.votes, now, |id| stored.contains_key(&id));
+            last_man.forget_absent(&mut self.votes, access);
         }
-        announcements
     }
 
-    /// Removes a disconnected node without a new decision.
-    ///
-    /// If several nodes disconnected together, call this for all but the last one. Call
-    /// [`leave`](Self::leave) for the last one.
-    pub fn forget(&mut self, node: NodeId, departure: Departure) {
+    /// Forgets a node that has disconnected without the vote. Call [`decide`](Self::decide) after the last disconnect.
+    pub fn forget(&mut self, node: NodeId) {
         if let Rules::LastMan(last_man) = &mut self.rules {
-            last_man.forget(&mut self.votes, node, departure);
-        } else {
-            self.votes.round.remove(node, departure);
+            last_man.forget(&mut self.votes, node);
         }
-    }
-
-    /// Removes a disconnected node and decides on the votes of the others. The node is the
-    /// [subject](View::subject) of the view.
-    ///
-    /// Ignore the reply in the verdict.
-    pub fn leave(&mut self, now: Time, view: View<'_>, departure: Departure) -> Verdict {
-        self.forget(view.subject(), departure);
-        self.decide(now, view)
     }
 
     /// Defers decisions until `until` while the ring in which `node` has the vote is split.
     ///
     /// Call this when the node returns after an outage. It does not prolong a wait that is running, so every wait ends with a
     /// decision.
-    pub fn expect_merge(&mut self, now: Time, node: NodeId, until: Time) {
+    pub fn expect_merge(&mut self, now: Time, guard: &Guard, node: NodeId, until: Time) {
+        let expected = &mut self.votes.expected_merge;
         // An expired wait stays until its deferred decision is made.
-        self.votes
-            .expected_merge
-            .take_if(|merge| merge.has_expired(now) && merge.deadline().is_none());
-        if self.votes.expected_merge.is_none() {
-            let own = self
-                .grants()
-                .into_iter()
-                .find(|(holder, _)| *holder == node);
-            self.votes.expected_merge =
-                own.map(|(_, grant)| Box::new(ExpectedMerge::new(grant, until)));
+        expected.take_if(|merge| merge.has_expired(now) && merge.deadline().is_none());
+        if let (None, Some(holder)) = (&expected, guard.holder(node)) {
+            *expected = Some(Box::new(ExpectedMerge::new(holder.grant.clone(), until)));
         }
-        if let Some(merge) = &mut self.votes.expected_merge {
+        if let Some(merge) = expected {
             merge.on_return(node);
         }
     }
@@ -205,54 +146,31 @@ impl Judge {
         self.votes.expected_merge.as_ref()?.deadline()
     }
 
-    /// Decides on the votes without a new report. Ignore the reply in the verdict.
-    pub fn decide(&mut self, now: Time, view: View<'_>) -> Verdict {
-        let verdict = match &mut self.rules {
-            Rules::FfSplit => self.votes.decide_ffsplit(now, view),
-            Rules::LastMan(last_man) => last_man.decide(&mut self.votes, now, view),
-            Rules::Test => Verdict::only(Vote::NoChange),
-        };
-        self.votes
-            .winner_lists
-            .update(&verdict.finding, &self.votes.active, view);
-        verdict
+    /// Returns the nodes of the partition that was chosen last.
+    pub const fn active(&self) -> &BTreeSet<NodeId> {
+        &self.votes.active
     }
+}
 
-    /// Returns the disconnected node whose vote must expire before the winning partition gets the
-    /// vote, if any.
-    pub fn blocking_grant(&self, now: Time) -> Option<BlockingGrant> {
-        self.votes.round.blocking_grant(now)
-    }
+/// Whether a partition has lost or gained its use for the vote in the same ring, and the winner has none.
+///
+/// A winner that can use the vote keeps it, because a node may report such a gain only for a moment.
+fn may_find_better_use(access: &Access<'_>) -> bool {
+    let view = access.view();
+    let winners = access.guard().winner().into_iter();
+    view.changes_use_of_vote()
+        && winners
+            .flat_map(|winner| &winner.nodes)
+            .filter_map(|node| view.member(*node))
+            .all(|member| member.cannot_use_vote)
+}
 
-    /// Returns the nodes that may cast the vote: connected ones, then disconnected ones.
-    ///
-    /// Empty for the algorithm `test`, which does not track them.
-    pub fn grants(&self) -> Vec<(NodeId, Grant)> {
-        let round = &self.votes.round;
-        let connected = round.grants().map(|(id, grant)| (id, grant.clone()));
-        let disconnected = round
-            .outstanding_grants()
-            .iter()
-            .map(|(&id, outstanding)| (id, outstanding.grant.clone()));
-        connected.chain(disconnected).collect()
-    }
-
-    /// Returns when the vote expires that this node got over an earlier connection.
-    pub fn grant_expiry(&self, node: NodeId) -> Option<Time> {
-        let outstanding = self.votes.round.outstanding_grants().get(&node)?;
-        if outstanding.is_unknown() {
-            return None;
-        }
-        Some(outstanding.until.apart)
-    }
-
-    /// Returns the state to keep when all nodes are disconnected.
-    pub fn vote_state(&self) -> VoteState {
-        VoteState {
-            active: self.votes.active.clone(),
-            outstanding_grants: self.votes.round.outstanding_grants().clone(),
-            unknown_until: None,
-            known: self.votes.round.known(),
-        }
-    }
+/// Whether the node that reports has the vote from an earlier connection, and has got no other vote since.
+fn has_kept_vote(access: &Access<'_>) -> bool {
+    let node = access.view().subject();
+    let guard = access.guard();
+    access
+        .view()
+        .member(node)
+        .is_some_and(|member| !guard.has_pushed_to(node) && guard.has_vote_in(node, member.ring))
 }

@@ -3,13 +3,12 @@
 //! During a network outage, the nodes form separate rings. When the network returns, their reports reach the server at once, but
 //! corosync needs about two seconds to merge the rings. A decision in that time would stop or fence nodes for no reason.
 
-use super::{Grant, Round, View};
+use super::guard::Guard;
+use super::{Grant, View};
 use crate::base::{NodeId, Time};
 use std::collections::BTreeSet;
 
 /// Wait for the ring that has the vote to form again.
-///
-/// The wait only delays a decision, and nobody gets an ACK meanwhile. So it cannot give the vote to two partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct ExpectedMerge {
     /// The ring and its nodes.
@@ -40,16 +39,11 @@ impl ExpectedMerge {
     }
 
     /// Whether a later ring has got the vote. The other nodes claim their old quorum until they get a NACK, so that must not wait.
-    pub(super) fn is_overtaken(&self, round: &Round) -> bool {
+    pub(super) fn is_overtaken(&self, guard: &Guard) -> bool {
         let ring = self.grant.ring;
-        let connected = round.grants().map(|(_, grant)| grant);
-        let disconnected = round
-            .outstanding_grants()
-            .values()
-            .map(|outstanding| &outstanding.grant);
-        connected
-            .chain(disconnected)
-            .any(|other| other.ring != ring && other.ring.seq >= ring.seq)
+        guard
+            .holders()
+            .any(|(_, holder)| holder.grant.ring != ring && holder.grant.ring.seq >= ring.seq)
     }
 
     /// Returns when the deferred decision is due. `None` if none is deferred.

@@ -116,7 +116,7 @@ mod tests {
 
     /// Returns a view of all members. Its subject, node 0, does not exist.
     fn all(members: &Members) -> View<'_> {
-        View::without(members, NodeId(0))
+        View::of(members, NodeId(0))
     }
 
     fn cluster(of: &[(u32, u64, &[u32])]) -> Members {

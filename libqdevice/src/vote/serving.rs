@@ -4,7 +4,8 @@
 //! vote stops a running service. So a tie, a count of connections or a returning node must not move it.
 
 use super::candidates::Choice;
-use super::{Partition, Round, View};
+use super::guard::Guard;
+use super::{Partition, View};
 use crate::base::{NodeId, Quorate, VoteReason};
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Serving<'s> {
     view: View<'s>,
-    round: &'s Round,
+    guard: &'s Guard,
     /// Nodes of the partition that was chosen last.
     chosen: &'s BTreeSet<NodeId>,
 }
@@ -31,12 +32,12 @@ struct Standing {
 impl<'s> Serving<'s> {
     pub(super) const fn new(
         view: View<'s>,
-        round: &'s Round,
+        guard: &'s Guard,
         chosen: &'s BTreeSet<NodeId>,
     ) -> Self {
         Self {
             view,
-            round,
+            guard,
             chosen,
         }
     }
@@ -76,7 +77,11 @@ impl<'s> Serving<'s> {
         let mut members = connected.iter().filter_map(|node| self.view.member(*node));
         Standing {
             is_quorate: members.any(|member| member.quorate == Some(Quorate::Yes)),
-            has_outstanding_grant: self.round.is_outstanding_in(partition.ring),
+            has_outstanding_grant: self.guard.holders().any(|(_, holder)| {
+                holder.until.is_some()
+                    && !holder.grant.is_unknown()
+                    && holder.grant.ring == partition.ring
+            }),
             was_chosen: connected.iter().any(|node| self.chosen.contains(node)),
         }
     }

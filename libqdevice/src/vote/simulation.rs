@@ -1,16 +1,24 @@
 //! Simulation of a split on a copy of a cluster's vote state, so no real vote changes.
 
-use super::{Announcement, Departure, Finding, Judge, Member, Members, View};
-use crate::base::{Heuristics, NodeId, NodeList, RingId, Time, Trigger, Vote};
+use super::guard::{Ballot, ClientKind, ConnectionEnd, Contact, Farewell, Guard, Mode};
+use super::{Finding, Judge, Member, Members, View};
+use crate::base::{Heuristics, Millis, NodeId, NodeList, RingId, Time, Trigger, Vote};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Time of the simulated decision. All votes of disconnected nodes have expired by then.
 const LATER: Time = Time::from_millis(u64::MAX);
 
+/// Heartbeat and last message of every node. They have no effect, because simulated nodes leave with a goodbye.
+const CONTACT: Contact = Contact {
+    heartbeat: Millis(0),
+    last_heard: LATER,
+};
+
 /// Simulated copy of a cluster. Its nodes confirm every vote.
 #[derive(Debug, Clone)]
 pub struct Simulation {
     judge: Judge,
+    guard: Guard,
     members: Members,
     finding: Finding,
     /// Latest vote of each node.
@@ -18,10 +26,20 @@ pub struct Simulation {
 }
 
 impl Simulation {
-    /// Creates a copy with this state. `finding` is the latest decision.
-    pub const fn new(judge: Judge, members: Members, finding: Finding) -> Self {
+    /// Creates a cluster whose `members` have just connected.
+    pub fn new(judge: Judge, members: Members) -> Self {
+        let mut guard = Guard::new(Mode::Safe);
+        for &node in members.keys() {
+            guard.on_connect(LATER, node, ClientKind::Leased, CONTACT.heartbeat);
+        }
+        Self::copy_of(judge, guard, members, Finding::NotJudged)
+    }
+
+    /// Creates a copy of a real cluster. `finding` is its latest decision.
+    pub const fn copy_of(judge: Judge, guard: Guard, members: Members, finding: Finding) -> Self {
         Self {
             judge,
+            guard,
             members,
             finding,
             votes: BTreeMap::new(),
@@ -75,27 +93,39 @@ impl Simulation {
     }
 
     fn leave(&mut self, node: NodeId) {
-        let verdict = self.judge.leave(
-            LATER,
-            View::without(&self.members, node),
-            Departure::Withdrawn,
-        );
+        if let Some(expiry) = self.guard.expiry_mut(node) {
+            expiry.on_farewell(Farewell::Goodbye);
+        }
+        self.guard
+            .on_disconnect(LATER, node, ConnectionEnd::Closed, CONTACT, None);
+        self.judge.forget(node);
         self.members.remove(&node);
         self.votes.remove(&node);
+        let mut ballots = Vec::new();
+        let view = View::of(&self.members, node);
+        let verdict = self
+            .judge
+            .decide(&mut self.guard.access(LATER, view, &mut ballots));
         self.record_finding(verdict.finding);
-        self.confirm(verdict.announce);
+        self.confirm(ballots);
     }
 
     fn report(&mut self, node: NodeId, member: Member) {
+        if !self.members.contains_key(&node) {
+            self.guard
+                .on_connect(LATER, node, ClientKind::Leased, CONTACT.heartbeat);
+        }
+        let mut ballots = Vec::new();
         let view = View::with(&self.members, node, &member);
+        let mut access = self.guard.access(LATER, view, &mut ballots);
         // A node that is in its own membership is not rejected.
-        let Ok(verdict) = self.judge.judge(LATER, Trigger::Membership, view) else {
+        let Ok(verdict) = self.judge.judge(Trigger::Membership, &mut access) else {
             return;
         };
         self.members.insert(node, Box::new(member));
         self.votes.insert(node, verdict.reply);
         self.record_finding(verdict.finding);
-        self.confirm(verdict.announce);
+        self.confirm(ballots);
     }
 
     fn record_finding(&mut self, finding: Finding) {
@@ -104,12 +134,18 @@ impl Simulation {
         }
     }
 
-    /// Confirms the `announced` votes, and all further votes that result from the confirmations.
-    fn confirm(&mut self, announced: Vec<Announcement>) {
-        let mut due: VecDeque<_> = announced.into();
-        while let Some(next) = due.pop_front() {
-            self.votes.insert(next.to, next.vote);
-            due.extend(self.judge.confirm(LATER, next.to, next.seq, &self.members));
+    /// Confirms the `pushed` votes, and all further votes that result from the confirmations.
+    fn confirm(&mut self, pushed: Vec<Ballot>) {
+        let mut due = VecDeque::from(pushed);
+        while let Some(ballot) = due.pop_front() {
+            self.votes.insert(ballot.to(), ballot.vote());
+            if self.guard.on_confirmation(ballot.to(), ballot.seq()) {
+                let mut ballots = Vec::new();
+                let view = View::of(&self.members, ballot.to());
+                self.judge
+                    .on_confirmation(&mut self.guard.access(LATER, view, &mut ballots));
+                due.extend(ballots);
+            }
         }
     }
 }

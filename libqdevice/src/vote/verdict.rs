@@ -1,17 +1,16 @@
-//! Input and result of a decision.
+//! Result of a decision.
 
-use super::{Announcement, Known, OutstandingGrant, Partition};
-use crate::base::{NodeId, Time, Vote, VoteReason};
+use super::Partition;
+use super::guard::Access;
+use crate::base::{NodeId, Vote, VoteReason};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-/// Votes that follow from a node's report or request.
+/// Result of a node's report or request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Verdict {
-    /// Vote in the reply to the node that sent the report.
+    /// Vote for the reply to the node. The guard has yet to approve it.
     pub reply: Vote,
-    /// Votes to push, in this order and before the reply.
-    pub announce: Vec<Announcement>,
     /// Decision, and the rule that led to it.
     pub finding: Finding,
 }
@@ -81,45 +80,24 @@ pub enum ReportFault {
 }
 
 impl Verdict {
+    /// Creates the verdict after a round has started. The round pushes the votes, so the reply only tells a winner to wait.
+    pub(super) fn of_round(access: &Access<'_>, finding: Finding) -> Self {
+        let guard = access.guard();
+        let must_wait = guard.awaits_ack(access.view().subject())
+            && guard.blocking_grant(access.now()).is_some();
+        let reply = if must_wait {
+            Vote::WaitForReply
+        } else {
+            Vote::NoChange
+        };
+        Self { reply, finding }
+    }
+
     /// Creates a verdict that replies to the sender and changes nothing for other nodes.
     pub const fn only(reply: Vote) -> Self {
         Self {
             reply,
-            announce: Vec::new(),
             finding: Finding::NotJudged,
-        }
-    }
-}
-
-/// Vote state of a cluster. Kept while all its nodes are disconnected, and across a restart of the server.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub struct VoteState {
-    /// Nodes of the partition that was chosen last.
-    pub active: BTreeSet<NodeId>,
-    /// Votes that disconnected nodes may still cast.
-    pub outstanding_grants: BTreeMap<NodeId, OutstandingGrant>,
-    /// Time until which nodes may have votes that this server does not know. Set after a start
-    /// without saved state.
-    pub unknown_until: Option<Time>,
-    /// Nodes whose votes this server knows nevertheless.
-    pub known: Known,
-}
-
-impl VoteState {
-    /// Returns when the last vote of a disconnected node expires. `None` if there is no such vote.
-    pub fn ends(&self) -> Option<Time> {
-        self.outstanding_grants
-            .values()
-            .map(|outstanding| outstanding.until.apart)
-            .max()
-    }
-
-    /// Limits how long the votes of disconnected nodes count.
-    pub fn limit(&mut self, end: Time) {
-        for outstanding in self.outstanding_grants.values_mut() {
-            let until = &mut outstanding.until;
-            until.moved = until.moved.min(end);
-            until.apart = until.apart.min(end);
         }
     }
 }

@@ -85,12 +85,12 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Creates a view without the disconnected `subject`.
-    pub const fn without(stored: &'a Members, subject: NodeId) -> Self {
+    /// Creates a view of the stored reports. The `subject` need not be connected.
+    pub fn of(stored: &'a Members, subject: NodeId) -> Self {
         Self {
             stored,
             subject,
-            reported: None,
+            reported: stored.get(&subject).map(Box::as_ref),
         }
     }
 
@@ -165,8 +165,9 @@ mod tests {
 
     #[test]
     fn disconnected_node_is_not_in_view() {
-        let stored = three();
-        let view = View::without(&stored, NodeId(2));
+        let mut stored = three();
+        stored.remove(&NodeId(2));
+        let view = View::of(&stored, NodeId(2));
         assert_eq!(
             view.members().map(|(id, _)| id.0).collect::<Vec<_>>(),
             [1, 3]

@@ -1,12 +1,11 @@
 use super::candidates::WinnerLists;
+use super::guard::{Access, Guard};
 use super::merge::ExpectedMerge;
-use super::{
-    Announcement, Finding, Partition, Round, Serving, Verdict, View, VoteState, partitions,
-};
-use crate::base::{NodeId, TieBreaker, Time, Vote};
+use super::{Finding, Partition, Round, Serving, Verdict, View, partitions};
+use crate::base::{NodeId, TieBreaker, Vote};
 use std::collections::BTreeSet;
 
-/// Vote state of one cluster.
+/// State that all algorithms keep for one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Votes {
     pub(super) tie_breaker: TieBreaker,
@@ -15,24 +14,19 @@ pub(super) struct Votes {
     /// With lms, a disconnected node is removed when it can no longer cast the vote.
     pub(super) active: BTreeSet<NodeId>,
     pub(super) winner_lists: WinnerLists,
-    /// Sends the votes. Stays empty with the algorithm `test`, which does not track them.
     pub(super) round: Round,
     /// Boxed, because it is rare.
     pub(super) expected_merge: Option<Box<ExpectedMerge>>,
 }
 
 impl Votes {
-    /// Creates the state of a cluster that continues from `before`.
-    pub(super) fn new(tie_breaker: TieBreaker, before: VoteState) -> Self {
+    /// Creates the state of a cluster whose last winner had the nodes `active`.
+    pub(super) fn new(tie_breaker: TieBreaker, active: BTreeSet<NodeId>) -> Self {
         Self {
             tie_breaker,
-            active: before.active,
+            active,
             winner_lists: WinnerLists::default(),
-            round: Round::with_grants(
-                before.outstanding_grants,
-                before.unknown_until,
-                before.known,
-            ),
+            round: Round::default(),
             expected_merge: None,
         }
     }
@@ -42,11 +36,11 @@ impl Votes {
     /// `None` while the nodes disagree on their membership, or may be about to merge.
     pub(super) fn settled_partitions<'v>(
         &mut self,
-        now: Time,
-        view: View<'v>,
+        access: &Access<'v>,
     ) -> Option<Vec<Partition<'v>>> {
+        let view = access.view();
         self.expected_merge
-            .take_if(|merge| merge.has_expired(now) || merge.is_overtaken(&self.round));
+            .take_if(|merge| merge.has_expired(access.now()) || merge.is_overtaken(access.guard()));
         if let Some(merge) = &mut self.expected_merge {
             if merge.defers(view) {
                 return None;
@@ -55,32 +49,16 @@ impl Votes {
         partitions(view)
     }
 
-    pub(super) const fn serving<'s>(&'s self, view: View<'s>) -> Serving<'s> {
-        Serving::new(view, &self.round, &self.active)
+    pub(super) const fn serving<'s>(&'s self, view: View<'s>, guard: &'s Guard) -> Serving<'s> {
+        Serving::new(view, guard, &self.active)
     }
 
     /// Makes no decision, because the nodes disagree. Nodes that have the vote keep it.
-    pub(super) fn wait_for_nodes(&mut self) -> Verdict {
-        self.round.cancel();
+    pub(super) fn wait_for_nodes(&mut self, access: &mut Access<'_>) -> Verdict {
+        self.round.cancel(access);
         Verdict {
             reply: Vote::WaitForReply,
-            announce: Vec::new(),
             finding: Finding::Unsettled,
-        }
-    }
-
-    /// Returns the verdict after a round has started with the votes `announce`.
-    pub(super) fn verdict(
-        &self,
-        now: Time,
-        view: View<'_>,
-        announce: Vec<Announcement>,
-        finding: Finding,
-    ) -> Verdict {
-        Verdict {
-            reply: self.round.reply(now, view.subject()),
-            announce,
-            finding,
         }
     }
 }

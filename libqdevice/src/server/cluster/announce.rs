@@ -2,11 +2,12 @@
 
 use super::Cluster;
 use crate::base::{Algorithm, NodeId, Time, Trigger, Vote, VoteReason};
+use crate::report::Told;
 use crate::server::diagnostics::Entry;
-use crate::server::turn::Turn;
+use crate::server::turn::{Turn, VoteMessage};
 use crate::server::{Notice, VoteChange};
-use crate::vote::{Announcement, BlockingGrant, Finding, Verdict, View};
-use crate::wire::{Message, VoteReply};
+use crate::vote::guard::{Ballot, BlockingGrant};
+use crate::vote::{Finding, View};
 
 impl Cluster {
     /// Returns when to call [`handle_timeout`](Self::handle_timeout).
@@ -18,107 +19,109 @@ impl Cluster {
 
     /// Decides after the wait for a merge has expired, or sends the votes that the grant of a disconnected node has delayed.
     pub(in crate::server) fn handle_timeout(&mut self, turn: &mut Turn<'_>) {
-        if let (Some(_), Some((&node, member))) =
-            (self.judge.deferred_until(), self.members.first_key_value())
-        {
-            let verdict = self
-                .judge
-                .decide(turn.now, View::with(&self.members, node, member));
-            self.apply_verdict((Trigger::Time, node), None, verdict, turn);
-        } else if let Some(expired) = self.blocking_grant {
-            let announcements = self.judge.expire_grants(turn.now, &self.members);
-            self.release_votes((Trigger::Time, expired.holder), &announcements, turn);
+        if let (Some(_), Some(&node)) = (self.judge.deferred_until(), self.members.keys().next()) {
+            self.decide((Trigger::Time, node), turn);
+        } else if let Some(BlockingGrant { holder, .. }) = self.blocking_grant {
+            let mut ballots = Vec::new();
+            let view = View::of(&self.members, holder);
+            self.judge
+                .on_expiry(&mut self.guard.access(turn.now, view, &mut ballots));
+            self.release_votes((Trigger::Time, holder), ballots, turn);
+        }
+    }
+
+    /// Decides on the stored reports. `trigger` is the reason and its node, for the history.
+    pub(in crate::server) fn decide(&mut self, trigger: (Trigger, NodeId), turn: &mut Turn<'_>) {
+        let mut ballots = Vec::new();
+        let view = View::of(&self.members, trigger.1);
+        let verdict = self
+            .judge
+            .decide(&mut self.guard.access(turn.now, view, &mut ballots));
+        if !self.members.is_empty() {
+            self.apply_decision(trigger, None, verdict.finding, ballots, turn);
         }
     }
 
     /// Records and logs a decision, then pushes its votes to the nodes.
     ///
     /// The caller sends `reply`, the vote for the node whose report led to the decision.
-    pub(super) fn apply_verdict(
+    pub(super) fn apply_decision(
         &mut self,
         trigger: (Trigger, NodeId),
         reply: Option<Vote>,
-        verdict: Verdict,
+        finding: Finding,
+        ballots: Vec<Ballot>,
         turn: &mut Turn<'_>,
     ) {
         if let Some(vote) = reply {
             self.history.count_vote(vote);
         }
-        if verdict.finding != Finding::NotJudged || !verdict.announce.is_empty() {
+        // Only a decision pushes votes.
+        if finding != Finding::NotJudged {
             let entry = Entry {
                 trigger,
                 members: &self.members,
-                finding: &verdict.finding,
+                finding: &finding,
                 reply,
-                announced: &verdict.announce,
+                told: &told(&ballots),
             };
             turn.history.record_decision(&mut self.history, &entry);
         }
-        self.log_finding(verdict.finding, turn);
-        self.announce(&verdict.announce, turn);
+        self.log_finding(finding, turn);
+        self.announce(ballots, turn);
     }
 
     /// Records and sends votes that had to wait for a confirmation or for a disconnected node.
     pub(super) fn release_votes(
         &mut self,
         trigger: (Trigger, NodeId),
-        announced: &[Announcement],
+        ballots: Vec<Ballot>,
         turn: &mut Turn<'_>,
     ) {
-        if !announced.is_empty() {
+        if !ballots.is_empty() {
             let entry = Entry {
                 trigger,
                 members: &self.members,
                 finding: &self.finding,
                 reply: None,
-                announced,
+                told: &told(&ballots),
             };
             turn.history.record_decision(&mut self.history, &entry);
         }
-        self.announce(announced, turn);
+        self.announce(ballots, turn);
     }
 
     /// Pushes votes to the nodes, and notes which disconnected node delays the others.
-    fn announce(&mut self, announcements: &[Announcement], turn: &mut Turn<'_>) {
-        for &Announcement {
-            to,
-            seq,
-            vote,
-            ring,
-        } in announcements
-        {
-            let change = self.record_vote(to, vote);
-            let (Some(session), Some(client)) = (self.sessions.get(&to), self.client(to)) else {
+    fn announce(&mut self, ballots: Vec<Ballot>, turn: &mut Turn<'_>) {
+        for ballot in ballots {
+            let node = ballot.to();
+            let change = self.record_vote(node, ballot.vote());
+            let (Some(session), Some(client)) = (self.sessions.get(&node), self.client(node))
+            else {
                 continue;
             };
-            self.history.count_vote(vote);
+            self.history.count_vote(ballot.vote());
             turn.tell(Notice::Announced {
                 client,
-                seq,
-                vote,
-                ring,
+                seq: ballot.seq(),
+                vote: ballot.vote(),
+                ring: ballot.ring(),
                 change,
             });
             // The id tells the node that this server arbitrates its cluster.
-            let server_id = if self.judge.awaits_nodes() {
+            let server_id = if self.guard.awaits_nodes() {
                 None
             } else {
                 session.server_id
             };
-            let info = VoteReply {
-                seq: Some(seq),
-                vote: Some(vote),
-                ring: Some(ring),
-                server_id,
-            };
-            turn.send(session.peer, Message::VoteInfo(info));
+            turn.send_vote(session.peer, ballot, VoteMessage::VoteInfo { server_id });
         }
         self.update_blocking_grant(turn);
     }
 
     /// Updates the time at which waiting votes can be sent, and logs a new delay.
     pub(super) fn update_blocking_grant(&mut self, turn: &mut Turn<'_>) {
-        let blocking_grant = self.judge.blocking_grant(turn.now);
+        let blocking_grant = self.guard.blocking_grant(turn.now);
         if self.blocking_grant == blocking_grant {
             return;
         }
@@ -175,4 +178,14 @@ impl Cluster {
             winners: finding.nodes(),
         })
     }
+}
+
+/// Converts pushed votes for the history.
+fn told(ballots: &[Ballot]) -> Vec<Told> {
+    let told = ballots.iter().map(|ballot| Told {
+        node: ballot.to(),
+        vote: ballot.vote(),
+        ring: ballot.ring(),
+    });
+    told.collect()
 }

@@ -1,8 +1,8 @@
 //! A client that asks to join a cluster, and the extensions that it supports.
 
-use crate::base::{Algorithm, Millis, NodeId, RingId, TieBreaker, vote_times};
-use crate::server::outstanding_votes::VoteTimes;
+use crate::base::{Algorithm, Millis, NodeId, RingId, TieBreaker};
 use crate::server::{PeerId, Protection, ServerConfig};
+use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
 use std::sync::Arc;
 
@@ -22,21 +22,22 @@ pub(in crate::server) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Returns how long the votes of this client's cluster last without a server.
-    pub(in crate::server) fn vote_times(&self, config: &ServerConfig) -> VoteTimes {
-        let of_cluster = if self.init.lease == Some(LeaseUpdate::OnAllNodes) {
-            vote_times::after_restart(self.heartbeat)
-        } else {
-            vote_times::running_c(self.heartbeat)
-        };
-        let longest = config.settings.heartbeat_interval_max;
-        let with_lease = vote_times::silent(longest)
-            .0
-            .saturating_add(vote_times::LONGEST_WITHOUT_TOKEN.0);
-        VoteTimes {
+    /// Returns what the client says about its cluster. That counts if it is the first node to connect.
+    pub(in crate::server) fn as_first_node(&self) -> FirstNode {
+        FirstNode {
             algorithm: self.algorithm,
-            of_cluster,
-            of_any_client: vote_times::silent_c(longest).max(Millis(with_lease)),
+            heartbeat: self.heartbeat,
+            all_have_leases: self.init.lease == Some(LeaseUpdate::OnAllNodes),
+        }
+    }
+
+    pub(super) fn kind(&self) -> ClientKind {
+        if lists_option(self.init, OptType::Lease) {
+            ClientKind::Leased
+        } else if self.algorithm == Algorithm::TwoNodeLms {
+            ClientKind::CWithTwoNodeLms
+        } else {
+            ClientKind::C
         }
     }
 }

@@ -5,24 +5,21 @@ mod candidate;
 mod relay;
 mod requests;
 mod session;
-mod vote_expiry;
 
 pub(super) use candidate::{Candidate, lists_option, lists_relay, server_id_for};
 pub use relay::NoTakeOver;
 pub(super) use requests::Request;
 pub(super) use session::Session;
-pub(super) use vote_expiry::{ConnectionEnd, Contact};
 
 use super::diagnostics::ClusterHistory;
 use super::turn::Turn;
 use super::{ClientInfo, Notice, PeerId, Protection, Refusal, VoteChange};
 use crate::base::{
     Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, TieBreaker,
-    Time, Trigger, VoteReason, vote_times,
+    Time, VoteReason, vote_times,
 };
-use crate::vote::{
-    BlockingGrant, Departure, Finding, Judge, Member, Members, OutstandingGrant, View, VoteState,
-};
+use crate::vote::guard::{BlockingGrant, ConnectionEnd, Contact, Guard, GuardStore, SavedCluster};
+use crate::vote::{Finding, Judge, Member, Members};
 use crate::wire::Init;
 use relay::{ClusterRelay, Origin};
 use std::collections::BTreeMap;
@@ -34,6 +31,9 @@ pub(super) struct Cluster {
     name: ClusterName,
     algorithm: Algorithm,
     tie_breaker: TieBreaker,
+    /// Knows who may cast the vote. It gets its facts from here, never from the judge.
+    guard: Guard,
+    /// Chooses the partition that should have the vote.
     judge: Judge,
     /// Latest reports, by node id.
     members: Members,
@@ -75,14 +75,17 @@ impl Cluster {
     pub(super) fn new(
         name: ClusterName,
         first: &Candidate<'_>,
-        vote_state: VoteState,
-        history: ClusterHistory,
+        guards: &mut GuardStore,
+        turn: &mut Turn<'_>,
     ) -> Self {
+        let (guard, active) = guards.open(turn.now, &name, first.as_first_node());
+        let history = turn.history.take(&name);
         Self {
             name,
             algorithm: first.algorithm,
             tie_breaker: first.tie_breaker,
-            judge: Judge::new(first.algorithm, first.tie_breaker, vote_state),
+            guard,
+            judge: Judge::new(first.algorithm, first.tie_breaker, active),
             members: Members::new(),
             sessions: BTreeMap::new(),
             relay: ClusterRelay::default(),
@@ -120,12 +123,9 @@ impl Cluster {
             ring: candidate.ring,
             ..Member::default()
         };
-        let mut session = Session::new(candidate, turn.config);
-        if let Some(end) = self.judge.grant_expiry(node) {
-            session
-                .vote_expiry
-                .keep_until(end, turn.now, candidate.heartbeat);
-        }
+        let session = Session::new(candidate, turn.config);
+        self.guard
+            .on_connect(turn.now, node, candidate.kind(), candidate.heartbeat);
         self.members.insert(node, Box::new(member));
         self.sessions.insert(node, Box::new(session));
         self.relay.add(candidate);
@@ -190,27 +190,31 @@ impl Cluster {
     /// Only a node with a lease speaks often enough, and keeps its vote long enough, to profit from that.
     pub(super) fn expect_merge(&mut self, now: Time, node: NodeId, heartbeat: Millis) {
         if self
-            .sessions
-            .get(&node)
-            .is_some_and(|session| session.vote_expiry.is_leased())
+            .guard
+            .expiry(node)
+            .is_some_and(|expiry| expiry.is_leased())
         {
-            self.judge
-                .expect_merge(now, node, now.after(vote_times::merge(heartbeat)));
+            let until = now.after(vote_times::merge(heartbeat));
+            self.judge.expect_merge(now, &self.guard, node, until);
         }
     }
 
-    /// Ends the session of a node. Returns the state of its vote, for [`decide_without`](Self::decide_without).
-    pub(super) fn end_session(
+    /// Removes a disconnected node. Call [`decide`](Self::decide) after the last node that has disconnected at this time.
+    pub(super) fn remove(
         &mut self,
         node: NodeId,
         end: ConnectionEnd,
         contact: Contact,
         reason: DisconnectReason,
         turn: &mut Turn<'_>,
-    ) -> Option<Departure> {
-        let client = self.client(node)?;
-        let Member { ring, quorate, .. } = **self.members.get(&node)?;
-        let session = self.sessions.remove(&node)?;
+    ) {
+        let (Some(client), Some(member), Some(session)) = (
+            self.client(node),
+            self.members.remove(&node),
+            self.sessions.remove(&node),
+        ) else {
+            return;
+        };
         self.relay.remove(node, turn);
         let change = session.shown.votes.current.map(|vote| VoteChange {
             old: Some(vote),
@@ -220,67 +224,36 @@ impl Cluster {
         });
         turn.tell(Notice::Left {
             client,
-            ring,
+            ring: member.ring,
             change,
             reason,
             is_last: self.sessions.is_empty(),
         });
-        Some(if turn.config.waits_for_lost_nodes() {
-            session
-                .vote_expiry
-                .departure(turn.now, end, contact, quorate)
-        } else {
-            Departure::Withdrawn
-        })
-    }
-
-    /// Removes the reports of nodes whose sessions have ended. Then decides once on the votes of the remaining nodes.
-    pub(super) fn decide_without(
-        &mut self,
-        departures: &[(NodeId, Departure)],
-        turn: &mut Turn<'_>,
-    ) {
-        let Some((&(last, last_departure), others)) = departures.split_last() else {
-            return;
-        };
-        for &(node, departure) in others {
-            self.judge.forget(node, departure);
-            self.members.remove(&node);
-        }
-        let view = View::without(&self.members, last);
-        let verdict = self.judge.leave(turn.now, view, last_departure);
-        self.members.remove(&last);
-        if !self.members.is_empty() {
-            self.apply_verdict((Trigger::Left, last), None, verdict, turn);
+        let may_cast = self
+            .guard
+            .on_disconnect(turn.now, node, end, contact, member.quorate);
+        if !may_cast {
+            self.judge.forget(node);
         }
     }
 
-    /// Returns name, votes and history of a cluster whose last node has disconnected.
-    pub(super) fn into_remains(mut self) -> (ClusterName, VoteState, ClusterHistory) {
-        let history = std::mem::take(&mut *self.history);
-        (self.name, self.judge.vote_state(), history)
+    /// Passes on the grants and the history of a cluster whose last node has disconnected.
+    pub(super) fn close(mut self, guards: &mut GuardStore, turn: &mut Turn<'_>) {
+        let active = self.judge.active().clone();
+        guards.close(turn.now, self.name.clone(), self.guard, active);
+        turn.history
+            .keep(self.name, std::mem::take(&mut *self.history));
     }
 
-    /// Returns the vote state that the cluster would have if all its connections were lost now.
-    pub(super) fn vote_state_after_disconnect(
+    /// Returns the grants to save if the server stops at `now`. `None` if there are none.
+    pub(super) fn save(
         &self,
         now: Time,
         contact_of: impl Fn(PeerId) -> Option<Contact>,
-    ) -> VoteState {
-        let latest_expiry = |node| {
-            let session = self.sessions.get(&node)?;
-            session.vote_expiry.latest(now, contact_of(session.peer)?)
-        };
-        let mut vote_state = self.judge.vote_state();
-        for (node, grant) in self.judge.grants() {
-            if let Some(until) = latest_expiry(node) {
-                vote_state
-                    .outstanding_grants
-                    .entry(node)
-                    .or_insert(OutstandingGrant { grant, until });
-            }
-        }
-        vote_state
+    ) -> Option<SavedCluster> {
+        SavedCluster::of(now, &self.name, &self.guard, self.judge.active(), |node| {
+            contact_of(self.peer_of(node)?)
+        })
     }
 }
 
@@ -293,6 +266,10 @@ fn host_of(address: &str) -> &str {
 impl Cluster {
     pub(super) const fn name(&self) -> &ClusterName {
         &self.name
+    }
+
+    pub(super) const fn guard(&self) -> &Guard {
+        &self.guard
     }
 
     pub(super) const fn judge(&self) -> &Judge {
@@ -326,7 +303,7 @@ impl Cluster {
     /// Checks whether an administrator may let this server arbitrate the cluster without its absent nodes.
     pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
         match self.relay.check_take_over() {
-            Err(NoTakeOver::Unnecessary) if self.judge.awaits_nodes() => Ok(()),
+            Err(NoTakeOver::Unnecessary) if self.guard.awaits_nodes() => Ok(()),
             result => result,
         }
     }
@@ -346,7 +323,7 @@ impl Cluster {
 
     /// Whether no partition gets the vote, because nodes count another server.
     pub(super) fn awaits_nodes(&self) -> bool {
-        self.judge.awaits_nodes() || self.relay.awaits_agreement()
+        self.guard.awaits_nodes() || self.relay.awaits_agreement()
     }
 
     pub(super) fn count_disconnect(&mut self, reason: &'static str) {

@@ -1,16 +1,13 @@
 //! Requests and reports of admitted clients. [C: qnetd-client-msg-received.c]
 
 use super::{Cluster, MAX_NODES};
-use crate::base::{
-    Change, Heuristics, Millis, NodeId, Quorate, RingId, Time, Trigger, Vote, vote_times,
-};
-use crate::server::outstanding_votes::OutstandingVotes;
-use crate::server::turn::Turn;
+use crate::base::{Change, Heuristics, Millis, NodeId, Quorate, Time, Trigger};
+use crate::server::turn::{Turn, VoteMessage};
 use crate::server::{Notice, Refusal};
+use crate::vote::guard::{Ballot, Farewell, GuardStore};
 use crate::vote::{Member, View};
 use crate::wire::{
-    HeuristicsReply, HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReply,
-    NodeListReport, Options, Plain, Relay, VoteReply,
+    HeuristicsReport, LeaseUpdate, MsgType, NodeListKind, NodeListReport, Options, Plain, Relay,
 };
 
 /// Message of a node that concerns its cluster.
@@ -35,23 +32,21 @@ impl Cluster {
         &mut self,
         node: NodeId,
         request: Request,
-        outstanding_votes: &mut OutstandingVotes,
+        guards: &mut GuardStore,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refusal> {
-        let reply = match request {
-            Request::NodeList(report) => {
-                self.on_node_list(node, report, outstanding_votes, turn)?
-            }
+        let (ballot, kind) = match request {
+            Request::NodeList(report) => self.on_node_list(node, report, guards, turn)?,
             Request::Vote(request) => self.on_ask_for_vote(node, request, turn)?,
             Request::Heuristics(report) => self.on_heuristics_change(node, report, turn)?,
             Request::Confirmation(reply) => return self.on_confirmation(node, reply, turn),
             Request::Relay(relay) => {
-                self.on_relay(node, relay, outstanding_votes, turn);
+                self.on_relay(node, relay, guards, turn);
                 return Ok(());
             }
         };
         if let Some(peer) = self.peer_of(node) {
-            turn.send(peer, reply);
+            turn.send_vote(peer, ballot, kind);
         }
         Ok(())
     }
@@ -62,8 +57,8 @@ impl Cluster {
         node: NodeId,
         heartbeat: Change<Millis>,
     ) {
-        if let Some(session) = self.sessions.get_mut(&node) {
-            session.vote_expiry.on_heartbeat_change(now, heartbeat);
+        if let Some(expiry) = self.guard.expiry_mut(node) {
+            expiry.on_heartbeat_change(now, heartbeat);
         }
     }
 
@@ -74,8 +69,13 @@ impl Cluster {
         {
             member.keep_active_partition = keep;
         }
-        if let Some(session) = self.sessions.get_mut(&node) {
-            session.vote_expiry.on_statement(options.lease);
+        let Some(expiry) = self.guard.expiry_mut(node) else {
+            return;
+        };
+        if options.lease == Some(LeaseUpdate::Goodbye) {
+            expiry.on_farewell(Farewell::Goodbye);
+        } else if options.lease == Some(LeaseUpdate::Ending) {
+            expiry.on_farewell(Farewell::Ending);
         }
     }
 
@@ -83,16 +83,15 @@ impl Cluster {
         &mut self,
         node: NodeId,
         report: NodeListReport,
-        outstanding_votes: &mut OutstandingVotes,
+        guards: &mut GuardStore,
         turn: &mut Turn<'_>,
-    ) -> Result<Message, Refusal> {
-        let missing = |option| Refusal::Missing(MsgType::NodeList, option);
-        let kind = report.kind.ok_or(missing("node list type set"))?;
-        let seq = report.seq.ok_or(missing("seq number set"))?;
+    ) -> Result<(Ballot, VoteMessage), Refusal> {
+        let kind = required(report.kind, MsgType::NodeList, "node list type set")?;
+        let seq = required(report.seq, MsgType::NodeList, "seq number set")?;
         if report.nodes.len() > MAX_NODES {
             return Err(Refusal::TooManyNodes);
         }
-        self.note_last_server(report.lease, outstanding_votes, turn);
+        self.note_last_server(report.lease, guards, turn);
         let mut member = self.stored_reports(node, MsgType::NodeList)?;
         let cannot_use_vote = report.lease == Some(LeaseUpdate::CannotUse);
         let trigger = match kind {
@@ -103,58 +102,50 @@ impl Cluster {
                 Trigger::Config
             }
             NodeListKind::Membership => {
-                member.ring = report.ring.ok_or(missing("ring id number set"))?;
+                member.ring = required(report.ring, MsgType::NodeList, "ring id number set")?;
                 member.membership = report.nodes.into();
                 member.heuristics = report.heuristics;
                 member.quorate = report.quorate.or(member.quorate);
                 member.cannot_use_vote = cannot_use_vote;
-                if report.lease == Some(LeaseUpdate::Kept) && member.membership.contains(node) {
-                    self.judge.reclaim(turn.now, node, &member);
+                if report.lease == Some(LeaseUpdate::Kept)
+                    && self.guard.on_kept_vote(turn.now, node, &member)
+                {
+                    self.judge.on_kept_vote(node, &member);
                 }
                 Trigger::Membership
             }
             NodeListKind::Quorum => {
-                member.quorate = Some(report.quorate.ok_or(missing("quorate set"))?);
+                member.quorate = Some(required(report.quorate, MsgType::NodeList, "quorate set")?);
                 member.cannot_use_vote = cannot_use_vote;
                 Trigger::Quorum
             }
         };
         let ring_size = member.membership.ids().len();
-        let (vote, ring) = self.judge_report(node, trigger, member, turn)?;
-        if let Some(session) = self.sessions.get_mut(&node) {
-            session.vote_expiry.on_ring(ring_size, report.ring_time);
-            match kind {
-                NodeListKind::InitialConfig | NodeListKind::ChangedConfig => {}
-                NodeListKind::Membership => session.shown.membership_heuristics = report.heuristics,
-                NodeListKind::Quorum => session.vote_expiry.on_quorum_report(report.lease),
+        let ballot = self.judge_report(node, seq, trigger, member, turn)?;
+        if let Some(expiry) = self.guard.expiry_mut(node) {
+            expiry.on_ring(ring_size, report.ring_time);
+            if kind == NodeListKind::Quorum {
+                expiry.set_keeps_vote(report.lease == Some(LeaseUpdate::Kept));
             }
         }
-        Ok(Message::NodeListReply(NodeListReply {
-            seq: Some(seq),
-            kind: Some(kind),
-            ring: Some(ring),
-            vote: Some(vote),
-        }))
+        if let (NodeListKind::Membership, Some(session)) = (kind, self.sessions.get_mut(&node)) {
+            session.shown.membership_heuristics = report.heuristics;
+        }
+        Ok((ballot, VoteMessage::NodeListReply(kind)))
     }
 
     /// Handles a node's statement about the server that it used before, if the report has one.
     fn note_last_server(
         &mut self,
         statement: Option<LeaseUpdate>,
-        outstanding_votes: &mut OutstandingVotes,
+        guards: &mut GuardStore,
         turn: &mut Turn<'_>,
     ) {
-        let counts_this_server = if statement == Some(LeaseUpdate::SameServer) {
-            outstanding_votes.end_take_over(&self.name);
-            true
-        } else if statement == Some(LeaseUpdate::OtherServer) {
-            outstanding_votes.is_taken_over(&self.name)
-        } else {
-            return;
-        };
-        if counts_this_server {
-            self.judge.note_same_server();
-        } else if self.judge.note_other_server() {
+        if statement == Some(LeaseUpdate::SameServer) {
+            guards.on_same_server(&self.name, &mut self.guard);
+        } else if statement == Some(LeaseUpdate::OtherServer)
+            && guards.on_other_server(&self.name, &mut self.guard)
+        {
             turn.tell(Notice::OtherServer(self.name.clone()));
         }
     }
@@ -164,18 +155,11 @@ impl Cluster {
         node: NodeId,
         request: Plain,
         turn: &mut Turn<'_>,
-    ) -> Result<Message, Refusal> {
-        let seq = request
-            .seq
-            .ok_or(Refusal::Missing(MsgType::AskForVote, "seq number set"))?;
+    ) -> Result<(Ballot, VoteMessage), Refusal> {
+        let seq = required(request.seq, MsgType::AskForVote, "seq number set")?;
         let member = self.stored_reports(node, MsgType::AskForVote)?;
-        let (vote, ring) = self.judge_report(node, Trigger::Question, member, turn)?;
-        Ok(Message::AskForVoteReply(VoteReply {
-            seq: Some(seq),
-            vote: Some(vote),
-            ring: Some(ring),
-            server_id: None,
-        }))
+        let ballot = self.judge_report(node, seq, Trigger::Question, member, turn)?;
+        Ok((ballot, VoteMessage::AskForVoteReply))
     }
 
     fn on_confirmation(
@@ -184,14 +168,17 @@ impl Cluster {
         reply: Plain,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refusal> {
-        let seq = reply
-            .seq
-            .ok_or(Refusal::Missing(MsgType::VoteInfoReply, "seq number set"))?;
+        let seq = required(reply.seq, MsgType::VoteInfoReply, "seq number set")?;
         if let Some(client) = self.client(node) {
             turn.tell(Notice::Confirmed { client, seq });
         }
-        let announcements = self.judge.confirm(turn.now, node, seq, &self.members);
-        self.release_votes((Trigger::Confirmed, node), &announcements, turn);
+        let mut ballots = Vec::new();
+        if self.guard.on_confirmation(node, seq) {
+            let view = View::of(&self.members, node);
+            self.judge
+                .on_confirmation(&mut self.guard.access(turn.now, view, &mut ballots));
+        }
+        self.release_votes((Trigger::Confirmed, node), ballots, turn);
         Ok(())
     }
 
@@ -200,41 +187,30 @@ impl Cluster {
         node: NodeId,
         report: HeuristicsReport,
         turn: &mut Turn<'_>,
-    ) -> Result<Message, Refusal> {
-        let missing = |option| Refusal::Missing(MsgType::HeuristicsChange, option);
-        let seq = report.seq.ok_or(missing("seq number set"))?;
+    ) -> Result<(Ballot, VoteMessage), Refusal> {
+        let seq = required(report.seq, MsgType::HeuristicsChange, "seq number set")?;
         if report.heuristics == Heuristics::Undefined {
-            return Err(missing("heuristics set"));
+            return Err(Refusal::Missing(
+                MsgType::HeuristicsChange,
+                "heuristics set",
+            ));
         }
         let mut member = self.stored_reports(node, MsgType::HeuristicsChange)?;
         member.heuristics = report.heuristics;
-        let (vote, ring) = self.judge_report(node, Trigger::Heuristics, member, turn)?;
+        let ballot = self.judge_report(node, seq, Trigger::Heuristics, member, turn)?;
         if let Some(session) = self.sessions.get_mut(&node) {
             session.shown.regular_heuristics = report.heuristics;
         }
-        Ok(Message::HeuristicsChangeReply(HeuristicsReply {
-            seq: Some(seq),
-            vote: Some(vote),
-            ring: Some(ring),
-            heuristics: report.heuristics,
-        }))
+        Ok((
+            ballot,
+            VoteMessage::HeuristicsChangeReply(report.heuristics),
+        ))
     }
 
-    fn on_relay(
-        &mut self,
-        node: NodeId,
-        relay: Relay,
-        outstanding_votes: &OutstandingVotes,
-        turn: &mut Turn<'_>,
-    ) {
-        // Another node has a longer heartbeat. Its vote from an earlier server process lasts longer than this node's.
-        if let (Some(longest), Some(since)) = (relay.heartbeat, outstanding_votes.unknown_votes()) {
-            let heartbeat = longest.min(turn.config.settings.heartbeat_interval_max);
-            let until = since.after(vote_times::running_c(heartbeat));
-            if until > turn.now {
-                self.judge.expect_votes_until(until);
-                self.update_blocking_grant(turn);
-            }
+    fn on_relay(&mut self, node: NodeId, relay: Relay, guards: &GuardStore, turn: &mut Turn<'_>) {
+        if let Some(longest) = relay.heartbeat {
+            guards.on_longest_heartbeat(turn.now, &mut self.guard, longest);
+            self.update_blocking_grant(turn);
         }
         if let Some(text) = relay.text {
             self.relay.on_text(node, &text, turn);
@@ -247,7 +223,7 @@ impl Cluster {
         Ok(Member::clone(member))
     }
 
-    /// Decides on the votes after a report, then stores the report. Returns the vote and ring for the reply.
+    /// Decides on the votes after a report, then stores the report. Returns the vote for the reply to request `seq`.
     ///
     /// # Errors
     ///
@@ -255,29 +231,35 @@ impl Cluster {
     fn judge_report(
         &mut self,
         node: NodeId,
+        seq: u32,
         trigger: Trigger,
         reported: Member,
         turn: &mut Turn<'_>,
-    ) -> Result<(Vote, RingId), Refusal> {
+    ) -> Result<Ballot, Refusal> {
         self.log_report(node, trigger, &reported, turn);
+        let mut ballots = Vec::new();
         let view = View::with(&self.members, node, &reported);
         let verdict = self
             .judge
-            .judge(turn.now, trigger, view)
+            .judge(
+                trigger,
+                &mut self.guard.access(turn.now, view, &mut ballots),
+            )
             .map_err(Refusal::ReportFault)?;
-        let (vote, ring) = (verdict.reply, reported.ring);
+        let reply = self.guard.reply(node, seq, reported.ring, verdict.reply);
+        let vote = reply.vote();
         self.members.insert(node, Box::new(reported));
-        self.apply_verdict((trigger, node), Some(vote), verdict, turn);
+        self.apply_decision((trigger, node), Some(vote), verdict.finding, ballots, turn);
         let change = self.record_vote(node, vote);
         if let Some(client) = self.client(node) {
             turn.tell(Notice::Answered {
                 client,
                 vote,
-                ring,
+                ring: reply.ring(),
                 change,
             });
         }
-        Ok((vote, ring))
+        Ok(reply)
     }
 
     fn log_report(&self, node: NodeId, trigger: Trigger, new: &Member, turn: &mut Turn<'_>) {
@@ -317,4 +299,9 @@ impl Cluster {
             nodes,
         });
     }
+}
+
+/// Returns an option that a message of this `kind` must have. `name` describes it in the log.
+fn required<T>(option: Option<T>, kind: MsgType, name: &'static str) -> Result<T, Refusal> {
+    option.ok_or(Refusal::Missing(kind, name))
 }

@@ -1,5 +1,4 @@
 use super::candidate::{Candidate, server_id_for};
-use super::vote_expiry::VoteExpiry;
 use crate::base::{Heuristics, Vote};
 use crate::server::{PeerId, Protection, ServerConfig};
 use std::sync::Arc;
@@ -12,7 +11,6 @@ pub(in crate::server) struct Session {
     pub(super) address: Arc<str>,
     /// Protection at the admission. It never changes.
     pub(super) protection: Protection,
-    pub(super) vote_expiry: VoteExpiry,
     /// Id of this server for pushed votes, if the client supports it.
     pub(super) server_id: Option<u64>,
     pub(super) shown: Shown,
@@ -45,7 +43,6 @@ impl Session {
             peer: candidate.peer,
             address: Arc::clone(&candidate.address),
             protection: candidate.protection,
-            vote_expiry: VoteExpiry::new(candidate),
             server_id: server_id_for(candidate.init, config),
             shown: Shown::default(),
         }

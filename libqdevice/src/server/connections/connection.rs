@@ -1,9 +1,12 @@
 use super::protection::{Tls, check_spelling, check_tls, protection};
-use crate::base::{ClusterName, Diagnostic, DisconnectReason, Fingerprint, Millis, NodeId, Time};
-use crate::server::cluster::{Cluster, Contact};
+use crate::base::{
+    ClusterName, Diagnostic, DisconnectReason, Fingerprint, Millis, NodeId, Time, vote_times,
+};
+use crate::server::cluster::Cluster;
 use crate::server::clusters::{ClusterId, Clusters};
 use crate::server::refusal::Fault;
 use crate::server::{ClientCertificate, ClientInfo, Protection, ServerConfig};
+use crate::vote::guard::Contact;
 use std::sync::Arc;
 
 /// A connection and its progress towards admission.
@@ -147,6 +150,12 @@ impl Connection {
 
     pub(in crate::server) const fn contact(&self) -> Contact {
         self.contact
+    }
+
+    /// Whether a node with a lease would have spoken by now. A C node is silent for longer.
+    pub(in crate::server) fn has_missed_echo(&self, now: Time) -> bool {
+        let silence = vote_times::missed_echo(self.contact.heartbeat);
+        now > self.contact.last_heard.after(silence)
     }
 
     /// Postpones the timeout after a message.

@@ -1,6 +1,6 @@
 use crate::base::{KeepActivePartition, NodeId, Time, Trigger, Vote, VoteReason};
 use crate::report::{Decision, Input, Moment, Told};
-use crate::vote::{Announcement, Finding, Members};
+use crate::vote::{Finding, Members};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ pub(in crate::server) struct Entry<'a> {
     /// Vote in the reply to the node.
     pub(in crate::server) reply: Option<Vote>,
     /// Votes pushed to nodes, in this order.
-    pub(in crate::server) announced: &'a [Announcement],
+    pub(in crate::server) told: &'a [Told],
 }
 
 impl DecisionLog {
@@ -101,11 +101,6 @@ impl Entry<'_> {
             heuristics: member.heuristics,
             keep_active_partition: member.keep_active_partition == KeepActivePartition::Enabled,
         });
-        let told = |announced: &Announcement| Told {
-            node: announced.to,
-            vote: announced.vote,
-            ring: announced.ring,
-        };
         Decision {
             sequence,
             at_ms: Moment(at.as_millis()),
@@ -114,7 +109,7 @@ impl Entry<'_> {
             inputs: inputs.collect(),
             finding: self.finding.clone(),
             reply: self.reply,
-            told: self.announced.iter().map(told).collect(),
+            told: self.told.to_vec(),
         }
     }
 }
@@ -205,15 +200,12 @@ mod tests {
         ]
     }
 
-    fn announcement() -> impl Strategy<Value = Announcement> {
-        (any::<u32>(), prop::sample::select(&Vote::ALL), ring()).prop_map(|(to, vote, ring)| {
-            let (to, seq) = (NodeId(to), 0);
-            Announcement {
-                to,
-                seq,
-                vote,
-                ring,
-            }
+    fn told() -> impl Strategy<Value = Told> {
+        let node = any::<u32>().prop_map(NodeId);
+        (node, prop::sample::select(&Vote::ALL), ring()).prop_map(|(node, vote, ring)| Told {
+            node,
+            vote,
+            ring,
         })
     }
 
@@ -229,14 +221,14 @@ mod tests {
             members in members(),
             finding in finding(),
             reply in prop::option::of(prop::sample::select(&Vote::ALL)),
-            announced in prop::collection::vec(announcement(), 0..4),
+            told in prop::collection::vec(told(), 0..4),
         ) {
             let entry = Entry {
                 trigger,
                 members: &members,
                 finding: &finding,
                 reply,
-                announced: &announced,
+                told: &told,
             };
             let mut decision_log = DecisionLog::default();
             decision_log.add(2, sequence, Time::from_millis(at), &entry);
@@ -259,7 +251,7 @@ mod tests {
             members: &members,
             finding,
             reply: None,
-            announced: &[],
+            told: &[],
         };
         let mut decision_log = DecisionLog::default();
         let large = Finding::Partition { nodes, reason };

@@ -125,7 +125,7 @@ mod tests {
             members: &Members::new(),
             finding: &Finding::Nobody,
             reply: None,
-            announced: &[],
+            told: &[],
         };
         server.record_decision(history, &entry);
     }

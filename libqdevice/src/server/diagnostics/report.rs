@@ -171,14 +171,8 @@ impl Server {
             .sessions()
             .filter_map(|(node, session)| self.report_node(cluster, node, session, wall))
             .collect();
-        let may_cast: BTreeSet<NodeId> = cluster
-            .judge()
-            .grants()
-            .into_iter()
-            .map(|(node, _)| node)
-            .collect();
         for node in &mut nodes {
-            node.may_cast = may_cast.contains(&node.id);
+            node.may_cast = cluster.guard().holder(node.id).is_some();
         }
         // Only ffsplit has this setting.
         let keep_active_partition = summary.algorithm == Algorithm::FfSplit

@@ -34,8 +34,9 @@ pub(super) fn what_if(
     heading: Heading,
 ) -> Result<WhatIf, WhatIfFault> {
     let summary = cluster.summary();
-    let mut simulation = Simulation::new(
+    let mut simulation = Simulation::copy_of(
         cluster.judge().clone(),
+        cluster.guard().clone(),
         summary.members.clone(),
         summary.finding.clone(),
     );

@@ -3,11 +3,12 @@
 use super::Parts;
 use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
-use crate::server::cluster::{ConnectionEnd, Request, lists_option};
+use crate::server::cluster::{Request, lists_option};
 use crate::server::clusters::ClusterId;
 use crate::server::refusal::Fault;
 use crate::server::turn::Turn;
 use crate::server::{Cause, Notice, PeerId, Refusal};
+use crate::vote::guard::ConnectionEnd;
 use crate::wire::{
     Init, Malformed, Message, MsgType, OptType, Options, Relay, ReplyErrorCode, ServerError,
 };
@@ -56,11 +57,11 @@ impl Parts {
         let Some(connection) = self.connections.get(id) else {
             return;
         };
-        let contact = connection.contact();
+        let heartbeat = connection.contact().heartbeat;
         if let Some((cluster, node)) = connection.admitted_as() {
-            if contact.has_missed_echo(now) {
+            if connection.has_missed_echo(now) {
                 self.clusters.change(cluster, |cluster| {
-                    cluster.expect_merge(now, node, contact.heartbeat);
+                    cluster.expect_merge(now, node, heartbeat);
                 });
             }
         }
@@ -120,7 +121,7 @@ impl Parts {
     ) -> Result<(), Fault> {
         let (cluster, node) = self.admitted_sender(id, kind, turn)?;
         let result = self.clusters.change(cluster, |cluster| {
-            cluster.on_request(node, request, &mut self.outstanding_votes, turn)
+            cluster.on_request(node, request, &mut self.guards, turn)
         });
         Ok(result.ok_or(Refusal::BeforeInit(kind))??)
     }
@@ -178,7 +179,7 @@ impl Parts {
         let (node, protection) = (candidate.node, candidate.protection);
         let cluster = self
             .clusters
-            .admit(&name, &candidate, &mut self.outstanding_votes, turn)?;
+            .admit(&name, &candidate, &mut self.guards, turn)?;
         if let Some(connection) = self.connections.get_mut(id) {
             connection.on_admitted(cluster, node);
         }
@@ -217,7 +218,7 @@ impl Parts {
             return;
         }
         if let Some(connection) = self.connections.get_mut(id) {
-            if connection.contact().has_missed_echo(turn.now) && !connection.is_probed() {
+            if connection.has_missed_echo(turn.now) && !connection.is_probed() {
                 connection.on_probed();
                 turn.send(id, Message::Relay(Relay::default()));
             }

@@ -3,14 +3,13 @@
 mod messages;
 
 use super::admission::Admission;
-use super::cluster::{Cluster, ConnectionEnd};
-use super::clusters::{ClusterId, Clusters};
+use super::cluster::Cluster;
+use super::clusters::Clusters;
 use super::connections::{Connection, Connections};
-use super::outstanding_votes::OutstandingVotes;
 use super::turn::Turn;
 use super::{Cause, ClientCertificate, ClientInfo, Event, Notice, PeerId, QnetdSettings};
-use crate::base::{ClusterName, Fingerprint, NodeId, RingId};
-use crate::vote::Departure;
+use crate::base::{ClusterName, Fingerprint, NodeId, RingId, Trigger};
+use crate::vote::guard::{ConnectionEnd, GuardStore};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// All state of the server that decisions depend on.
@@ -19,7 +18,7 @@ pub(super) struct Parts {
     pub(super) admission: Admission,
     pub(super) connections: Connections,
     pub(super) clusters: Clusters,
-    pub(super) outstanding_votes: OutstandingVotes,
+    pub(super) guards: GuardStore,
 }
 
 impl Parts {
@@ -28,7 +27,7 @@ impl Parts {
             admission: Admission::default(),
             connections: Connections::new(settings),
             clusters: Clusters::default(),
-            outstanding_votes: OutstandingVotes::default(),
+            guards: GuardStore::new(settings.vote_handover, settings.heartbeat_interval_max),
         }
     }
 
@@ -151,7 +150,7 @@ impl Parts {
                 self.disconnect(peer, Cause::Asked, turn);
             }
         }
-        self.outstanding_votes.on_take_over(turn.now, name);
+        self.guards.on_take_over(turn.now, name);
     }
 
     /// Marks a client for disconnection. [`close_disconnected`](Self::close_disconnected) closes the connection after
@@ -209,7 +208,7 @@ impl Parts {
         end: ConnectionEnd,
         turn: &mut Turn<'_>,
     ) {
-        let mut departures = BTreeMap::<ClusterId, Vec<(NodeId, Departure)>>::new();
+        let mut last_removed = BTreeMap::new();
         for id in ids {
             let Some(connection) = self.connections.remove(id) else {
                 continue;
@@ -225,21 +224,17 @@ impl Parts {
                 });
                 continue;
             };
-            let departure = self.clusters.change(cluster, |cluster| {
-                cluster.end_session(node, end, connection.contact(), reason, turn)
+            self.clusters.change(cluster, |cluster| {
+                cluster.remove(node, end, connection.contact(), reason, turn);
             });
-            if let Some(departure) = departure.flatten() {
-                departures
-                    .entry(cluster)
-                    .or_default()
-                    .push((node, departure));
-            }
+            last_removed.insert(cluster, node);
         }
-        for (cluster, departures) in departures {
+        for (cluster, node) in last_removed {
+            self.clusters.change(cluster, |cluster| {
+                cluster.decide((Trigger::Left, node), turn);
+            });
             self.clusters
-                .change(cluster, |cluster| cluster.decide_without(&departures, turn));
-            self.clusters
-                .remove_if_empty(cluster, &mut self.outstanding_votes, turn);
+                .remove_if_empty(cluster, &mut self.guards, turn);
         }
     }
 
@@ -250,8 +245,9 @@ impl Parts {
         for (id, _) in self.connections.iter() {
             turn.close(id);
         }
-        self.connections = Connections::new(&turn.config.settings);
-        self.clusters = Clusters::default();
-        self.outstanding_votes = OutstandingVotes::default();
+        *self = Self {
+            admission: std::mem::take(&mut self.admission),
+            ..Self::new(&turn.config.settings)
+        };
     }
 }

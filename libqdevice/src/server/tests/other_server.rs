@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::server::cluster::server_id_for;
-use crate::vote::{Judge, VoteState};
 
 /// Returns the options of a node that supports server ids.
 fn with_ids(node: u32) -> Init {
@@ -131,13 +130,6 @@ fn id_follows_identity_only_if_it_was_the_same() {
             (Some(6), Some(next_id))
         );
     }
-}
-
-#[test]
-fn only_first_report_of_last_server_counts() {
-    let mut judge = Judge::new(Algorithm::FfSplit, TieBreaker::Lowest, VoteState::default());
-    judge.note_same_server();
-    assert!(!judge.note_other_server());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 use super::claim::{Rules, choose};
-use crate::base::{KeepActivePartition, Time, Trigger, Vote, VoteReason};
+use crate::base::{KeepActivePartition, Trigger, Vote, VoteReason};
+use crate::vote::guard::Access;
 use crate::vote::{
     Configuration, Finding, Partition, ReportFault, Verdict, View, Votes, configuration,
 };
@@ -18,10 +19,10 @@ impl Votes {
     /// pushes votes.
     pub(in crate::vote) fn judge_ffsplit(
         &mut self,
-        now: Time,
         trigger: Trigger,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Result<Verdict, ReportFault> {
+        let view = access.view();
         let sender = view.subject();
         let Some(reported) = view.member(sender) else {
             return Ok(Verdict::only(Vote::NoChange));
@@ -50,34 +51,39 @@ impl Votes {
             // A decision needs both the configured nodes and the membership.
             return Ok(Verdict::only(Vote::AskLater));
         }
-        Ok(self.decide_ffsplit(now, view))
+        Ok(self.decide_ffsplit(access))
     }
 
     /// Decides on the votes of the connected nodes.
-    pub(in crate::vote) fn decide_ffsplit(&mut self, now: Time, view: View<'_>) -> Verdict {
+    pub(in crate::vote) fn decide_ffsplit(&mut self, access: &mut Access<'_>) -> Verdict {
+        let view = access.view();
         if view.members().next().is_none() {
-            self.round.cancel();
+            self.round.cancel(access);
             return Verdict::only(Vote::NoChange);
         }
-        let partitions = self.settled_partitions(now, view);
+        let partitions = self.settled_partitions(access);
         let (Some(configuration), Some(partitions)) = (configuration(view), partitions) else {
-            return self.wait_for_nodes();
+            return self.wait_for_nodes(access);
         };
-        match self.choose_ffsplit(&partitions, configuration, view) {
+        match self.choose_ffsplit(&partitions, configuration, access) {
             Some((winner, reason)) => {
-                let announce = self.round.start(now, view, Some(&winner));
+                self.round.start(access, Some(&winner));
                 self.active.clone_from(winner.ids);
-                self.verdict(now, view, announce, Finding::won_by(&winner, reason))
+                Verdict::of_round(access, Finding::won_by(&winner, reason))
             }
             // The other nodes may still load the newest list.
-            None if !configuration.is_common => self.wait_for_nodes(),
+            None if !configuration.is_common => self.wait_for_nodes(access),
             None => {
-                let announce = self.round.start(now, view, None);
+                self.round.start(access, None);
                 // A partition stays the active one while its disconnected nodes may cast the vote.
-                if self.round.outstanding_grants().is_empty() {
+                if access
+                    .guard()
+                    .holders()
+                    .all(|(_, holder)| holder.until.is_none())
+                {
                     self.active.clear();
                 }
-                self.verdict(now, view, announce, Finding::Nobody)
+                Verdict::of_round(access, Finding::Nobody)
             }
         }
     }
@@ -87,19 +93,20 @@ impl Votes {
         &mut self,
         partitions: &[Partition<'v>],
         configuration: Configuration<'_>,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Option<(Partition<'v>, VoteReason)> {
-        self.round.note_arrivals(view);
-        if self.round.awaits_nodes() {
+        access.note_arrivals();
+        if access.guard().awaits_nodes() {
             return None;
         }
+        let view = access.view();
         let rules = Rules {
             nodes: configuration.nodes,
             tie_breaker: self.tie_breaker,
             active: keeps_active_partition(view).then_some(&self.active),
         };
         self.winner_lists.choose(partitions, view, |candidates| {
-            choose(candidates, view, rules, self.serving(view))
+            choose(candidates, view, rules, self.serving(view, access.guard()))
         })
     }
 }

@@ -1,6 +1,7 @@
 use super::rank::{History, choose};
-use crate::base::{NodeId, Time, Trigger, Vote, VoteReason};
-use crate::vote::{Departure, Finding, Partition, ReportFault, Verdict, View, Votes};
+use crate::base::{NodeId, Trigger, Vote, VoteReason};
+use crate::vote::guard::Access;
+use crate::vote::{Finding, Partition, ReportFault, Verdict, View, Votes};
 use std::collections::BTreeSet;
 
 /// Cluster size that the algorithm accepts.
@@ -48,25 +49,24 @@ impl LastMan {
     pub(in crate::vote) fn judge(
         &mut self,
         votes: &mut Votes,
-        now: Time,
         trigger: Trigger,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Result<Verdict, ReportFault> {
         match trigger {
             Trigger::Config => {
-                self.check_config(view)?;
+                self.check_config(access.view())?;
                 // The other nodes have arrived if the missing one is no longer configured.
-                if votes.round.awaits_nodes() {
+                if access.guard().awaits_nodes() {
                     return Ok(Verdict {
                         reply: Vote::NoChange,
-                        ..self.decide(votes, now, view)
+                        ..self.decide(votes, access)
                     });
                 }
                 Ok(Verdict::only(Vote::NoChange))
             }
             Trigger::Quorum if self.awaits_quorum => Ok(Verdict {
                 reply: Vote::NoChange,
-                ..self.decide(votes, now, view)
+                ..self.decide(votes, access)
             }),
             // These do not affect the decision.
             Trigger::Quorum
@@ -74,12 +74,12 @@ impl LastMan {
             | Trigger::Left
             | Trigger::Time
             | Trigger::Unknown => Ok(Verdict::only(Vote::NoChange)),
-            Trigger::Question => Ok(Verdict::only(self.current_vote(votes, view.subject()))),
+            Trigger::Question => Ok(Verdict::only(self.current_vote(votes, access))),
             Trigger::Heuristics => Ok(Verdict {
                 reply: Vote::NoChange,
-                ..self.decide(votes, now, view)
+                ..self.decide(votes, access)
             }),
-            Trigger::Membership => Ok(self.decide(votes, now, view)),
+            Trigger::Membership => Ok(self.decide(votes, access)),
         }
     }
 
@@ -89,33 +89,20 @@ impl LastMan {
     }
 
     /// Removes disconnected nodes that can no longer cast the vote. They are newcomers when they return.
-    pub(in crate::vote) fn forget_absent(
-        &mut self,
-        votes: &mut Votes,
-        now: Time,
-        is_connected: impl Fn(NodeId) -> bool,
-    ) {
-        let round = &votes.round;
-        let stays = |id: &NodeId| is_connected(*id) || round.has_outstanding_grant(now, *id);
-        votes.active.retain(stays);
-        self.established.retain(stays);
+    pub(in crate::vote) fn forget_absent(&mut self, votes: &mut Votes, access: &Access<'_>) {
+        for nodes in [&mut votes.active, &mut self.established] {
+            nodes.retain(|&node| {
+                let holder = access.guard().holder(node);
+                access.view().member(node).is_some()
+                    || holder.is_some_and(|holder| !holder.has_expired(access.now()))
+            });
+        }
     }
 
-    /// Removes a disconnected node without a new decision.
-    pub(in crate::vote) fn forget(
-        &mut self,
-        votes: &mut Votes,
-        node: NodeId,
-        departure: Departure,
-    ) {
-        let has_vote = votes.round.grants().any(|(id, _)| id == node);
-        votes.round.remove(node, departure);
-        // A holder that may still cast its vote is not a newcomer when it reconnects.
-        let may_cast = has_vote && matches!(departure, Departure::Until(_));
-        if !may_cast {
-            votes.active.remove(&node);
-            self.established.remove(&node);
-        }
+    /// Removes a node that has disconnected without the vote. It is a newcomer when it returns.
+    pub(in crate::vote) fn forget(&mut self, votes: &mut Votes, node: NodeId) {
+        votes.active.remove(&node);
+        self.established.remove(&node);
     }
 
     fn check_config(&self, view: View<'_>) -> Result<(), ReportFault> {
@@ -129,8 +116,9 @@ impl LastMan {
     }
 
     /// Returns the reply to a node that asks for its vote: the last vote pushed to it, if any.
-    fn current_vote(&self, votes: &Votes, node: NodeId) -> Vote {
-        match (votes.round.last_vote(node), self.scope) {
+    fn current_vote(&self, votes: &Votes, access: &Access<'_>) -> Vote {
+        let node = access.view().subject();
+        match (votes.round.last_vote(access.guard(), node), self.scope) {
             (Some(vote), _) if self.settled => vote,
             (_, Scope::AnySize) => Vote::WaitForReply,
             (_, Scope::TwoNodes) => Vote::AskLater,
@@ -141,43 +129,40 @@ impl LastMan {
     pub(in crate::vote) fn decide(
         &mut self,
         votes: &mut Votes,
-        now: Time,
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Verdict {
-        self.forget_absent(votes, now, |id| view.member(id).is_some());
-        let partitions = self.formed_partitions(votes, now, view);
+        self.forget_absent(votes, access);
+        let partitions = self.formed_partitions(votes, access);
         self.settled = !partitions.is_empty();
         if !self.settled {
-            return votes.wait_for_nodes();
+            return votes.wait_for_nodes(access);
         }
-        let Some((winner, reason)) = self.choose_winner(votes, &partitions, view) else {
-            let announce = votes.round.start_among_reported(now, view, None);
-            return votes.verdict(now, view, announce, Finding::Nobody);
+        let Some((winner, reason)) = self.choose_winner(votes, &partitions, access) else {
+            votes.round.start_among_reported(access, None);
+            return Verdict::of_round(access, Finding::Nobody);
         };
-        let announce = votes.round.start_among_reported(now, view, Some(&winner));
+        votes.round.start_among_reported(access, Some(&winner));
         self.record_decision(votes, &partitions, &winner);
-        votes.verdict(now, view, announce, Finding::won_by(&winner, reason))
+        Verdict::of_round(access, Finding::won_by(&winner, reason))
     }
 
     /// Returns the partitions to choose from. The list is empty while the decision has to wait.
     fn formed_partitions<'v>(
         &mut self,
         votes: &mut Votes,
-        now: Time,
-        view: View<'v>,
+        access: &Access<'v>,
     ) -> Vec<Partition<'v>> {
-        let Some(mut partitions) = votes.settled_partitions(now, view) else {
+        let Some(mut partitions) = votes.settled_partitions(access) else {
             return Vec::new();
         };
         // A C node may have kept its vote while the server restarted. Only its next report says whether it serves.
-        let may_serve = |node: &NodeId| {
-            votes.round.has_unknown_grant(*node)
-                && view.member(*node).is_some_and(|one| one.quorate.is_none())
-        };
-        self.awaits_quorum = partitions
-            .iter()
-            .flat_map(|one| &one.connected)
-            .any(may_serve);
+        let mut connected = partitions.iter().flat_map(|partition| &partition.connected);
+        self.awaits_quorum = connected.any(|&node| {
+            let holder = access.guard().holder(node);
+            let member = access.view().member(node);
+            holder.is_some_and(|holder| holder.grant.is_unknown())
+                && member.is_some_and(|member| member.quorate.is_none())
+        });
         if self.awaits_quorum {
             return Vec::new();
         }
@@ -193,15 +178,22 @@ impl LastMan {
         &self,
         votes: &mut Votes,
         partitions: &[Partition<'v>],
-        view: View<'_>,
+        access: &mut Access<'_>,
     ) -> Option<(Partition<'v>, VoteReason)> {
-        votes.round.note_arrivals(view);
-        if votes.round.awaits_nodes() {
+        access.note_arrivals();
+        if access.guard().awaits_nodes() {
             return None;
         }
-        let (history, tie_breaker) = (self.history(votes), votes.tie_breaker);
+        let view = access.view();
+        let serving = votes.serving(view, access.guard());
         votes.winner_lists.choose(partitions, view, |candidates| {
-            choose(candidates, view, history, tie_breaker, votes.serving(view))
+            choose(
+                candidates,
+                view,
+                self.history(votes),
+                votes.tie_breaker,
+                serving,
+            )
         })
     }
 
@@ -235,22 +227,26 @@ impl LastMan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::TieBreaker;
-    use crate::vote::VoteState;
+    use crate::base::{TieBreaker, Time};
+    use crate::vote::Members;
+    use crate::vote::guard::{Guard, Mode};
 
     #[test]
     fn node_without_vote_returns_as_newcomer() {
-        let (mut votes, now) = (
-            Votes::new(TieBreaker::Lowest, VoteState::default()),
-            Time::default(),
-        );
+        let mut votes = Votes::new(TieBreaker::Lowest, BTreeSet::new());
         let mut last_man = LastMan::new(Scope::AnySize, &votes);
         for node in 1..=3 {
             last_man.establish(NodeId(node));
         }
-        last_man.forget(&mut votes, NodeId(1), Departure::Until(now.into()));
+        last_man.forget(&mut votes, NodeId(1));
         assert_eq!(last_man.established, [NodeId(2), NodeId(3)].into());
-        last_man.forget_absent(&mut votes, now, |node| node == NodeId(3));
+        let members: Members = [(NodeId(3), Box::default())].into();
+        let view = View::of(&members, NodeId(3));
+        let mut guard = Guard::new(Mode::Safe);
+        last_man.forget_absent(
+            &mut votes,
+            &guard.access(Time::default(), view, &mut Vec::new()),
+        );
         assert_eq!(last_man.established, [NodeId(3)].into());
     }
 }

@@ -1,20 +1,17 @@
 //! How long a disconnected client may still cast its vote.
 
-use super::candidate::{Candidate, lists_option};
-use crate::base::{Algorithm, Change, Millis, Quorate, Time, vote_times};
-use crate::vote::{Departure, Until};
-use crate::wire::{LeaseUpdate, OptType};
+use super::grant::Until;
+use crate::base::{Change, Millis, Quorate, Time, vote_times};
 
-/// Data that determines when a client's vote expires.
+/// Statements of a connected client that determine when its grant expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct VoteExpiry {
-    client: Client,
+pub struct VoteExpiry {
+    kind: ClientKind,
     /// Heartbeat interval from the client's INIT message: 0.8 times `quorum.device.timeout`.
     first_heartbeat: Millis,
     /// Whether the client keeps its vote without a server, as long as its partition is quorate.
     keeps_vote: bool,
-    /// Statement of the client about the end of its connection.
-    farewell: Farewell,
+    farewell: Option<Farewell>,
     /// Expiry of a vote that was cast under a longer heartbeat. votequorum keeps it for the timeout of that time.
     earlier: Option<Time>,
     /// Time that the client's corosync needs for a new ring. `None` for C nodes, and for releases that announce no end.
@@ -23,19 +20,19 @@ pub(super) struct VoteExpiry {
     shares_token: bool,
 }
 
+/// Statement of a client about the end of its connection. The later variant overrides the earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-enum Farewell {
-    None,
-    /// [`LeaseUpdate::Ending`]
+pub enum Farewell {
+    /// The process is about to end, and leaves its vote to votequorum.
     Ending,
-    /// [`LeaseUpdate::Goodbye`]
+    /// The client has withdrawn its vote, and ignores further ACKs.
     Goodbye,
 }
 
 /// Behaviour of a client that has the vote and loses the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Client {
-    /// It withdraws the vote when its lease ends. See [`LeaseUpdate`].
+pub enum ClientKind {
+    /// It withdraws the vote when its lease ends.
     Leased,
     /// It withdraws the vote when it notices the loss.
     C,
@@ -45,7 +42,7 @@ enum Client {
 
 /// How a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::server) enum ConnectionEnd {
+pub enum ConnectionEnd {
     /// The client closed the connection, or its process ended.
     Closed,
     /// The connection failed. The client possibly still considers it open.
@@ -54,20 +51,13 @@ pub(in crate::server) enum ConnectionEnd {
 
 /// When a client was last heard, and how often it promises to speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::server) struct Contact {
+pub struct Contact {
     /// The client sends at least one message in this time.
-    pub(in crate::server) heartbeat: Millis,
-    pub(in crate::server) last_heard: Time,
+    pub heartbeat: Millis,
+    pub last_heard: Time,
 }
 
 impl Contact {
-    /// Whether a node with a lease would have spoken by now. A C node is silent for longer.
-    pub(in crate::server) fn has_missed_echo(self, now: Time) -> bool {
-        now > self
-            .last_heard
-            .after(vote_times::missed_echo(self.heartbeat))
-    }
-
     /// Returns the time that is `length` of the heartbeat after the last message.
     fn after(self, length: fn(Millis) -> Millis) -> Time {
         self.last_heard.after(length(self.heartbeat))
@@ -75,36 +65,29 @@ impl Contact {
 }
 
 impl VoteExpiry {
-    pub(super) fn new(candidate: &Candidate<'_>) -> Self {
-        let client = if lists_option(candidate.init, OptType::Lease) {
-            Client::Leased
-        } else if candidate.algorithm == Algorithm::TwoNodeLms {
-            Client::CWithTwoNodeLms
-        } else {
-            Client::C
-        };
+    pub(super) const fn new(kind: ClientKind, heartbeat: Millis) -> Self {
         Self {
-            client,
-            first_heartbeat: candidate.heartbeat,
+            kind,
+            first_heartbeat: heartbeat,
             keeps_vote: false,
-            farewell: Farewell::None,
+            farewell: None,
             earlier: None,
             ring_time: None,
             shares_token: false,
         }
     }
 
-    pub(super) fn is_leased(self) -> bool {
-        self.client == Client::Leased
+    pub fn is_leased(self) -> bool {
+        self.kind == ClientKind::Leased
     }
 
     /// Records whether the client keeps its vote without a server. It says so with every report of its quorum.
-    pub(super) fn on_quorum_report(&mut self, lease: Option<LeaseUpdate>) {
-        self.keeps_vote = lease == Some(LeaseUpdate::Kept);
+    pub const fn set_keeps_vote(&mut self, keeps_vote: bool) {
+        self.keeps_vote = keeps_vote;
     }
 
     /// Records the number of nodes in the client's ring, and its time for a new one.
-    pub(super) fn on_ring(&mut self, size: usize, ring_time: Option<Millis>) {
+    pub fn on_ring(&mut self, size: usize, ring_time: Option<Millis>) {
         self.shares_token = size > 1;
         self.ring_time = ring_time.or(self.ring_time);
     }
@@ -117,17 +100,12 @@ impl VoteExpiry {
         }
     }
 
-    /// Records what the client says in a set option message.
-    pub(super) fn on_statement(&mut self, statement: Option<LeaseUpdate>) {
-        if statement == Some(LeaseUpdate::Goodbye) {
-            self.farewell = Farewell::Goodbye;
-        } else if statement == Some(LeaseUpdate::Ending) {
-            self.farewell = self.farewell.max(Farewell::Ending);
-        }
+    pub fn on_farewell(&mut self, farewell: Farewell) {
+        self.farewell = self.farewell.max(Some(farewell));
     }
 
     /// Records a new heartbeat. A shorter one does not shorten a vote that is already cast.
-    pub(super) fn on_heartbeat_change(&mut self, now: Time, heartbeat: Change<Millis>) {
+    pub fn on_heartbeat_change(&mut self, now: Time, heartbeat: Change<Millis>) {
         self.keep_until(
             now.after(vote_times::killed(heartbeat.old)),
             now,
@@ -142,38 +120,40 @@ impl VoteExpiry {
         }
     }
 
-    /// Returns the state of the vote of a client that disconnects at `now`, and has last reported `quorate`.
-    pub(super) fn departure(
+    /// Returns the expiry for a client that disconnects at `now`, and has last reported `quorate`.
+    ///
+    /// `None` if its vote has ended.
+    pub(super) fn after_disconnect(
         self,
         now: Time,
         end: ConnectionEnd,
         contact: Contact,
         quorate: Option<Quorate>,
-    ) -> Departure {
-        if self.farewell == Farewell::Goodbye {
+    ) -> Option<Until> {
+        if self.farewell == Some(Farewell::Goodbye) {
             // The client does not wait until votequorum has counted its withdrawal.
             if quorate != Some(Quorate::Yes) || self.without_token() == Millis(0) {
-                return Departure::Withdrawn;
+                return None;
             }
-            return Departure::Until(Until {
+            return Some(Until {
                 moved: now,
                 apart: now.after(self.without_token()),
             });
         }
-        Departure::Until(match self.client {
-            Client::Leased | Client::C => self.until(now, end, contact),
-            Client::CWithTwoNodeLms => Until {
+        Some(match self.kind {
+            ClientKind::Leased | ClientKind::C => self.until(now, end, contact),
+            ClientKind::CWithTwoNodeLms => Until {
                 moved: now,
                 apart: now.after(Millis(u32::MAX)),
             },
         })
     }
 
-    /// Returns when the vote of a connected client has expired if its connection ends in any way at `now`.
+    /// Returns the expiry for a connected client if the server stops at `now`. The client may read a last reply after that.
     ///
-    /// `None` if the client has withdrawn it.
-    pub(super) fn latest(self, now: Time, contact: Contact) -> Option<Until> {
-        if self.farewell == Farewell::Goodbye {
+    /// `None` if the client has withdrawn its vote.
+    pub(super) fn after_stop(self, now: Time, contact: Contact) -> Option<Until> {
+        if self.farewell == Some(Farewell::Goodbye) {
             return None;
         }
         let heartbeat = contact.heartbeat.max(self.first_heartbeat);
@@ -197,9 +177,9 @@ impl VoteExpiry {
         let killed = now.after(vote_times::killed(self.first_heartbeat));
         // A firewall may close a connection, too. So a client that would announce its end is not believed without it.
         let end = match self.farewell {
-            Farewell::Ending | Farewell::Goodbye => ConnectionEnd::Closed,
-            Farewell::None if self.ring_time.is_some() => ConnectionEnd::Broken,
-            Farewell::None => end,
+            Some(_) => ConnectionEnd::Closed,
+            None if self.ring_time.is_some() => ConnectionEnd::Broken,
+            None => end,
         };
         let mut until = match (end, self.is_leased()) {
             // The process has ended. If its corosync has left the ring, the other members must not wait.
@@ -230,23 +210,6 @@ impl VoteExpiry {
         if let Some(earlier) = self.earlier {
             until.apart = until.apart.max(earlier);
         }
-        self.assert_outlasts_vote(now, contact, until);
         until
-    }
-
-    /// Asserts steps 2 and 4 of the argument in ARCHITECTURE.md.
-    fn assert_outlasts_vote(self, now: Time, contact: Contact, until: Until) {
-        // The last answered message was sent before it arrived. Very short heartbeats leave no margin.
-        let lease_end = contact.after(vote_times::lease);
-        debug_assert!(
-            !self.is_leased() || until.apart.after(Millis(1)) >= lease_end,
-            "the server waits longer than a lease lasts"
-        );
-        // The other nodes lose their quorum after `sync_timeout`, by default 3 timeouts or 3.75 heartbeats.
-        let sync_timeout = u64::from(self.first_heartbeat.0) * 15 / 4;
-        debug_assert!(
-            !self.keeps_vote || until.apart.since(now) >= sync_timeout.min(u32::MAX.into()),
-            "a vote without a lease is held back until the other nodes have lost their quorum"
-        );
     }
 }

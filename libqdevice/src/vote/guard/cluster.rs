@@ -1,0 +1,414 @@
+//! The grants of one cluster, and the facts that change them.
+
+use super::expiry::{ClientKind, ConnectionEnd, Contact, VoteExpiry};
+use super::grant::{Grant, Holder};
+use crate::base::{Millis, NodeId, Quorate, RingId, Time};
+use crate::vote::{Member, View};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Grants of one cluster. Its methods that change it record facts, so only the server calls them.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Guard {
+    pub(super) mode: Mode,
+    /// Nodes that may cast the vote, connected or not. Boxed, because a `BTreeMap` allocates room for eleven values.
+    holders: BTreeMap<NodeId, Box<Holder>>,
+    /// Connected nodes.
+    pub(super) links: BTreeMap<NodeId, Box<Link>>,
+    /// Ring that policy has proposed last.
+    pub(super) winner: Option<Grant>,
+    /// `None` if `holders` is complete.
+    recovery: Option<Box<Recovery>>,
+    last_server: LastServer,
+}
+
+/// Whether the invariant of the guard holds for a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Mode {
+    Safe,
+    /// `vote_handover=c`: a grant ends with its connection, although the node may still cast the vote.
+    CHandover,
+    /// The algorithm `test`: any node may get an ACK as a reply, and nothing is stored.
+    TestAlgorithm,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Link {
+    expiry: VoteExpiry,
+    /// Sequence number of the last pushed vote. The first is 1.
+    pub(super) seq: u32,
+    pub(super) awaits: Awaits,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Awaits {
+    Nothing,
+    /// The node has reported the ring of [`Guard::winner`], and has not got its ACK yet.
+    Ack,
+    /// The last vote for the node was a NACK. Its confirmation ends the node's grant.
+    Confirmation,
+}
+
+/// Time in which nodes may have grants of an earlier server process.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+struct Recovery {
+    until: Time,
+    /// Nodes that have no such grant: they have got an ACK, confirmed a NACK or said goodbye.
+    known: BTreeSet<NodeId>,
+}
+
+/// Server that has arbitrated the cluster before, as its nodes report it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum LastServer {
+    Unknown,
+    This,
+    /// Another server, which may still give its vote to the absent nodes.
+    Other,
+}
+
+/// Disconnected node whose grant must expire before the proposed ring gets the vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct BlockingGrant {
+    pub holder: NodeId,
+    pub until: Time,
+}
+
+/// Facts about connections.
+impl Guard {
+    /// Creates a guard that knows of no grant. The server gets its guards from a [`GuardStore`](super::GuardStore).
+    pub(in crate::vote) const fn new(mode: Mode) -> Self {
+        Self {
+            mode,
+            holders: BTreeMap::new(),
+            links: BTreeMap::new(),
+            winner: None,
+            recovery: None,
+            last_server: LastServer::Unknown,
+        }
+    }
+
+    /// Records a new connection. A grant from an earlier connection keeps its expiry.
+    pub fn on_connect(&mut self, now: Time, node: NodeId, kind: ClientKind, heartbeat: Millis) {
+        let mut expiry = VoteExpiry::new(kind, heartbeat);
+        let known = self
+            .holder(node)
+            .filter(|holder| !holder.grant.is_unknown());
+        if let Some(until) = known.and_then(|holder| holder.until) {
+            expiry.keep_until(until.apart, now, heartbeat);
+        }
+        let link = Link {
+            expiry,
+            seq: 0,
+            awaits: Awaits::Nothing,
+        };
+        self.links.insert(node, Box::new(link));
+    }
+
+    /// Returns the place for what a connected node says about the duration of its vote.
+    pub fn expiry_mut(&mut self, node: NodeId) -> Option<&mut VoteExpiry> {
+        Some(&mut self.links.get_mut(&node)?.expiry)
+    }
+
+    /// Records a confirmation. Returns whether it belongs to the node's last NACK, and so ends its grant.
+    pub fn on_confirmation(&mut self, node: NodeId, seq: u32) -> bool {
+        match self.links.get_mut(&node) {
+            Some(link) if link.awaits == Awaits::Confirmation && link.seq == seq => {
+                link.awaits = Awaits::Nothing;
+                self.end_grant(node);
+                true
+            }
+            Some(_) | None => false,
+        }
+    }
+
+    /// Records the end of a connection, and sets the expiry of a grant that the node has renewed over it.
+    ///
+    /// `quorate` is the last report of the node. Returns whether the node has such a grant, and may still cast the vote.
+    pub fn on_disconnect(
+        &mut self,
+        now: Time,
+        node: NodeId,
+        end: ConnectionEnd,
+        contact: Contact,
+        quorate: Option<Quorate>,
+    ) -> bool {
+        let Some(link) = self.links.remove(&node) else {
+            return false;
+        };
+        let until = link.expiry.after_disconnect(now, end, contact, quorate);
+        if until.is_none() || self.mode == Mode::CHandover {
+            self.end_grant(node);
+        }
+        match self.holders.get_mut(&node) {
+            Some(holder) if holder.until.is_none() => {
+                holder.until = until;
+                true
+            }
+            Some(_) | None => false,
+        }
+    }
+
+    /// Records that a reconnected node has kept its vote in the ring of `member`. Returns whether it has a grant for that.
+    ///
+    /// If so, the grant no longer expires, and the proposal is cancelled.
+    pub fn on_kept_vote(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
+        if !member.membership.contains(node) {
+            return false;
+        }
+        self.expire(now);
+        let kept = Grant::of(member);
+        let is_vote_elsewhere = self.holders().any(|(id, holder)| {
+            let counts = holder.until.is_none() || (id == node && !holder.grant.is_unknown());
+            counts && holder.grant.ring != kept.ring
+        });
+        if is_vote_elsewhere {
+            return false;
+        }
+        self.end_recovery(node, &kept);
+        match self.holders.get_mut(&node) {
+            Some(holder) if holder.until.is_some() && holder.grant.ring == kept.ring => {
+                holder.grant = kept;
+                holder.until = None;
+                self.cancel();
+                true
+            }
+            Some(_) | None => false,
+        }
+    }
+
+    /// Records that a node has had its last vote from this server.
+    pub(super) const fn on_same_server(&mut self) {
+        self.last_server = LastServer::This;
+    }
+
+    /// Records that a node has had its last vote from another server. Returns whether the wait of
+    /// [`awaits_nodes`](Self::awaits_nodes) begins, which only the first report of a cluster causes.
+    pub(super) fn on_other_server(&mut self) -> bool {
+        let begins = self.last_server == LastServer::Unknown && self.mode != Mode::TestAlgorithm;
+        if begins {
+            self.last_server = LastServer::Other;
+        }
+        begins
+    }
+
+    /// Ends the wait of [`awaits_nodes`](Self::awaits_nodes) if all configured nodes have reported a ring to this server.
+    pub(super) fn note_arrivals(&mut self, view: View<'_>) {
+        let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
+        if self.awaits_nodes() && configured.all(|&node| view.has_membership(node)) {
+            self.last_server = LastServer::This;
+        }
+    }
+
+    pub(super) fn cancel(&mut self) {
+        for link in self.links.values_mut() {
+            link.awaits = Awaits::Nothing;
+        }
+        self.winner = None;
+    }
+
+    /// Stores a grant that a node renews over its connection. It replaces the node's earlier grant.
+    pub(super) fn begin_grant(&mut self, node: NodeId, grant: Grant) {
+        self.end_grant(node);
+        let holder = Holder { grant, until: None };
+        self.holders.insert(node, Box::new(holder));
+    }
+
+    fn end_grant(&mut self, node: NodeId) {
+        self.holders.remove(&node);
+        if let Some(recovery) = &mut self.recovery {
+            recovery.known.insert(node);
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Time) {
+        self.recovery.take_if(|recovery| recovery.until <= now);
+        self.holders.retain(|_, holder| !holder.has_expired(now));
+    }
+
+    /// Shortens the grants of disconnected nodes to [`moved`](super::Until::moved) if another holder has left their ring.
+    ///
+    /// That holder has stayed connected, so it has not rebooted: the ring has ended for all its members.
+    pub(super) fn note_ended_rings(&mut self, view: View<'_>) {
+        for (node, member) in view.members() {
+            let ended = match self.renewed_grant(node) {
+                Some(grant) if grant.ring.seq < member.ring.seq => grant.clone(),
+                Some(_) | None => continue,
+            };
+            for holder in self.holders.values_mut() {
+                match &mut holder.until {
+                    Some(until) if holder.grant == ended => until.apart = until.moved,
+                    Some(_) | None => {}
+                }
+            }
+        }
+    }
+}
+
+/// Grants of an earlier server process.
+impl Guard {
+    /// Creates the guard of a cluster without connections. Every node may also have a grant of an earlier process.
+    pub(super) fn recovering(holders: impl Iterator<Item = (NodeId, Holder)>) -> Self {
+        Self {
+            holders: holders.map(|(id, holder)| (id, holder.into())).collect(),
+            recovery: Some(Box::default()),
+            ..Self::new(Mode::Safe)
+        }
+    }
+
+    /// Forgets which nodes have no grant of another server process.
+    pub(super) fn restart_recovery(&mut self) {
+        self.recovery = Some(Box::default());
+    }
+
+    /// Prepares the guard for the first connection of its cluster.
+    ///
+    /// No known grant lasts beyond `limit`. Grants of an earlier server process may last until `unknown_until`.
+    pub(super) fn reopen(self, mode: Mode, limit: Time, unknown_until: Option<Time>) -> Self {
+        let mut guard = Self::new(mode);
+        if mode == Mode::TestAlgorithm {
+            return guard;
+        }
+        guard.holders = self.holders;
+        for holder in guard.holders.values_mut() {
+            if let Some(until) = &mut holder.until {
+                until.moved = until.moved.min(limit);
+                until.apart = until.apart.min(limit);
+            }
+        }
+        if let (Some(mut recovery), Some(until)) = (self.recovery, unknown_until) {
+            recovery.until = until;
+            guard.recovery = Some(recovery);
+        }
+        guard
+    }
+
+    /// Records that grants of an earlier server process may last until `end`. It is too late for that if a node renews a grant.
+    pub(super) fn prolong_recovery(&mut self, end: Time) {
+        let is_renewed = self.holders().any(|(_, holder)| holder.until.is_none());
+        if is_renewed || self.mode == Mode::TestAlgorithm {
+            return;
+        }
+        let recovery = self.recovery.get_or_insert_default();
+        recovery.until = recovery.until.max(end);
+        for holder in self.holders.values_mut() {
+            if holder.grant.is_unknown() {
+                holder.until = Some(recovery.until.into());
+            }
+        }
+    }
+
+    /// Assumes a grant for an unknown ring for exactly those configured nodes that may have one.
+    pub(super) fn assume_unknown_grants(&mut self, view: View<'_>) {
+        let Some(recovery) = &self.recovery else {
+            return;
+        };
+        let configured = view.members().flat_map(|(_, member)| member.config.ids());
+        let configured: BTreeSet<NodeId> = configured.copied().collect();
+        self.holders
+            .retain(|node, holder| !holder.grant.is_unknown() || configured.contains(node));
+        recovery.assume(&configured, &Grant::default(), &mut self.holders);
+    }
+
+    /// Learns from the vote that `node` has `kept` which ring has got the vote of the earlier server process.
+    ///
+    /// That process has kept the invariant too, so only the nodes of this ring may have its grants.
+    fn end_recovery(&mut self, node: NodeId, kept: &Grant) {
+        let recovery = &mut self.recovery;
+        if let Some(recovery) = recovery.take_if(|recovery| !recovery.known.contains(&node)) {
+            self.holders.retain(|_, holder| !holder.grant.is_unknown());
+            recovery.assume(&kept.nodes, kept, &mut self.holders);
+        }
+    }
+}
+
+impl Recovery {
+    /// Adds `grant` for those `nodes` that may have it from the earlier process. A grant in `holders` stays: it may last longer.
+    fn assume(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        grant: &Grant,
+        holders: &mut BTreeMap<NodeId, Box<Holder>>,
+    ) {
+        for &node in nodes.difference(&self.known) {
+            holders.entry(node).or_insert_with(|| {
+                Box::new(Holder {
+                    grant: grant.clone(),
+                    until: Some(self.until.into()),
+                })
+            });
+        }
+    }
+}
+
+/// Questions.
+impl Guard {
+    /// Returns the nodes that may cast the vote, ordered by id. It may include expired grants until the next proposal.
+    pub fn holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
+        self.holders.iter().map(|(&id, holder)| (id, &**holder))
+    }
+
+    pub fn holder(&self, node: NodeId) -> Option<&Holder> {
+        self.holders.get(&node).map(Box::as_ref)
+    }
+
+    /// Returns the grant that a node renews over its connection.
+    pub fn renewed_grant(&self, node: NodeId) -> Option<&Grant> {
+        let holder = self.holder(node)?;
+        holder.until.is_none().then_some(&holder.grant)
+    }
+
+    /// Whether a node renews a grant for this ring.
+    pub fn has_vote_in(&self, node: NodeId, ring: RingId) -> bool {
+        self.renewed_grant(node)
+            .is_some_and(|grant| grant.ring == ring)
+    }
+
+    /// Returns the ring that policy has proposed, also after its ACKs.
+    pub const fn winner(&self) -> Option<&Grant> {
+        self.winner.as_ref()
+    }
+
+    /// Returns the holders whose grants the next ACKs do not replace.
+    pub(super) fn rivals(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
+        self.holders().filter(|(node, _)| !self.awaits_ack(*node))
+    }
+
+    /// Returns the disconnected node whose grant delays the proposed ring longest, if any.
+    pub fn blocking_grant(&self, now: Time) -> Option<BlockingGrant> {
+        let winner = self.winner.as_ref()?;
+        self.rivals()
+            .filter_map(|(node, holder)| {
+                Some(BlockingGrant {
+                    holder: node,
+                    until: holder.blocks_until(node, winner)?,
+                })
+            })
+            .filter(|blocking| blocking.until > now)
+            .max_by_key(|blocking| blocking.until)
+    }
+
+    /// Whether a node is in the proposed ring, and has not got its ACK yet.
+    pub fn awaits_ack(&self, node: NodeId) -> bool {
+        let link = self.links.get(&node);
+        link.is_some_and(|link| link.awaits == Awaits::Ack)
+    }
+
+    /// Whether a node has got a NACK since the last proposal, and has not confirmed it yet.
+    pub fn awaits_confirmation_of(&self, node: NodeId) -> bool {
+        let link = self.links.get(&node);
+        link.is_some_and(|link| link.awaits == Awaits::Confirmation)
+    }
+
+    /// Whether a vote has been pushed to a node since it connected.
+    pub fn has_pushed_to(&self, node: NodeId) -> bool {
+        self.links.get(&node).is_some_and(|link| link.seq != 0)
+    }
+
+    /// Whether no ring can be proposed, because an absent node may still get the vote from another server.
+    pub fn awaits_nodes(&self) -> bool {
+        self.last_server == LastServer::Other
+    }
+
+    pub fn expiry(&self, node: NodeId) -> Option<&VoteExpiry> {
+        Some(&self.links.get(&node)?.expiry)
+    }
+}

@@ -1,0 +1,80 @@
+//! Grants, and how long the grant of a disconnected node blocks another ring.
+
+use crate::base::{NodeId, RingId, Time};
+use crate::vote::Member;
+use std::collections::BTreeSet;
+
+/// Ring for which a node may cast the vote.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct Grant {
+    pub ring: RingId,
+    /// Nodes of the ring, connected or not. Empty if the ring is unknown.
+    pub nodes: BTreeSet<NodeId>,
+}
+
+impl Grant {
+    /// Returns the ring that a node has reported.
+    pub(super) fn of(member: &Member) -> Self {
+        Self {
+            ring: member.ring,
+            nodes: member.membership.ids().clone(),
+        }
+    }
+
+    /// Whether the grant is only assumed: an earlier server process may have given it, for any ring.
+    pub fn is_unknown(&self) -> bool {
+        self.nodes.is_empty()
+    }
+}
+
+/// Expiry of the grant of a disconnected node. Which time applies depends on the ring that waits for the vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Until {
+    /// Expiry if a member of the waiting ring was in the ring of the grant.
+    ///
+    /// That member has left the ring, so the disconnected node must form a new ring too. Its vote is not valid there.
+    pub moved: Time,
+    /// Expiry if the disconnected node may still be in the ring of the grant. It is never before `moved`.
+    pub apart: Time,
+}
+
+impl From<Time> for Until {
+    /// Creates an expiry that is the same for every waiting ring.
+    fn from(end: Time) -> Self {
+        Self {
+            moved: end,
+            apart: end,
+        }
+    }
+}
+
+/// Grant of one node, with its expiry.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Holder {
+    pub grant: Grant,
+    /// `None` while the node renews the grant over its connection.
+    pub until: Option<Until>,
+}
+
+impl Holder {
+    /// Returns the time until which the grant of the disconnected `node` blocks the ring `winner`.
+    ///
+    /// `None` if the node is a member of `winner`, or if the grant has no expiry.
+    pub(super) fn blocks_until(&self, node: NodeId, winner: &Grant) -> Option<Time> {
+        let until = self.until?;
+        // Ring numbers only grow: a node in a newer ring has left all older ones for good.
+        let is_newer = winner.ring.seq > self.grant.ring.seq;
+        if winner.nodes.contains(&node) && (is_newer || winner.ring == self.grant.ring) {
+            None
+        } else if is_newer && !self.grant.nodes.is_disjoint(&winner.nodes) {
+            Some(until.moved)
+        } else {
+            Some(until.apart)
+        }
+    }
+
+    /// Whether the grant blocks no ring any more.
+    pub fn has_expired(&self, now: Time) -> bool {
+        self.until.is_some_and(|until| until.apart <= now)
+    }
+}

@@ -1,0 +1,280 @@
+//! Grants of clusters without a connection, and grants across a restart of the server.
+
+use super::cluster::{Guard, Mode};
+use super::expiry::Contact;
+use super::grant::{Grant, Holder, Until};
+use crate::base::{Algorithm, ClusterName, Handover, Millis, NodeId, Time, vote_times};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Source of every [`Guard`]. The server opens one for the first node of a cluster, and returns it after the last one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct GuardStore {
+    handover: Handover,
+    /// Longest heartbeat that the server accepts.
+    longest_heartbeat: Millis,
+    closed: BTreeMap<ClusterName, Closed>,
+    /// The names in `closed`, by [`Closed::end`].
+    by_end: BTreeSet<(Time, ClusterName)>,
+    /// Time up to which nodes may have got ACKs that this server does not know. `None` if it knows all.
+    unknown_votes: Option<Time>,
+    /// Clusters whose earlier server no longer runs, with the time at which an administrator has said so.
+    taken_over: BTreeMap<ClusterName, Time>,
+}
+
+/// Cluster without a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Closed {
+    guard: Guard,
+    /// Nodes that policy has chosen last. They are only stored here.
+    active: BTreeSet<NodeId>,
+    /// Expiry of the last grant.
+    end: Time,
+}
+
+/// Maximum number of clusters without a connection. Anybody can invent cluster names.
+pub(super) const MAX_CLOSED: usize = 10_000;
+
+/// Maximum age of saved state, in milliseconds. Another server may have given votes during a longer stop.
+const MAX_AGE: u64 = 60_000;
+
+/// Statements of the first node that connects, about its cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct FirstNode {
+    pub algorithm: Algorithm,
+    pub heartbeat: Millis,
+    /// Whether every node of the cluster withdraws its vote when its lease ends.
+    pub all_have_leases: bool,
+}
+
+/// State that a clean stop passes on to the next start.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Saved {
+    /// Time of the stop.
+    pub at: Time,
+    /// Identity of the server. `None` if the file of an earlier release does not name it.
+    pub identity: Option<u64>,
+    /// Milliseconds from the last ACK that the server may not know to the stop. `None` if it knows all.
+    pub unknown_votes_age: Option<u64>,
+    pub clusters: Vec<SavedCluster>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct SavedCluster {
+    pub name: ClusterName,
+    /// Nodes that policy has chosen last.
+    pub active: BTreeSet<NodeId>,
+    pub grants: Vec<SavedGrant>,
+}
+
+/// Grant with the time that is left until its expiries, see [`Until`]. That time does not decrease while the server is stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct SavedGrant {
+    pub node: NodeId,
+    pub grant: Grant,
+    pub moved: Millis,
+    pub apart: Millis,
+}
+
+impl GuardStore {
+    /// Creates the store of a server that has no predecessor. Otherwise call [`restore`](Self::restore) next.
+    pub const fn new(handover: Handover, longest_heartbeat: Millis) -> Self {
+        Self {
+            handover,
+            longest_heartbeat,
+            closed: BTreeMap::new(),
+            by_end: BTreeSet::new(),
+            unknown_votes: None,
+            taken_over: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the guard of a cluster whose first node connects, and the nodes that policy has chosen last.
+    pub fn open(
+        &mut self,
+        now: Time,
+        name: &ClusterName,
+        first: FirstNode,
+    ) -> (Guard, BTreeSet<NodeId>) {
+        let (mut guard, active) = match self.remove(name) {
+            Some(closed) if closed.end > now => (closed.guard, closed.active),
+            Some(_) | None => (Guard::recovering(std::iter::empty()), BTreeSet::new()),
+        };
+        let taken_over = self.taken_over.get(name).copied();
+        if taken_over.is_some() {
+            guard.restart_recovery();
+        }
+        let longest_vote = if first.all_have_leases {
+            vote_times::after_restart(first.heartbeat)
+        } else {
+            vote_times::running_c(first.heartbeat)
+        };
+        let last_unknown = self.unknown_votes.max(taken_over);
+        let unknown_until = last_unknown.map(|at| at.after(longest_vote));
+        let mode = match (first.algorithm, self.handover) {
+            (Algorithm::Test, _) => Mode::TestAlgorithm,
+            (_, Handover::AtOnce) => Mode::CHandover,
+            (_, Handover::Safe) => Mode::Safe,
+        };
+        let limit = self.latest_expiry(now, first.algorithm);
+        let guard = guard.reopen(mode, limit, unknown_until.filter(|end| *end > now));
+        (guard, active)
+    }
+
+    /// Returns the time by which every client that may use `algorithm` has given up a vote that it has now.
+    ///
+    /// Only C clients with 2nodelms have no limit. Anybody can claim to be one, and leave a grant to a cluster of that name.
+    fn latest_expiry(&self, now: Time, algorithm: Algorithm) -> Time {
+        if algorithm == Algorithm::TwoNodeLms {
+            return Time::from_millis(u64::MAX);
+        }
+        let with_lease = now
+            .after(vote_times::silent(self.longest_heartbeat))
+            .after(vote_times::LONGEST_WITHOUT_TOKEN);
+        with_lease.max(now.after(vote_times::silent_c(self.longest_heartbeat)))
+    }
+
+    /// Keeps the guard of a cluster whose last node has disconnected, until its grants have expired.
+    pub fn close(&mut self, now: Time, name: ClusterName, guard: Guard, active: BTreeSet<NodeId>) {
+        self.remove(&name);
+        while let Some((_, expired)) = self.by_end.first().filter(|(end, _)| *end <= now) {
+            self.remove(&expired.clone());
+        }
+        let expiries = guard.holders().filter_map(|(_, holder)| holder.until);
+        let end = match expiries.map(|until| until.apart).max() {
+            Some(end) if end > now => end,
+            Some(_) | None => return,
+        };
+        if self.closed.len() < MAX_CLOSED {
+            self.by_end.insert((end, name.clone()));
+            self.closed.insert(name, Closed { guard, active, end });
+        } else {
+            self.unknown_votes = Some(now);
+        }
+    }
+
+    fn remove(&mut self, name: &ClusterName) -> Option<Closed> {
+        let closed = self.closed.remove(name)?;
+        self.by_end.remove(&(closed.end, name.clone()));
+        Some(closed)
+    }
+
+    /// Returns the state to save at a clean stop. `open` has the clusters with connections: see [`SavedCluster::of`].
+    pub fn save(
+        &self,
+        now: Time,
+        identity: u64,
+        open: impl Iterator<Item = SavedCluster>,
+    ) -> Saved {
+        let closed = self.closed.iter().filter_map(|(name, closed)| {
+            SavedCluster::of(now, name, &closed.guard, &closed.active, |_| None)
+        });
+        Saved {
+            at: now,
+            identity: Some(identity),
+            unknown_votes_age: self.unknown_votes.map(|at| now.since(at)),
+            clusters: open.chain(closed).collect(),
+        }
+    }
+
+    /// Loads the state of the last stop, if it is recent and has the `identity` of this server.
+    ///
+    /// Otherwise any node may have got an ACK until now.
+    pub fn restore(&mut self, now: Time, identity: u64, saved: Option<Saved>) {
+        let saved = saved.filter(|saved| {
+            now.since(saved.at) <= MAX_AGE && saved.identity.is_none_or(|saver| saver == identity)
+        });
+        let (Some(saved), Handover::Safe) = (saved, self.handover) else {
+            return self.expect_unknown_votes(now);
+        };
+        if let Some(age) = saved.unknown_votes_age {
+            self.expect_unknown_votes(Time::from_millis(now.as_millis().saturating_sub(age)));
+        }
+        let longest = vote_times::silent_c(self.longest_heartbeat);
+        for cluster in saved.clusters {
+            let holders = cluster.grants.into_iter().map(|saved| {
+                let holder = Holder {
+                    grant: saved.grant,
+                    until: Some(Until {
+                        moved: now.after(saved.moved.min(longest)),
+                        apart: now.after(saved.apart.min(longest)),
+                    }),
+                };
+                (saved.node, holder)
+            });
+            let guard = Guard::recovering(holders);
+            self.close(now, cluster.name, guard, cluster.active);
+        }
+    }
+
+    /// Records that another process may have sent ACKs in the name of this server until `at`.
+    pub fn expect_unknown_votes(&mut self, at: Time) {
+        if self.handover == Handover::Safe {
+            self.unknown_votes = Some(at);
+        }
+    }
+
+    /// Records the longest heartbeat in the cluster of `guard`. An unknown grant of that node lasts longer than the first node's.
+    pub fn on_longest_heartbeat(&self, now: Time, guard: &mut Guard, heartbeat: Millis) {
+        let longest_vote = vote_times::running_c(heartbeat.min(self.longest_heartbeat));
+        match self.unknown_votes.map(|at| at.after(longest_vote)) {
+            Some(end) if end > now => guard.prolong_recovery(end),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Records an administrator's word that the earlier server of a cluster no longer runs.
+    pub fn on_take_over(&mut self, now: Time, name: ClusterName) {
+        self.taken_over.insert(name, now);
+    }
+
+    /// Records that a node has had its last vote from this server. That completes a take-over.
+    pub fn on_same_server(&mut self, name: &ClusterName, guard: &mut Guard) {
+        self.taken_over.remove(name);
+        guard.on_same_server();
+    }
+
+    /// Records that a node has had its last vote from another server. Returns whether [`Guard::awaits_nodes`] begins.
+    pub fn on_other_server(&self, name: &ClusterName, guard: &mut Guard) -> bool {
+        if self.taken_over.contains_key(name) {
+            guard.on_same_server();
+        }
+        guard.on_other_server()
+    }
+}
+
+impl SavedCluster {
+    /// Returns the grants of a cluster if all its connections end at `now`. `None` if all of them have expired.
+    pub fn of(
+        now: Time,
+        name: &ClusterName,
+        guard: &Guard,
+        active: &BTreeSet<NodeId>,
+        contact_of: impl Fn(NodeId) -> Option<Contact>,
+    ) -> Option<Self> {
+        let grants = guard.holders().filter_map(|(node, holder)| {
+            let until = match holder.until {
+                Some(until) => until,
+                None => guard.expiry(node)?.after_stop(now, contact_of(node)?)?,
+            };
+            Some(SavedGrant {
+                node,
+                grant: holder.grant.clone(),
+                moved: time_left(now, until.moved),
+                apart: time_left(now, until.apart),
+            })
+        });
+        let grants: Vec<SavedGrant> = grants.collect();
+        if grants.iter().all(|grant| grant.apart == Millis(0)) {
+            return None;
+        }
+        Some(Self {
+            name: name.clone(),
+            active: active.clone(),
+            grants,
+        })
+    }
+}
+
+fn time_left(now: Time, end: Time) -> Millis {
+    Millis(u32::try_from(end.since(now)).unwrap_or(u32::MAX))
+}
