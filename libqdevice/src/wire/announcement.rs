@@ -149,8 +149,14 @@ pub fn is_same(one: &BTreeSet<Arbiter>, other: &BTreeSet<Arbiter>) -> bool {
 ///
 /// Announcements and agreements keep each spelling, because nodes of earlier releases compare the texts.
 pub fn is_same_host(one: &str, other: &str) -> bool {
-    if let (Ok(one), Ok(other)) = (one.parse::<Ipv6Addr>(), other.parse::<Ipv6Addr>()) {
-        return one == other;
+    // Every event of a node compares its arbiters, so the usual cases parse nothing.
+    if one == other {
+        return true;
+    }
+    if one.contains(':') {
+        if let (Ok(one), Ok(other)) = (one.parse::<Ipv6Addr>(), other.parse::<Ipv6Addr>()) {
+            return one == other;
+        }
     }
     let (one, other) = (one.trim_end_matches('.'), other.trim_end_matches('.'));
     one.eq_ignore_ascii_case(other)
