@@ -1,10 +1,13 @@
 use super::accepted_state::{AcceptedState, ClusterEvent, Member, Trigger};
-use super::c_lms::{CorrectedRule, LmsModel, ModelEvent};
+use super::c_votes::CVotes;
 use super::ffsplit::Outcome;
 use super::last_man::{LmsRules, omits_itself};
 use super::votes::Vote;
 use crate::trace::Slot;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Rows of `tests/differences.md` with the rules of lms and 2nodelms. The model of the C server has them all.
+pub(super) const OTHER_RULES: &str = "Q24, Q25, Q26, Q27, Q28, Q29, Q30, Q31, Q32, Q33";
 
 /// Correct votes and votes of the C server, for all lms and 2nodelms clusters.
 #[derive(Debug, Default)]
@@ -27,8 +30,7 @@ struct Case {
     /// If the node had the vote, our server withholds the vote from the other node. The expected
     /// votes are then unknown, and `winners` is `None`.
     is_withheld: bool,
-    /// An exact model of the C server, followed by models that each correct one of its rules.
-    models: Vec<LmsModel>,
+    theirs: CVotes,
 }
 
 impl LmsExpectedVotes {
@@ -89,7 +91,7 @@ impl LmsExpectedVotes {
         nodes_that(state, cluster, wrong)
     }
 
-    /// Returns the nodes whose vote differs from the exact model of the C server.
+    /// Returns the nodes whose vote differs from the model of the C server.
     #[must_use]
     pub fn model_mismatches(
         &self,
@@ -97,11 +99,11 @@ impl LmsExpectedVotes {
         votes: &BTreeMap<Slot, Vote>,
         cluster: &[u8],
     ) -> Vec<u32> {
-        let Some(model) = self.cases.get(cluster).and_then(|case| case.models.first()) else {
+        let Some(case) = self.cases.get(cluster) else {
             return Vec::new();
         };
         nodes_that(state, cluster, |slot, member| {
-            votes.get(slot).copied().unwrap_or(Vote::Nothing) != model.vote(member.node)
+            votes.get(slot).copied().unwrap_or(Vote::Nothing) != case.theirs.vote(member.node)
         })
     }
 
@@ -118,79 +120,37 @@ impl LmsExpectedVotes {
         {
             return "Q34";
         }
-        let Some(winners) = &case.winners else {
-            return "Q62";
-        };
-        let right = |model: &&LmsModel| {
-            case.notified.iter().all(|&node| {
-                let holds = model.vote(node);
-                (holds == Vote::Ack) == winners.contains(&node)
-            })
-        };
-        let corrected = case
-            .models
-            .iter()
-            .skip(1)
-            .find(right)
-            .and_then(LmsModel::corrected)
-            .unwrap_or(CorrectedRule::Everybody);
-        let nobody = case
-            .notified
-            .iter()
-            .all(|&node| case.models[0].vote(node) != Vote::Ack);
-        if corrected == CorrectedRule::Everybody && case.two_nodes && nobody {
-            return "Q32";
+        match case.winners {
+            Some(_) => OTHER_RULES,
+            None => "Q62",
         }
-        corrected.name(case.two_nodes)
     }
 }
 
 impl Case {
     fn new(two_nodes: bool) -> Self {
-        let corrected = CorrectedRule::ALL.into_iter().map(Some);
-        let models = [None].into_iter().chain(corrected);
         Self {
             two_nodes,
             rules: LmsRules::default(),
             winners: None,
             notified: BTreeSet::new(),
             is_withheld: false,
-            models: models
-                .map(|corrected| LmsModel::new(two_nodes, corrected))
-                .collect(),
+            theirs: CVotes::new(),
         }
     }
 
     fn handle_event(&mut self, event: &ClusterEvent, after: &[Member]) {
-        let mut before: Vec<Member> = after
-            .iter()
-            .filter(|member| member.node != event.node)
-            .cloned()
-            .collect();
-        before.push(event.before.as_ref().clone());
-        before.sort_by_key(|member| member.node);
-        let model_event = match event.trigger {
-            Trigger::Config { .. } => return,
-            Trigger::Membership => ModelEvent::Membership,
-            Trigger::Quorum => ModelEvent::Quorum,
-            Trigger::Heuristics => ModelEvent::Heuristics,
-            Trigger::Question => ModelEvent::Question,
-            Trigger::Left => ModelEvent::Departure,
-        };
-        for model in &mut self.models {
-            model.handle_event(model_event, event.node, &before, after);
-        }
-        if matches!(model_event, ModelEvent::Quorum | ModelEvent::Question) {
-            return;
-        }
-        if model_event == ModelEvent::Departure {
-            self.rules.leave(event.node);
+        self.theirs.handle_event(event, after);
+        match event.trigger {
+            Trigger::Config { .. } | Trigger::Quorum | Trigger::Question => return,
+            Trigger::Membership | Trigger::Heuristics => {}
+            Trigger::Left => self.rules.leave(event.node),
         }
         let gone = event.before.as_ref();
         let apart = after
             .iter()
             .all(|member| !gone.membership.contains(&member.node));
-        self.is_withheld |= model_event == ModelEvent::Departure && self.two_nodes && apart;
+        self.is_withheld |= event.trigger == Trigger::Left && self.two_nodes && apart;
         self.winners = match self.rules.decide(after) {
             Outcome::Winners(winners) if !self.is_withheld => Some(winners),
             Outcome::Winners(_) | Outcome::Unsettled => None,

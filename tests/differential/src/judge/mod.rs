@@ -1,7 +1,7 @@
 //! Expected votes and known differences between the servers.
 
 mod accepted_state;
-mod c_lms;
+mod c_votes;
 mod expected_votes;
 mod ffsplit;
 mod guard;

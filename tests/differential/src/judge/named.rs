@@ -4,8 +4,8 @@
 //! server must send. Any other difference is a failure. `tests/differences.md` gives the reasons.
 
 use super::AcceptedState;
-use super::c_lms::CorrectedRule;
 use super::ffsplit::Quirk;
+use super::lms_expected_votes::OTHER_RULES;
 use crate::servers::Event;
 use crate::trace::{Frame, Piece, Slot};
 use std::collections::BTreeSet;
@@ -45,10 +45,8 @@ const KNOWN_DIFFERENCES: [KnownDifference; 2] = [
 pub fn names() -> BTreeSet<&'static str> {
     let wire = KNOWN_DIFFERENCES.iter().map(|difference| difference.name);
     let votes = Quirk::ALL.into_iter().map(Quirk::name);
-    let lms = CorrectedRule::ALL
-        .into_iter()
-        .flat_map(|corrected| [corrected.name(false), corrected.name(true)]);
-    let others = ["Q19", "Q21", "Q32", "Q34", "Q62"];
+    let lms = OTHER_RULES.split(", ");
+    let others = ["Q19", "Q21", "Q34", "Q62"];
     wire.chain(votes).chain(lms).chain(others).collect()
 }
 

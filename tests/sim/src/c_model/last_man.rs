@@ -6,6 +6,8 @@ use libqdevice::base::{Millis, NodeId, RingId, TieBreaker, Time, Vote};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+const LARGE_ID: NodeId = NodeId(2_147_483_647);
+
 /// Judges a node in a ring with `lms`. Sets its timer if it must wait.
 pub(super) fn judge_lms(
     clients: &mut Clients,
@@ -40,11 +42,12 @@ pub(super) fn judge_lms(
     vote
 }
 
-/// Judges the new membership of a node with `2nodelms`.
+/// Judges the new membership of a node with `2nodelms`. `entries` is the length of its list, with repeated ids.
 pub(super) fn judge_two_nodes(
     clients: &mut Clients,
     node: NodeId,
     report: &Client,
+    entries: usize,
     tie_breaker: TieBreaker,
 ) -> Vote {
     if is_newcomer(clients, node, report.ring) {
@@ -52,14 +55,14 @@ pub(super) fn judge_two_nodes(
     }
     let other = clients.iter().rfind(|(id, _)| **id != node);
     let wins = match other {
-        _ if report.membership.len() == 2 => true,
+        _ if entries == 2 => true,
         None => true,
-        Some((&id, other)) => match report.score().cmp(&other.score()) {
+        Some((_, other)) => match report.score().cmp(&other.score()) {
             Ordering::Greater => true,
             Ordering::Less => false,
             Ordering::Equal => match tie_breaker {
-                TieBreaker::Lowest => node < id,
-                TieBreaker::Highest => node > id,
+                TieBreaker::Lowest => clients.keys().all(|id| node <= *id),
+                TieBreaker::Highest => clients.keys().all(|id| node >= *id),
                 TieBreaker::Node(named) => node == named,
             },
         },
@@ -117,7 +120,11 @@ fn only_best(all: &BTreeMap<RingId, Partition>, value: fn(&Partition) -> u32) ->
 
 fn wins_tie(clients: &Clients, node: NodeId, ring: RingId, tie_breaker: TieBreaker) -> bool {
     let named = match tie_breaker {
-        TieBreaker::Lowest => clients.first_key_value(),
+        // The search for the lowest id begins with this number. [Q25 in tests/differences.md]
+        TieBreaker::Lowest => match clients.range(..LARGE_ID).next() {
+            None => return node == LARGE_ID,
+            lowest => lowest,
+        },
         TieBreaker::Highest => clients.last_key_value(),
         // The partners of the named node get no vote.
         TieBreaker::Node(id) => return id == node,

@@ -19,7 +19,7 @@ const FIRST_HEARTBEAT: Millis = Millis(120_000);
 
 /// Model of `corosync-qnetd` in C.
 #[derive(Debug)]
-pub(crate) struct CServer {
+pub struct CServer {
     config: ServerConfig,
     peers: BTreeMap<PeerId, Peer>,
     clients: Clients,
@@ -39,7 +39,9 @@ struct Peer {
 }
 
 impl CServer {
-    pub(crate) fn new(config: ServerConfig) -> Self {
+    /// Creates a server without clients.
+    #[must_use]
+    pub fn new(config: ServerConfig) -> Self {
         Self {
             config,
             peers: BTreeMap::new(),
@@ -51,7 +53,8 @@ impl CServer {
         }
     }
 
-    pub(crate) fn handle(&mut self, now: Time, event: Event, out: &mut Vec<Action>) {
+    /// Handles an event, and appends the resulting actions to `out`.
+    pub fn handle(&mut self, now: Time, event: Event, out: &mut Vec<Action>) {
         match event {
             Event::Accepted { peer, .. } => {
                 let state = Peer {
@@ -175,6 +178,15 @@ impl CServer {
                 Some(Message::SetOptionReply(Options { lease, ..options }))
             }
             (Message::NodeList(list), Some(node)) => self.on_node_list(now, node, &list),
+            (Message::AskForVote(request), Some(node)) => {
+                let vote = self.on_question(now, node)?;
+                Some(Message::AskForVoteReply(VoteReply {
+                    seq: request.seq,
+                    vote: Some(vote),
+                    ring: Some(self.clients[&node].ring),
+                    server_id: None,
+                }))
+            }
             (Message::HeuristicsChange(report), Some(node)) => {
                 let vote = self.on_heuristics(node, report.heuristics)?;
                 Some(Message::HeuristicsChangeReply(HeuristicsReply {
@@ -253,7 +265,7 @@ impl CServer {
                 return Some(Message::ServerError(ServerError { seq, error }));
             }
             (Algorithm::TwoNodeLms, Membership) => {
-                judge_two_nodes(clients, node, &report, tie_breaker)
+                judge_two_nodes(clients, node, &report, list.nodes.len(), tie_breaker)
             }
             (Algorithm::Test, Membership) => Vote::Ack,
             _ => Vote::NoChange,
@@ -267,6 +279,17 @@ impl CServer {
             ring: Some(stored.ring),
             vote: Some(vote),
         }))
+    }
+
+    /// Returns the reply to a request for the vote. `None` for the algorithms with which no test sends one.
+    fn on_question(&mut self, now: Time, node: NodeId) -> Option<Vote> {
+        let Client { ring, vote, .. } = *self.clients.get(&node)?;
+        let (clients, tie_breaker) = (&mut self.clients, self.tie_breaker);
+        match self.algorithm {
+            Algorithm::Lms => Some(judge_lms(clients, node, ring, tie_breaker, now)),
+            Algorithm::TwoNodeLms => Some(vote.unwrap_or(Vote::AskLater)),
+            Algorithm::Test | Algorithm::FfSplit => None,
+        }
     }
 
     fn on_heuristics(&mut self, node: NodeId, heuristics: Heuristics) -> Option<Vote> {
