@@ -93,10 +93,21 @@ pub(crate) fn c_nodes(plan: &mut Plan) {
     remove(plan, |kind| matches!(kind, FaultKind::SwapNodes(_)));
 }
 
-pub(crate) fn resets_of_c_nodes(plan: &mut Plan) {
+fn has_c_nodes(plan: &Plan) -> bool {
     let mut with_our_nodes = plan.clone();
     c_nodes(&mut with_our_nodes);
-    if with_our_nodes == *plan {
+    with_our_nodes != *plan
+}
+
+pub(crate) fn stalls_of_c_nodes(plan: &mut Plan) {
+    if has_c_nodes(plan) {
+        suspends(plan);
+        remove(plan, |kind| matches!(kind, FaultKind::StopDevice(_)));
+    }
+}
+
+pub(crate) fn resets_of_c_nodes(plan: &mut Plan) {
+    if !has_c_nodes(plan) {
         return;
     }
     remove(plan, |kind| {

@@ -157,10 +157,10 @@ impl World {
 
 /// C programs.
 impl World {
-    /// Returns whether a C node has been suspended since it connected. It does not notice that.
+    /// Returns whether a C node has been suspended, or its daemon stopped, since it connected. It does not notice that.
     pub(crate) fn has_side_missed_suspend(&self, overlap: Overlap) -> bool {
         self.any_c_voter(overlap, |_, node| {
-            node.suspended_at > node.device.admitted_at
+            node.suspended_at.max(node.device.continued_at) > node.device.admitted_at
         })
     }
 
@@ -272,7 +272,10 @@ impl World {
             // The C program confirms a NACK for a ring that it has left, and keeps its vote until the next decision.
             _ if self.is_c_node(overlap.node) => true,
             OverlapKind::Forming => {
-                let has_withdrawn = !node.casts() || !node.votequorum.awaits_poll();
+                // corosync names a new ring only when that has the token, and until then refuses every poll.
+                let cannot_withdraw = !node.is_announced && node.device.has_refused_withdrawal;
+                let has_withdrawn =
+                    !node.casts() || !node.votequorum.awaits_poll() || cannot_withdraw;
                 let may_not_have_heard = self.now < node.entered_at + NOTIFICATION_TIME;
                 (has_withdrawn || may_not_have_heard || self.has_returned_too_late(overlap))
                     && !self.was_asked(overlap)

@@ -52,11 +52,13 @@ pub enum Difference {
     EarlierReload,
     /// The corosync of a loser refuses polls until `sync_timeout`, so its NACK is not confirmed.
     BusyLoser,
+    /// A node has polled against without the token, and votequorum counts that poll only after the vote of the next ring.
+    LateWithdrawal,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -73,6 +75,7 @@ impl Difference {
         Self::ShortSyncTimeout,
         Self::EarlierReload,
         Self::BusyLoser,
+        Self::LateWithdrawal,
     ];
 
     /// Returns the number of the row.
@@ -95,6 +98,7 @@ impl Difference {
             Self::ShortSyncTimeout => "V11",
             Self::EarlierReload => "V12",
             Self::BusyLoser => "D40",
+            Self::LateWithdrawal => "V14",
         }
     }
 }
@@ -155,6 +159,9 @@ impl World {
         }
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
+        }
+        if self.nodes.iter().any(has_uncounted_vote) {
+            return Some(Difference::LateWithdrawal);
         }
         if self.lacks_newly_expected_vote() {
             return Some(Difference::EarlierReload);
@@ -396,4 +403,21 @@ impl World {
             node.list != self.nodes[0].list || counts_other
         })
     }
+}
+
+/// Returns whether one of our nodes casts enough votes after a withdrawal without the token, and votequorum has not counted them.
+///
+/// Old messages have then begun the wait for all nodes, and ended it without a new count.
+fn has_uncounted_vote(node: &Node) -> bool {
+    let votequorum = &node.votequorum;
+    let own = votequorum.info(node.id);
+    node.device_runs()
+        && node.device.ours().is_some()
+        && node.device.has_withdrawn_without_token
+        && node.has_wait_for_all()
+        && node.casts()
+        && own.is_some_and(|info| info.total_votes >= info.quorum)
+        && !votequorum.is_syncing()
+        && !votequorum.is_quorate()
+        && !votequorum.waits_for_all()
 }

@@ -157,9 +157,9 @@ limits! {
     /// A node is suspended while nothing polls its corosync.
     Suspend = "suspend",
         Excuse::serve(Bound::Timeout, World::has_side_vote_from_before_suspend).caused_by(causes::suspends);
-    /// A C node does not notice that it was suspended.
+    /// A C node does not notice that it was suspended, or that its daemon was stopped.
     CNodeSuspend = "c-node-suspend",
-        Excuse::serve(Bound::CVote, World::has_side_missed_suspend).caused_by(causes::suspends);
+        Excuse::serve(Bound::CVote, World::has_side_missed_suspend).caused_by(causes::stalls_of_c_nodes);
     /// Nodes use different servers, and a C program keeps them from noticing it.
     CWithOtherArbiter = "c-with-other-arbiter",
         Excuse::serve(Bound::Unbounded, World::use_other_arbiters_with_c).or_outage().caused_by(causes::c_programs);

@@ -207,3 +207,49 @@ fn busy_loser_delays_winner() {
     assert_shows(&busy_for(35_000), Difference::BusyLoser);
     assert_eq!(judge(&busy_for(29_000), Flaw::None).end.quorate, [1]);
 }
+
+/// The daemon of node 1 was dead for longer than its vote. It returns just after the split, or just before it.
+#[test]
+fn start_without_token_costs_quorum() {
+    let returning_at = |at: u64| Plan {
+        wait_for_all: true,
+        ..world(
+            FfSplit,
+            2,
+            &[
+                (20_000, at - 20_000, FaultKind::KillDevice(0)),
+                (40_000, FOR_EVER, FaultKind::Partition(vec![0, 1])),
+            ],
+        )
+    };
+    assert_shows(&returning_at(40_100), Difference::LateWithdrawal);
+    let with_token = judge(&returning_at(39_900), Flaw::None);
+    assert_eq!(with_token.end.quorate, [1], "{with_token:?}");
+}
+
+/// The arbiter fails just after the split, and returns before the next ring. The lease ends meanwhile, or does not.
+#[test]
+fn lease_that_ends_without_token_costs_quorum() {
+    let with_outage = |duration| Plan {
+        wait_for_all: true,
+        token: 11_000,
+        settings: "net_adaptive_heartbeat_interval=2000".into(),
+        // corosync does not expect these votes of the device at its start, so no node keeps its vote without a lease.
+        votes: Some(Votes {
+            nodes: vec![1, 1],
+            device: Some(1),
+            expected: None,
+        }),
+        ..world(
+            Lms,
+            2,
+            &[
+                (20_000, FOR_EVER, FaultKind::Partition(vec![0, 1])),
+                (21_000, duration, FaultKind::CrashServer),
+            ],
+        )
+    };
+    assert_shows(&with_outage(4_000), Difference::LateWithdrawal);
+    let within_lease = judge(&with_outage(100), Flaw::None);
+    assert_eq!(within_lease.end.quorate, [1], "{within_lease:?}");
+}

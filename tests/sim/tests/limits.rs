@@ -1,7 +1,8 @@
 //! The limits in `docs/split-brain.md` and the exceptions of the checks are one list.
 
 use libqdevice::base::Algorithm;
-use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, judge};
+use sim::invariants::Rule;
+use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, World, judge};
 
 const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
@@ -160,4 +161,60 @@ fn new_arbiters_do_not_end_old_claim() {
     assert_eq!(outcome.violation, None);
     assert!(outcome.limits.contains(&Limit::DeadDaemon), "{outcome:?}");
     assert!(judge(&plan, Flaw::UnbackedVote).violation.is_some());
+}
+
+/// Nodes 1 and 2 lose each other just while they enter their ring. corosync never names it, and refuses their withdrawals.
+#[test]
+fn ring_without_token_refuses_withdrawal() {
+    let (up, down, duration) = (true, true, u64::MAX);
+    let with_second_split = |at: u64| Plan {
+        token: 22_000,
+        faults: [
+            (10_000, FaultKind::Partition(vec![0, 0, 1, 1])),
+            (26_000, FaultKind::Cut { node: 0, up, down }),
+            (26_000, FaultKind::Cut { node: 1, up, down }),
+            (at, FaultKind::Partition(vec![0, 2, 1, 1])),
+        ]
+        .map(|(at, kind)| Fault { at, duration, kind })
+        .into(),
+        faults_end: at + 1,
+        ..Plan::quiet(0, Algorithm::FfSplit, 4)
+    };
+    let is_refused = |plan: &Plan| {
+        let trace = World::new(plan, Flaw::None).traced().run().trace;
+        let refusal = "node 1: qdevice_votequorum_poll called with old ring id";
+        trace.iter().any(|line| line.contains(refusal))
+    };
+    let mut plans = (32_000..32_400).step_by(10).map(with_second_split);
+    let plan = plans.find(is_refused).expect("a split at the right moment");
+    let outcome = judge(&plan, Flaw::None);
+    assert_eq!(outcome.violation, None);
+    assert_eq!(outcome.limits, [Limit::LateNotification].into());
+    let (_, violation) = judge(&plan, Flaw::LongLease).violation.unwrap();
+    assert_eq!(violation.rule, Rule::FormingClaim, "{violation}");
+}
+
+/// The daemon of node 1 continues after node 2 has got the vote. It cannot hear that the server has closed its connection.
+#[test]
+fn stopped_c_daemon_casts_its_old_vote() {
+    let (node, up, down) = (0, true, true);
+    let faults = [
+        (10_000, u64::MAX, FaultKind::Partition(vec![0, 1])),
+        (25_000, 40_000, FaultKind::StopDevice(0)),
+        (26_000, u64::MAX, FaultKind::Cut { node, up, down }),
+    ];
+    let with_c_nodes = |c_nodes| Plan {
+        c_nodes,
+        faults: (faults.iter().cloned())
+            .map(|(at, duration, kind)| Fault { at, duration, kind })
+            .collect(),
+        faults_end: 65_001,
+        ..Plan::quiet(0, Algorithm::FfSplit, 2)
+    };
+    let theirs = judge(&with_c_nodes(1), Flaw::None);
+    assert_eq!(theirs.violation, None);
+    assert!(Limit::CNodeSuspend.occurs_in(&theirs), "{theirs:?}");
+    assert!(judge(&with_c_nodes(1), Flaw::LongLease).violation.is_some());
+    let ours = judge(&with_c_nodes(0), Flaw::None);
+    assert_eq!((ours.violation, ours.times.two_serve), (None, 0));
 }
