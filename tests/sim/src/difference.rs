@@ -154,7 +154,10 @@ impl World {
         {
             return Some(Difference::Newcomer);
         }
-        if self.has_withheld_vote() {
+        let may_have_vote = |members: &Vec<usize>| self.may_have_vote(members);
+        if self.has_withheld_vote()
+            || self.withholds_ack() && !self.partitions.iter().any(may_have_vote)
+        {
             return Some(Difference::AbsentQuorate);
         }
         if self.has_c_server_refused_all() {
@@ -232,6 +235,7 @@ impl World {
         } else if self.counts_other_servers()
             || self.has_absent_node_at_new_server()
             || self.is_joining_apart()
+            || self.has_just_heard_of_other_server()
         {
             Some(Difference::NewServer)
         } else if self.have_read_different_lists() || self.has_unreported_list() {
@@ -312,6 +316,11 @@ impl World {
 
     /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that to its server.
     pub(crate) fn has_withheld_vote(&self) -> bool {
+        !self.reports_useless_votes() && self.withholds_ack()
+    }
+
+    /// Returns whether one of our nodes has got a vote that it must not cast.
+    fn withholds_ack(&self) -> bool {
         let withholds = |index: usize| {
             let node = &self.nodes[index];
             let mut watches = node.device.watches.values();
@@ -319,7 +328,7 @@ impl World {
                 && watches.any(|watch| watch.has_ack(node.votequorum.ring()))
                 && self.must_withhold(&[index])
         };
-        !self.reports_useless_votes() && (self.plan.c_nodes..self.nodes.len()).any(withholds)
+        (self.plan.c_nodes..self.nodes.len()).any(withholds)
     }
 
     /// Returns whether one of our servers has just started, and this node is connected but another one is not.
@@ -378,6 +387,12 @@ impl World {
         };
         let is_absent = |node: &Node| node.is_installed && self.heard_servers(node) == 0;
         self.nodes.iter().enumerate().any(has_new_server) && self.nodes.iter().any(is_absent)
+    }
+
+    /// Returns whether the NACKs are under way with which a server begins to wait for nodes that come from another one.
+    pub(crate) fn has_just_heard_of_other_server(&self) -> bool {
+        let mut times = self.arbiters.iter().filter_map(|one| one.heard_of_other_at);
+        times.any(|at| self.now <= at + self.longest_round_trip())
     }
 
     /// Returns whether a node still waits after `join`, because the nodes have not all met since.

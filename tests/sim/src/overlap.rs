@@ -87,8 +87,12 @@ impl World {
                 .filter(|&&rival| !members.contains(&self.nodes[rival].id))
                 .map(|&rival| Overlap { kind, node, rival })
                 .collect();
-            // A ring without the token has ended.
-            let length = if self.has_token(node) { length } else { 0 };
+            // A ring without the token has ended. One that waits for no qdevice forms as soon as the token arrives.
+            let awaits_poll = self.nodes[node]
+                .members()
+                .any(|member| self.nodes[member].votequorum.awaits_poll());
+            let is_timed = self.has_token(node) && (kind != OverlapKind::Forming || awaits_poll);
+            let length = if is_timed { length } else { 0 };
             self.charge(&overlaps, length)?;
         }
         Ok(())

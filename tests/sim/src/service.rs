@@ -58,6 +58,7 @@ impl World {
         let is_usable = own.is_quorate() && self.may_have_vote(&members);
         let serves = self.nodes[node].claims_quorum && is_usable && self.has_token(node);
         if !self.reports_useless_votes()
+            || self.has_just_heard_of_other_server()
             || !serves
             || others.is_empty()
             || !others.iter().all(is_useless)
@@ -66,7 +67,10 @@ impl World {
         }
         // A single server hears of the loss with the confirmation of its own NACK, unless the loss has another cause.
         let is_unreported = |other: &&Node| {
-            let is_confirmed = self.plan.all_servers() == 1 && other.lost_quorum_by.is_none();
+            // A ring does not wait for a device that votequorum has given up.
+            let is_confirmed = self.plan.all_servers() == 1
+                && other.lost_quorum_by.is_none()
+                && other.votequorum.flags().alive;
             !is_confirmed && refused_at < other.lost_quorum_at + self.longest_round_trip()
         };
         let limit = if self.have_read_different_votes() || self.has_unreported_list() {

@@ -2,7 +2,7 @@
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use sim::invariants::Rule;
-use sim::{Difference, Fault, FaultKind, Flaw, Key, OldQuorum, Plan, Votes, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Key, OldQuorum, Plan, Votes, World, judge};
 
 const FOR_EVER: u64 = u64::MAX;
 
@@ -28,10 +28,9 @@ fn last_node(algorithm: Algorithm, then: FaultKind) -> Plan {
 
 /// Checks that a difference explains the end of a world, with some of its random delays.
 fn assert_shows(plan: &Plan, difference: Difference) {
-    let differences: Vec<Difference> = (0..20)
-        .filter_map(|number| judge(&plan.variant(number), Flaw::None).end.difference)
-        .collect();
-    assert!(differences.contains(&difference), "{differences:?}");
+    let shows =
+        |number| judge(&plan.variant(number), Flaw::None).end.difference == Some(difference);
+    assert!((0..20).any(shows), "{difference:?}: {plan}");
 }
 
 #[test]
@@ -252,4 +251,81 @@ fn lease_that_ends_without_token_costs_quorum() {
     assert_shows(&with_outage(4_000), Difference::LateWithdrawal);
     let within_lease = judge(&with_outage(100), Flaw::None);
     assert_eq!(within_lease.end.quorate, [1], "{within_lease:?}");
+}
+
+/// Node 1 adds a node while the daemon of node 2 is away, and removes it again after a split. Node 2 may have the longer list.
+#[test]
+fn absent_member_may_have_changed_list() {
+    let (node, up, down) = (1, true, true);
+    let mut faults = vec![
+        (21_000, 45_000, FaultKind::AddNode(0)),
+        (42_000, FOR_EVER, FaultKind::Partition(vec![0, 1])),
+        (56_000, FOR_EVER, FaultKind::Cut { node, up, down }),
+    ];
+    let connected = judge(&world(FfSplit, 2, &faults), Flaw::None);
+    assert_eq!(connected.end.quorate, [1], "{connected:?}");
+    faults.insert(0, (18_000, 40_000, FaultKind::EndDevice(1)));
+    assert_shows(&world(FfSplit, 2, &faults), Difference::OtherList);
+}
+
+/// Nodes 3 and 4 have 5 of 11 votes, so the others could be quorate without the vote. No partition can use it.
+#[test]
+fn only_c_casts_vote_that_nobody_may_use() {
+    let (node, up, down) = (0, true, true);
+    let faults = [
+        (11_700, 9_200, FaultKind::Crash(1)),
+        (11_700, 9_200, FaultKind::Crash(2)),
+        (15_000, 81_500, FaultKind::Cut { node, up, down }),
+        (24_600, 57_000, FaultKind::Partition(vec![1, 0, 0, 1])),
+        (98_700, FOR_EVER, FaultKind::Partition(vec![2, 0, 1, 1])),
+    ];
+    let expecting = |expected| Plan {
+        servers: 2,
+        token: 22_000,
+        votes: Some(Votes {
+            nodes: vec![3, 3, 2, 3],
+            device: Some(1),
+            expected,
+        }),
+        ..world(Lms, 4, &faults)
+    };
+    assert_shows(&expecting(None), Difference::AbsentQuorate);
+    assert_eq!(judge(&expecting(Some(12)), Flaw::None).end.difference, None);
+}
+
+/// Node 5 has had a vote of only one arbiter, and returns before the first agreement. The other arbiter then waits for all nodes.
+#[test]
+fn returning_node_names_another_server() {
+    let cut = |node, up| FaultKind::Cut {
+        node,
+        up,
+        down: true,
+    };
+    let only = |server, kind| FaultKind::Only(vec![server], Box::new(kind));
+    let add_device = FaultKind::Edit(Key::AddDevice(None, None));
+    let mut faults = vec![
+        (14_600, 48_800, only(0, cut(0, false))),
+        (21_000, 55_500, only(1, FaultKind::KillServer)),
+        (33_000, FOR_EVER, add_device),
+        (34_400, FOR_EVER, FaultKind::Reload(2)),
+        (46_800, 17_000, FaultKind::Partition(vec![0, 1, 0, 1, 0])),
+        (64_400, FOR_EVER, FaultKind::Partition(vec![0, 0, 0, 1, 1])),
+        (100_400, 66_300, FaultKind::Crash(4)),
+    ];
+    faults.extend([0, 2, 4].map(|node| (62_400, 61_800, cut(node, true))));
+    let plan = Plan {
+        servers: 2,
+        token: 22_000,
+        wait_for_all: true,
+        old_quorum: Some(OldQuorum::Majority),
+        ..world(Lms, 5, &faults)
+    };
+    let is_told = |plan: &Plan| {
+        let outcome = World::new(plan, Flaw::None).traced().run();
+        let mut lines = outcome.trace.iter();
+        !outcome.end.is_served && lines.any(|line| line.contains("another server gave it the vote"))
+    };
+    let mut variants = (0..20).map(|number| plan.variant(number));
+    let plan = variants.find(is_told).expect("a lost quorum");
+    assert_eq!(judge(&plan, Flaw::None).violation, None);
 }

@@ -2,7 +2,7 @@
 
 use libqdevice::base::Algorithm;
 use sim::invariants::Rule;
-use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, World, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, World, judge, simulate};
 
 const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
@@ -217,4 +217,60 @@ fn stopped_c_daemon_casts_its_old_vote() {
     assert!(judge(&with_c_nodes(1), Flaw::LongLease).violation.is_some());
     let ours = judge(&with_c_nodes(0), Flaw::None);
     assert_eq!((ours.violation, ours.times.two_serve), (None, 0));
+}
+
+/// Returns a world of these faults: their time, duration and kind.
+fn world(algorithm: Algorithm, nodes: usize, faults: &[(u64, u64, FaultKind)]) -> Plan {
+    let mut plan = Plan::quiet(0, algorithm, nodes);
+    for (at, duration, kind) in faults.iter().cloned() {
+        let end = at.checked_add(duration).unwrap_or(at);
+        plan.faults_end = plan.faults_end.max(end + 1);
+        plan.faults.push(Fault { at, duration, kind });
+    }
+    plan
+}
+
+/// votequorum has given up the device of node 1, so that node loses its quorum just after it has reported its ring.
+#[test]
+fn ring_without_device_reports_its_loss_late() {
+    let faults = [
+        (4_400, 30_000, FaultKind::Busy(0)),
+        (16_000, u64::MAX, FaultKind::Partition(vec![0, 1])),
+    ];
+    let plan = Plan {
+        wait_for_all: true,
+        latency: (1, 60),
+        ..world(Algorithm::FfSplit, 2, &faults)
+    };
+    let mut variants = (0..100).map(|number| plan.variant(number));
+    let is_late = |plan: &Plan| Limit::LateReport.occurs_in(&simulate(plan, Flaw::None));
+    let plan = variants.find(is_late).expect("a late report");
+    assert_eq!(judge(&plan, Flaw::None).violation, None);
+}
+
+/// The ring of nodes 1 and 2 waits for a stopped daemon, loses the token, and gets it back after `sync_timeout`.
+#[test]
+fn returning_token_ends_claim_at_once() {
+    let faults = [
+        (10_000, u64::MAX, FaultKind::Partition(vec![0, 0, 1, 1, 1])),
+        (19_000, 60_000, FaultKind::StopDevice(1)),
+        (45_000, u64::MAX, FaultKind::Partition(vec![0, 2, 1, 1, 1])),
+        (54_000, u64::MAX, FaultKind::Partition(vec![0, 0, 1, 1, 1])),
+    ];
+    let plan = Plan {
+        token: 11_000,
+        ..world(Algorithm::FfSplit, 5, &faults)
+    };
+    let outcome = World::new(&plan, Flaw::None).traced().run();
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.limits.contains(&Limit::DeadDaemon));
+    let ends_claim = |line: &String| line.contains("54001  node 1 is quorate: false");
+    assert!(outcome.trace.iter().any(ends_claim));
+    let mut with_token = plan;
+    with_token.faults.truncate(2);
+    assert!(
+        judge(&with_token, Flaw::LongDeviceTimer)
+            .violation
+            .is_some()
+    );
 }
