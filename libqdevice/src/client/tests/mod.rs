@@ -17,6 +17,7 @@ mod kept_vote;
 mod membership;
 mod other_names;
 mod properties;
+mod rare_events;
 mod reload;
 mod return_plan;
 mod returning;
