@@ -211,19 +211,3 @@ pub enum Action {
         ok: bool,
     },
 }
-
-impl Action {
-    /// Whether this action tells a server that the node has given up its grant.
-    pub(super) const fn tells_withdrawal(&self) -> bool {
-        matches!(
-            self,
-            Self::Confirm(Message::VoteInfoReply(_)) | Self::SendGoodbye(_)
-        )
-    }
-
-    /// Whether this action makes an unsent message to the same server obsolete.
-    pub(super) fn replaces(&self, unsent: &Message) -> bool {
-        *self == Self::Disconnect
-            || matches!(self, Self::Send(new) | Self::Confirm(new) if new.msg_type() == unsent.msg_type())
-    }
-}

@@ -1,12 +1,14 @@
 //! The forced vote: an administrator has confirmed that the absent nodes are off, and no arbiter can say so.
 //!
-//! It is not stored, and holds for one ring. So there is nothing to undo.
+//! It is not stored, and holds for one ring. So there is nothing to undo. The guard decides when it backs the vote.
 
-use super::arbiters::{Quorum, Servers};
-use super::event::Action;
+use super::arbiters::Servers;
+use super::guard::Quorum;
+use super::local::Local;
 use super::notice::Notice;
-use super::turn::{Local, Turn};
-use crate::base::{Millis, Quorate, RingId, Time};
+use super::timers::Timer;
+use super::turn::Turn;
+use crate::base::{Millis, Quorate, RingId};
 use crate::report::{ForcedEnd, NoForce};
 use crate::vote::WaitForAll;
 
@@ -17,20 +19,14 @@ pub(super) struct Forced(Option<Order>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Order {
     ring: RingId,
-    /// When the leases of the absent nodes must have ended.
-    starts_at: Time,
     phase: Phase,
-    /// Whether an arbiter that counts has refused this partition.
-    is_overruled: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Phase {
+    /// The leases of the absent nodes may still run.
     Pending,
-    Cast {
-        /// When to end the wait of votequorum for all nodes. `None` unless it waits.
-        cancel_at: Option<Time>,
-    },
+    Cast,
 }
 
 /// Checks whether an administrator may force the vote. Returns the ring for which the order would hold.
@@ -69,29 +65,19 @@ impl Forced {
         if self.0.is_some() {
             return;
         }
-        // The arbiter may have served an absent node until just before the command, however long this node has lost it.
-        let wait = turn.local.longest_vote();
+        let starts_at = turn.guard.force(turn.now, turn.local);
+        turn.timers.set(Timer::Force, starts_at);
         self.0 = Some(Order {
             ring,
-            starts_at: turn.now.after(wait),
             phase: Phase::Pending,
-            is_overruled: false,
         });
-        turn.tell(Notice::ForcePending(wait));
+        turn.tell(Notice::ForcePending(turn.local.longest_vote()));
     }
 
     /// Ends an order that still waits, because the administrator has interrupted the command.
     pub(super) fn abandon(&mut self, turn: &mut Turn<'_>) {
-        if let Some(Order { ring, .. }) = self.0.take_if(|order| order.phase == Phase::Pending) {
-            let why = ForcedEnd::Abandoned;
-            turn.tell(Notice::ForceEnded { ring, why });
-        }
-    }
-
-    /// Handles the NACK of an arbiter that counts.
-    pub(super) const fn overrule(&mut self) {
-        if let Some(order) = &mut self.0 {
-            order.is_overruled = true;
+        if !self.is_cast() {
+            self.end(ForcedEnd::Abandoned, turn);
         }
     }
 
@@ -100,23 +86,10 @@ impl Forced {
         matches!(
             self.0,
             Some(Order {
-                phase: Phase::Cast { .. },
+                phase: Phase::Cast,
                 ..
             })
         )
-    }
-
-    /// Returns when the order backs the vote, or since when. `None` without an order.
-    pub(super) fn starts_at(&self) -> Option<Time> {
-        self.0.as_ref().map(|order| order.starts_at)
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Time> {
-        let order = self.0.as_ref()?;
-        match order.phase {
-            Phase::Pending => Some(order.starts_at),
-            Phase::Cast { cancel_at } => cancel_at,
-        }
     }
 
     /// Ends the order or takes its next step. Call this after the links have handled an event, and before the voter decides.
@@ -124,39 +97,44 @@ impl Forced {
         let Some(order) = &mut self.0 else {
             return;
         };
-        let ring = order.ring;
-        if let Some(why) = order.end(servers, quorum, turn) {
-            self.0 = None;
-            return turn.tell(Notice::ForceEnded { ring, why });
+        if let Some(why) = order.reason_to_end(servers, quorum, turn) {
+            return self.end(why, turn);
         }
-        debug_assert!(
-            Some(ring) == turn.local.membership.ring,
-            "step 9: a forced vote holds for one ring"
-        );
-        if order.phase == Phase::Pending && order.starts_at <= turn.now {
-            order.phase = Phase::Cast { cancel_at: None };
-            turn.tell(Notice::ForceCast(ring));
+        if order.phase == Phase::Pending && turn.timers.take_expired(Timer::Force, turn.now) {
+            order.phase = Phase::Cast;
+            turn.tell(Notice::ForceCast(order.ring));
         }
-        if let Phase::Cast { cancel_at } = &mut order.phase {
-            *cancel_at = cancel_wait_for_all(*cancel_at, turn);
+        if order.phase == Phase::Cast {
+            cancel_wait_for_all(turn);
+        }
+    }
+
+    fn end(&mut self, why: ForcedEnd, turn: &mut Turn<'_>) {
+        if let Some(Order { ring, .. }) = self.0.take() {
+            turn.guard.end_force();
+            turn.timers.stop(Timer::Force);
+            turn.tell(Notice::ForceEnded { ring, why });
         }
     }
 }
 
 impl Order {
     /// Returns why the order ends. `None` if it lasts.
-    fn end(&self, servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> Option<ForcedEnd> {
-        let gives_vote = |server: usize| {
-            let link = &servers[server];
-            link.is_running() && link.backing(turn.local).allows_poll(turn.now)
-        };
+    fn reason_to_end(
+        &self,
+        servers: &Servers,
+        quorum: &Quorum,
+        turn: &Turn<'_>,
+    ) -> Option<ForcedEnd> {
         if servers.end().is_some() {
             Some(ForcedEnd::Shutdown)
         } else if turn.local.membership.ring != Some(self.ring) {
             Some(ForcedEnd::RingChanged)
-        } else if self.is_overruled {
+        } else if turn.guard.forced_from().is_none() {
             Some(ForcedEnd::Refused)
-        } else if quorum.suffice(gives_vote) {
+        } else if quorum.suffice(|server| {
+            servers[server].is_running() && turn.guard.allows_poll(server, turn.now, turn.local)
+        }) {
             Some(ForcedEnd::Granted)
         } else if self.phase == Phase::Pending && answering_arbiter(servers, quorum).is_some() {
             Some(ForcedEnd::ServerAnswers)
@@ -166,24 +144,27 @@ impl Order {
     }
 }
 
-/// Ends the wait of votequorum for all nodes if that is `due`. Returns when to do so next.
+/// Ends the wait of votequorum for all nodes at intervals, while it lasts.
 ///
 /// votequorum waits again at once unless it already counts the vote, so the request follows the poll. It also waits again when it
 /// loses this quorum. [C: `are_we_quorate` in exec/votequorum.c]
-fn cancel_wait_for_all(due: Option<Time>, turn: &mut Turn<'_>) -> Option<Time> {
+fn cancel_wait_for_all(turn: &mut Turn<'_>) {
     let membership = &turn.local.membership;
     let (votes, quorum) = membership.votes_and_quorum(&turn.local.votes);
     let waits =
         membership.running.wait_for_all == WaitForAll::Yes && membership.quorate == Quorate::No;
     if !waits || votes < quorum {
-        return None;
+        return turn.timers.stop(Timer::Force);
     }
-    match due {
-        Some(due) if turn.now < due => return Some(due),
-        Some(_) => turn.act(Action::CancelWaitForAll),
-        None => {}
+    if turn.timers.take_expired(Timer::Force, turn.now) {
+        if let Some(request) = turn.guard.cancel_wait_for_all(turn.now, turn.local) {
+            turn.output.add_permitted(request);
+        }
     }
-    Some(turn.now.after(CANCEL_INTERVAL))
+    if !turn.timers.is_running(Timer::Force) {
+        turn.timers
+            .set(Timer::Force, turn.now.after(CANCEL_INTERVAL));
+    }
 }
 
 const CANCEL_INTERVAL: Millis = Millis(500);

@@ -5,6 +5,7 @@
 use super::config::HeuristicsPlan;
 use super::event::Action;
 use super::notice::Notice;
+use super::timers::Timer;
 use super::turn::Turn;
 use crate::base::{Heuristics, Millis, Time};
 use crate::report::{HeuristicsMode, HeuristicsReport};
@@ -40,24 +41,11 @@ pub(super) struct Runs {
     started_at: Time,
     /// Whether the last run failed only after its timeout, usually because a command did not end.
     is_slow: bool,
-    /// Time of the next regular run.
-    next_at: Option<Time>,
-    /// Time limit for the first result.
-    first_until: Option<Time>,
     latest: Heuristics,
     results: BTreeMap<Purpose, Heuristics>,
 }
 
 impl Runs {
-    pub(super) fn next_deadline(&self) -> Option<Time> {
-        self.next_at.into_iter().chain(self.first_until).min()
-    }
-
-    /// Whether the first result is overdue.
-    pub(super) fn has_timed_out(&self, now: Time) -> bool {
-        self.first_until.is_some_and(|until| until <= now)
-    }
-
     /// Requests a result. A new membership cancels an active run, which then serves its purposes too.
     ///
     /// Other requests wait for an active run. Otherwise a server that keeps disconnecting could prevent any result.
@@ -65,14 +53,16 @@ impl Runs {
     /// Returns the result if it is known at once: heuristics are off, or the last regular run was slow. Waiting again would
     /// only delay the vote, so the run counts as failed. If the commands have recovered, that is the result of a regular run.
     pub(super) fn request(&mut self, purpose: Purpose, turn: &mut Turn<'_>) -> Option<Outcome> {
-        let (plan, is_idle) = (&turn.local.config.heuristics, self.awaited.is_empty());
+        let plan = &turn.local.config.heuristics;
+        let is_idle = self.awaited.is_empty();
         if self.run == 0 {
             let limit = Millis(plan.sync_timeout.0.saturating_mul(2));
-            self.first_until = Some(turn.now.after(limit));
+            turn.timers
+                .set(Timer::FirstHeuristics, turn.now.after(limit));
         }
         self.awaited.insert(purpose);
         if purpose == Purpose::Membership {
-            self.next_at = None;
+            turn.timers.stop(Timer::RegularHeuristics);
         }
         if is_idle || purpose == Purpose::Membership {
             self.start(turn);
@@ -102,7 +92,8 @@ impl Runs {
 
     fn start(&mut self, turn: &mut Turn<'_>) {
         let plan = &turn.local.config.heuristics;
-        (self.run, self.started_at) = (self.run.wrapping_add(1), turn.now);
+        self.run = self.run.wrapping_add(1);
+        self.started_at = turn.now;
         if plan.mode != HeuristicsMode::Off {
             let timeout = if turn.local.membership.forming {
                 plan.sync_timeout
@@ -149,10 +140,11 @@ impl Runs {
             }
             self.results.insert(purpose, result);
         }
-        if self.first_until.take().is_some() {
+        if turn.timers.is_running(Timer::FirstHeuristics) {
+            turn.timers.stop(Timer::FirstHeuristics);
             turn.act(Action::Ready);
         }
-        self.schedule(turn);
+        Self::schedule(turn);
         Outcome {
             result,
             of_membership: purposes.contains(&Purpose::Membership),
@@ -162,8 +154,9 @@ impl Runs {
 
     /// Starts the regular run if it is due. If another run is active, schedules the next one instead.
     pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
-        if self.next_at.take_if(|at| *at <= turn.now).is_some() && !self.start_regular(turn) {
-            self.schedule(turn);
+        if turn.timers.take_expired(Timer::RegularHeuristics, turn.now) && !self.start_regular(turn)
+        {
+            Self::schedule(turn);
         }
     }
 
@@ -190,24 +183,28 @@ impl Runs {
     }
 
     /// Schedules the next regular run, unless one is scheduled. Only the mode `on` has them.
-    pub(super) fn schedule(&mut self, turn: &Turn<'_>) {
+    pub(super) fn schedule(turn: &mut Turn<'_>) {
         let plan = &turn.local.config.heuristics;
         if plan.mode != HeuristicsMode::On {
-            self.next_at = None;
-        } else if self.next_at.is_none() {
-            self.next_at = Some(turn.now.after(plan.interval));
+            turn.timers.stop(Timer::RegularHeuristics);
+        } else if !turn.timers.is_running(Timer::RegularHeuristics) {
+            turn.timers
+                .set(Timer::RegularHeuristics, turn.now.after(plan.interval));
         }
+    }
+
+    fn result_of(&self, purpose: Purpose) -> Heuristics {
+        self.results.get(&purpose).copied().unwrap_or_default()
     }
 
     /// Returns the last results.
     pub(super) fn report(&self, plan: &HeuristicsPlan) -> HeuristicsReport {
-        let of = |purpose| self.results.get(&purpose).copied().unwrap_or_default();
         HeuristicsReport {
             mode: plan.mode,
             latest: self.latest,
-            regular: of(Purpose::Regular),
-            membership: of(Purpose::Membership),
-            connect: of(Purpose::Connect),
+            regular: self.result_of(Purpose::Regular),
+            membership: self.result_of(Purpose::Membership),
+            connect: self.result_of(Purpose::Connect),
             sync_timeout_ms: plan.sync_timeout.0.into(),
         }
     }

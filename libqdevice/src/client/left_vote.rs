@@ -3,8 +3,8 @@
 //! votequorum keeps a vote for `quorum.device.timeout` after the last poll, even without a daemon. A daemon that is about to be
 //! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
 
-use super::arbiters::{Quorum, Servers};
-use super::link::Lease;
+use super::arbiters::Servers;
+use super::guard::{Lease, Quorum};
 use super::turn::Turn;
 use crate::base::{Millis, RingId, StoredFault, Time, parse_stored, vote_times};
 use crate::wire::is_same_host;
@@ -22,23 +22,22 @@ pub struct LeftVote {
 }
 
 impl LeftVote {
-    /// Returns the vote to leave in votequorum, which was last polled at `cast_at`.
+    /// Returns the vote to leave in votequorum.
     ///
     /// `None` if too few leases outlast it. That is so with the short heartbeat: the cluster is then quorate without the vote.
-    pub(super) fn of(
-        servers: &Servers,
-        quorum: &Quorum,
-        cast_at: Time,
-        turn: &Turn<'_>,
-    ) -> Option<Self> {
-        let outlasts = |lease: &Lease| lease.limit(turn.local.config.timeout) >= Some(cast_at);
+    pub(super) fn of(servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> Option<Self> {
+        let cast_at = turn.guard.polls().cast_at()?;
         let mut leases = BTreeMap::new();
         // The next daemon does not know yet which name leads to another server than the agreed one.
         for (server, link) in servers.iter().enumerate() {
-            if !quorum.counts(&[server]) {
+            if !quorum.counts(&[server]) || !turn.is_backed_by(server) {
                 continue;
             }
-            let lease = link.lasting_lease().filter(outlasts);
+            let lease = turn.guard.grant(server).lasting_lease().filter(|lease| {
+                lease
+                    .limit(turn.local.config.timeout)
+                    .is_some_and(|limit| cast_at <= limit)
+            });
             leases.extend(lease.map(|lease| (link.host().to_owned(), lease.terms())));
         }
         // The next daemon may know a server only by its other name.
@@ -66,11 +65,12 @@ impl LeftVote {
 
     /// Returns the lease from the server at `host`. `None` if there is none for the current ring, or it has ended.
     pub(super) fn lease(&self, host: &str, turn: &Turn<'_>) -> Option<Lease> {
-        let respelled = self
+        // Of two spellings of one name, the exact one counts.
+        let (_, &(heartbeat, renewed_at)) = self
             .leases
             .iter()
-            .find(|(name, _)| is_same_host(name, host));
-        let (_, &(heartbeat, renewed_at)) = self.leases.get_key_value(host).or(respelled)?;
+            .filter(|(name, _)| is_same_host(name, host))
+            .min_by_key(|(name, _)| *name != host)?;
         let lease = Lease::new(heartbeat, renewed_at);
         // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
         let usual = turn.local.config.heartbeat;

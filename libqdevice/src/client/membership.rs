@@ -1,5 +1,5 @@
 use super::RunningVotes;
-use crate::base::{ConfiguredVotes, NodeList, Quorate, RingId, Time};
+use crate::base::{ConfiguredVotes, NodeList, Quorate, RingId};
 use crate::vote::WaitForAll;
 
 /// Last state reported by votequorum.
@@ -19,36 +19,6 @@ pub(super) struct Membership {
     /// That can be so without quorum. When the members withdraw their votes, the message of the last one still has the flag
     /// "quorate", which ends the wait of the others. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(super) has_ended_wait: bool,
-    pub(super) absent_quorum: AbsentQuorum,
-    /// Whether this node has been quorate in this ring while it cast the vote.
-    pub(super) has_served: bool,
-}
-
-/// Quorum of the nodes outside the ring, as far as this node knows it. Used only with `wait_for_all`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub(super) enum AbsentQuorum {
-    /// No node is absent, or the absent ones have lost their quorum without ever getting the vote.
-    #[default]
-    Lost,
-    /// They may have their old quorum until this time.
-    Until(Time),
-    /// This node has withdrawn its vote in this ring, so they may have had it.
-    Unknown,
-}
-
-impl AbsentQuorum {
-    pub(super) const fn deadline(self) -> Option<Time> {
-        match self {
-            Self::Until(end) => Some(end),
-            Self::Lost | Self::Unknown => None,
-        }
-    }
-
-    pub(super) fn expire(&mut self, now: Time) {
-        if self.deadline().is_some_and(|end| end <= now) {
-            *self = Self::Lost;
-        }
-    }
 }
 
 impl Membership {

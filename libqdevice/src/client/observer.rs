@@ -1,13 +1,13 @@
 //! History of a node, and a read-only view of its parts. No decision depends on this file.
 
-use super::arbiters::{Agreeing, Peers, Quorum, Servers};
+use super::arbiters::{Agreeing, Peers, Servers};
 use super::config::{ClientConfig, StartKeys};
-use super::event::Action;
 use super::forced::{self, Forced};
+use super::guard::{Guard, Quorum};
 use super::heuristics::Runs;
+use super::local::Local;
 use super::notice::Notice;
-use super::turn::{Local, Turn};
-use super::voter::Voter;
+use super::turn::Turn;
 use crate::base::{NodeId, RingId, Time, Vote, VoteReason};
 use crate::report::{AgreementReport, Moment, NoForce, VoteChange};
 use crate::wire::is_same_host;
@@ -17,12 +17,12 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug)]
 pub struct View<'a> {
     pub(super) local: &'a Local,
+    pub(super) guard: &'a Guard,
     pub(super) heuristics: &'a Runs,
     pub(super) servers: &'a Servers,
     pub(super) agreeing: Option<&'a Agreeing>,
     pub(super) quorum: Quorum,
     pub(super) forced: &'a Forced,
-    pub(super) voter: &'a Voter,
     pub(super) observer: &'a Observer,
 }
 
@@ -48,7 +48,7 @@ impl View<'_> {
 
     /// Whether the vote is cast in the current ring.
     pub fn is_cast(&self) -> bool {
-        self.voter.cast_at().is_some()
+        self.guard.polls().cast_at().is_some()
     }
 
     /// Whether the vote is cast because an administrator has forced it.
@@ -58,7 +58,7 @@ impl View<'_> {
 
     /// Checks whether an administrator may force the vote. An order that holds may be repeated.
     pub fn check_force(&self) -> Result<(), NoForce> {
-        if self.forced.starts_at().is_none() {
+        if self.guard.forced_from().is_none() {
             forced::check(self.local, self.servers, &self.quorum)?;
         }
         Ok(())
@@ -88,7 +88,7 @@ impl View<'_> {
     /// Returns how many servers back the vote of this node, and how many count. The vote needs more than half.
     pub fn backing(&self) -> (usize, usize) {
         self.quorum
-            .tally(|server| self.servers[server].is_backing())
+            .tally(|server| self.guard.backs(server, self.local))
     }
 }
 
@@ -122,13 +122,11 @@ impl Observer {
         quorum: &Quorum,
         turn: &mut Turn<'_>,
     ) {
-        for (_, action) in turn.actions.iter() {
-            if let Action::Tell(notice) = action {
-                self.record_notice(notice, turn);
-            }
+        for notice in turn.output.notices() {
+            self.record_notice(notice, turn);
         }
         if turn.local.config.has_several_servers && !self.is_forced() {
-            self.record_poll(quorum.tally(|server| servers[server].is_backing()), turn);
+            self.record_poll(quorum.tally(|server| turn.is_backed_by(server)), turn);
         }
         if let Some(agreeing) = agreeing {
             self.find_apart(servers, agreeing, turn);
@@ -166,9 +164,10 @@ impl Observer {
     }
 
     fn record_poll(&mut self, (backing, servers): (usize, usize), turn: &mut Turn<'_>) {
-        let Some(&(_, Action::Cast { ring, vote: cast })) = turn.actions.first() else {
+        let Some(cast) = turn.output.polled_vote() else {
             return;
         };
+        let ring = turn.local.membership.ring();
         let (vote, reason) = if cast {
             (Vote::Ack, VoteReason::ServerDecision)
         } else {
@@ -181,7 +180,7 @@ impl Observer {
                 ring,
                 cast,
             };
-            turn.actions.insert(1, (0, Action::Tell(notice)));
+            turn.tell(notice);
         }
     }
 
@@ -219,12 +218,16 @@ impl Observer {
     fn find_apart(&mut self, servers: &Servers, agreeing: &Agreeing, turn: &Turn<'_>) {
         // A server without the relay does not tell which nodes are connected.
         let mut sessions = servers.iter().filter_map(|link| link.session()).peekable();
-        let is_known = sessions.peek().is_some() && sessions.all(|one| one.server().relay);
+        let is_known = sessions.peek().is_some() && sessions.all(|session| session.server().relay);
         let own = turn.local.config.node;
-        let is_apart = |node: &NodeId| is_known && *node != own && !agreeing.reaches(*node);
-        let apart = turn.local.membership.nodes.ids().filter(is_apart);
-        let since = |node| (node, self.apart.get(&node).copied().unwrap_or(turn.now));
-        self.apart = apart.map(since).collect();
+        self.apart = turn
+            .local
+            .membership
+            .nodes
+            .ids()
+            .filter(|node| is_known && *node != own && !agreeing.reaches(*node))
+            .map(|node| (node, self.apart.get(&node).copied().unwrap_or(turn.now)))
+            .collect();
     }
 
     /// Returns a warning about reloaded keys that only take effect after a restart. Each change is logged once.

@@ -71,7 +71,7 @@ impl Client {
 /// Returns the status text of a client. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
 pub fn status_text(client: &Client, verbosity: Verbosity, wall: &dyn Fn(Time) -> String) -> String {
     let view = client.node.view();
-    link_text(&view, &view.servers[client.server], verbosity, wall)
+    link_text(&view, client.server, verbosity, wall)
 }
 
 /// One cluster node and its servers. See [`Node`].

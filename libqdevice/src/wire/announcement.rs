@@ -1,6 +1,6 @@
 //! A node's announcement of its arbiters to the others: in a [`Relay`](super::Relay) message, and through corosync.
 
-use crate::base::{Millis, NodeId};
+use crate::base::{Millis, NodeId, ServerIdentity};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
@@ -10,10 +10,10 @@ use std::net::Ipv6Addr;
 pub struct Arbiter {
     /// Name in corosync.conf.
     pub host: String,
-    /// Identity of the server, or [`Arbiter::NO_IDENTITY`]. `None` if the node has not reached it yet, and in agreements of
-    /// earlier releases on a server without an identity. Any server with this name then counts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<u64>,
+    /// Unknown if the node has not reached the server yet, and in agreements of earlier releases on an anonymous one. Any server
+    /// with this name then counts.
+    #[serde(default, skip_serializing_if = "ServerIdentity::is_unknown")]
+    pub id: ServerIdentity,
 }
 
 /// Arbiters whose votes count. Each node stores the agreement and counts by it.
@@ -68,12 +68,9 @@ pub struct Announcement {
 }
 
 impl Arbiter {
-    /// Stands for a server that has shown no certificates. It differs from every server that has.
-    pub const NO_IDENTITY: u64 = 0;
-
     /// Whether a server with this name and identity is this arbiter. An unknown identity matches.
-    pub fn is(&self, host: &str, id: Option<u64>) -> bool {
-        is_same_host(&self.host, host) && self.id.is_none_or(|own| id.is_none_or(|id| own == id))
+    pub fn is(&self, host: &str, id: ServerIdentity) -> bool {
+        is_same_host(&self.host, host) && self.id.may_be(id)
     }
 }
 

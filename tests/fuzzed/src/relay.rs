@@ -80,7 +80,7 @@ fn arbiters(input: &mut Unstructured<'_>) -> Result<BTreeSet<Arbiter>> {
     let hosts = (0..HOSTS.len()).filter(|index| mask & (1 << index) != 0);
     let arbiter = |index: usize| Arbiter {
         host: HOSTS[index].to_owned(),
-        id,
+        id: id.into(),
     };
     Ok(hosts.map(arbiter).collect())
 }

@@ -182,7 +182,7 @@ impl Expected {
     fn relays(&self) -> [Relay; 6] {
         let other = Arbiter {
             host: "192.0.2.101".into(),
-            id: None,
+            id: libqdevice::base::ServerIdentity::Unknown,
         };
         let announcement = Announcement {
             number: u64::MAX,

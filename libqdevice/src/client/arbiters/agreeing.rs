@@ -3,17 +3,19 @@
 //! Announcements take two ways. A process group of corosync reaches the nodes of the ring, with any server or none. The relays of
 //! the servers also work during a split.
 //!
-//! The order makes the agreement safe: store it, withdraw a vote that no longer counts, then tell the others. Announcements are
-//! [`Action::Confirm`], so the voter holds them back until votequorum has accepted the withdrawal.
+//! The order makes the agreement safe: store it, withdraw a vote that no longer counts, then tell the others. The guard holds
+//! announcements back until votequorum has accepted the withdrawal.
 
 use super::consensus::{Consensus, StoredAgreement};
 use super::outsiders::Outsiders;
-use super::quorum::Quorum;
 use super::servers::Servers;
-use crate::base::{Millis, NodeId, Quorate, Time, vote_times};
+use crate::base::{Millis, NodeId, Quorate, ServerIdentity, vote_times};
 use crate::client::event::{Action, PROCESS_GROUP};
-use crate::client::turn::{Agreed, Local, Turn};
-use crate::wire::{Announcement, Message, Relay};
+use crate::client::guard::{Guard, Quorum};
+use crate::client::local::{Agreed, Local};
+use crate::client::timers::Timer;
+use crate::client::turn::Turn;
+use crate::wire::{Announcement, Relay};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The node's part in the agreement.
@@ -29,10 +31,8 @@ pub(in crate::client) struct Agreeing {
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
     outsiders: Outsiders,
-    /// When to replace the agreement, because an administrator has asked for it.
-    take_over_at: Option<Time>,
-    /// When to announce again, or to try again to store the agreement.
-    repeat_at: Option<Time>,
+    /// Whether a take-over has waited for all leases, and has yet to store its agreement.
+    is_replacing: bool,
 }
 
 /// The relay of one session, or the process group.
@@ -66,8 +66,7 @@ impl Agreeing {
             store: Store::Idle,
             cannot_store: false,
             outsiders: Outsiders::default(),
-            take_over_at: None,
-            repeat_at: None,
+            is_replacing: false,
         }
     }
 
@@ -87,32 +86,29 @@ impl Agreeing {
 
     /// Whether another node is connected to one of this node's servers.
     pub(in crate::client) fn reaches(&self, node: NodeId) -> bool {
-        self.channels.values().any(|one| one.nodes.contains(&node))
-    }
-
-    pub(in crate::client) fn next_deadline(&self) -> Option<Time> {
-        let take_over_at = match self.store {
-            Store::Idle => self.take_over_at,
-            Store::Writing { .. } | Store::Failed => None,
-        };
-        let deadlines = [take_over_at, self.repeat_at, self.outsiders.next_deadline()];
-        deadlines.into_iter().flatten().min()
+        self.channels
+            .values()
+            .any(|channel| channel.nodes.contains(&node))
     }
 
     /// Whether too few arbiters of the agreement are connected.
-    const fn has_lost_arbiters(&self) -> bool {
+    pub(super) const fn has_lost_arbiters(&self) -> bool {
         !self.consensus.own().has_agreed_arbiters
     }
 
     /// Returns the servers that count. A newer agreement of the other nodes counts too, even if this node cannot store it.
-    pub(in crate::client) fn quorum(&self, servers: &Servers) -> Quorum {
+    pub(in crate::client) fn quorum(&self, servers: &Servers, guard: &Guard) -> Quorum {
         let own = &self.consensus.own().agreement.sets;
-        let newer = self.consensus.newer().into_iter().flat_map(|one| &one.sets);
+        let newer = self
+            .consensus
+            .newer()
+            .into_iter()
+            .flat_map(|newer| &newer.sets);
         let configured = own.is_empty().then_some(None);
         let no_arbiters = BTreeSet::new();
         let unreachable = self.consensus.yields_to().next().map(|_| &no_arbiters);
         let sets = own.iter().chain(newer).chain(unreachable);
-        servers.quorum(configured.into_iter().chain(sets.map(Some)))
+        servers.quorum(configured.into_iter().chain(sets.map(Some)), guard)
     }
 
     /// Handles a change of the process group.
@@ -137,20 +133,24 @@ impl Agreeing {
         {
             return BTreeSet::new();
         }
-        let is_unheard = |node: &NodeId| !consensus.is_together(*node) && !self.reaches(*node);
-        local.membership.nodes.ids().filter(is_unheard).collect()
+        local
+            .membership
+            .nodes
+            .ids()
+            .filter(|node| !consensus.is_together(*node) && !self.reaches(*node))
+            .collect()
     }
 
     /// Whether the node is quorate, and has the vote of the arbiters that it has counted so far.
-    fn is_serving(&self, servers: &Servers, local: &Local) -> bool {
+    fn is_serving(&self, servers: &Servers, turn: &Turn<'_>) -> bool {
         let sets = &self.consensus.own().agreement.sets;
         let quorum = if sets.is_empty() {
-            servers.quorum([None])
+            servers.quorum([None], turn.guard)
         } else {
-            servers.quorum(sets.iter().map(Some))
+            servers.quorum(sets.iter().map(Some), turn.guard)
         };
-        local.membership.quorate == Quorate::Yes
-            && quorum.suffice(|server| servers[server].has_grant())
+        turn.local.membership.quorate == Quorate::Yes
+            && quorum.suffice(|server| turn.guard.grant(server).is_held())
     }
 
     /// Handles the announcement of another node.
@@ -160,30 +160,26 @@ impl Agreeing {
         }
     }
 
-    /// Plans to count the arbiters in corosync.conf, because an administrator has confirmed that the absent nodes do not serve.
-    pub(in crate::client) fn take_over(&mut self, now: Time) {
-        // The old arbiters may have served an absent node until just before the command, however long this node has lost them.
-        let lease = vote_times::after_restart(self.consensus.longest_heartbeat());
-        if self.has_lost_arbiters() {
-            self.take_over_at.get_or_insert(now.after(lease));
-        }
+    /// Begins or ends the attempts to store the arbiters in corosync.conf as the agreement.
+    pub(super) const fn set_replacing(&mut self, is_replacing: bool) {
+        self.is_replacing = is_replacing;
+    }
+
+    /// Stops giving way to nodes that get a vote under another cluster name.
+    pub(super) fn stop_yielding(&mut self) {
         self.consensus.stop_yielding();
     }
 
-    pub(in crate::client) const fn abandon_take_over(&mut self) {
-        self.take_over_at = None;
-    }
-
-    /// Handles a message of the relay.
+    /// Handles a message from the relay of this turn's server.
     pub(in crate::client) fn on_relay(
         &mut self,
-        server: usize,
         relay: &Relay,
         servers: &mut Servers,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(id) = relay.server {
-            servers.identify(id, &mut turn.of(server));
+        let server = turn.server;
+        if relay.server.is_some() {
+            servers[server].identify(ServerIdentity::from(relay.server), turn);
             self.channels.entry(server).or_default();
         }
         if let Some((node, channel)) = relay.node.zip(self.channels.get_mut(&server)) {
@@ -198,9 +194,6 @@ impl Agreeing {
                 Some(text) => self.on_text(node, text),
                 None => self.consensus.note_silent(node),
             }
-        }
-        if relay.take_over {
-            self.take_over(turn.now);
         }
     }
 
@@ -225,7 +218,7 @@ impl Agreeing {
                 self.consensus.adopt(state.agreement.clone());
             }
             if is_take_over {
-                self.take_over_at = None;
+                self.is_replacing = false;
             }
             self.stored = state;
         }
@@ -236,12 +229,12 @@ impl Agreeing {
         servers.follow(&self.consensus.own().agreement, turn);
         self.channels
             .retain(|server, _| servers[*server].session().is_some());
-        self.consensus
-            .set_serving(self.is_serving(servers, turn.local));
-        let (config, old) = (&turn.local.config, self.consensus.own());
+        self.consensus.set_serving(self.is_serving(servers, turn));
+        let config = &turn.local.config;
+        let old = self.consensus.own();
         let mut own = Announcement {
             nodes: config.nodes.ids().collect(),
-            wanted: servers.wanted().map(|(arbiter, _)| arbiter).collect(),
+            wanted: servers.wanted(turn.guard),
             // Without a server's identity, the first agreement would count any server with this name.
             is_ready: !old.agreement.sets.is_empty() || !self.channels.is_empty(),
             has_agreed_arbiters: true,
@@ -261,13 +254,14 @@ impl Agreeing {
         }
         // While the agreement is as in corosync.conf, the state of the connections does not matter to others.
         if !own.counts_wanted() {
-            let quorum = self.quorum(servers);
-            let has_vote = quorum.suffice(|server| servers[server].is_backing());
-            let keeps_vote = |server: &usize| {
-                servers[*server].is_running() && (!has_vote || servers[*server].is_backing())
-            };
-            let wanted = servers.wanted().map(|(_, server)| server);
-            let keeping: BTreeSet<usize> = wanted.filter(keeps_vote).collect();
+            let quorum = self.quorum(servers, turn.guard);
+            let has_vote = quorum.suffice(|server| turn.is_backed_by(server));
+            let keeping: BTreeSet<usize> = servers
+                .links_to_wanted()
+                .filter(|server| {
+                    servers[*server].is_running() && (!has_vote || turn.is_backed_by(*server))
+                })
+                .collect();
             own.is_ready = keeping.len() * 2 > own.wanted.len();
             own.has_agreed_arbiters = quorum.suffice(|server| servers[server].session().is_some());
         }
@@ -278,33 +272,32 @@ impl Agreeing {
     pub(in crate::client) fn step(&mut self, turn: &mut Turn<'_>) {
         debug_assert!(
             self.consensus.own().agreement.number() <= self.stored.agreement.number(),
-            "step 6: a node counts and announces only an agreement that it has stored"
+            "a node counts and announces only an agreement that it has stored"
         );
         self.outsiders.watch(self.unheard_members(turn.local), turn);
         if !self.has_lost_arbiters() {
             // The old arbiters have returned before the take-over.
-            self.take_over_at = None;
+            self.is_replacing = false;
         }
-        if self.repeat_at.take_if(|at| *at <= turn.now).is_some() {
+        if turn.timers.take_expired(Timer::Announce, turn.now) {
             self.consensus.announce_again();
             if self.store == Store::Failed {
                 self.store = Store::Idle;
             }
         }
         let own = self.consensus.own();
-        let group = self.group.iter_mut().map(|one| (&PROCESS_GROUP, one));
+        let group = self.group.iter_mut().map(|group| (&PROCESS_GROUP, group));
         for (server, channel) in self.channels.iter_mut().chain(group) {
             if channel.told.replace(own.number) != Some(own.number) {
                 let relay = Relay {
                     text: Some(own.to_text()),
                     ..Relay::default()
                 };
-                turn.of(*server).act(Action::Confirm(Message::Relay(relay)));
+                turn.guard.announce(*server, relay);
             }
         }
         if self.store == Store::Idle {
-            let is_due = self.take_over_at.is_some_and(|at| at <= turn.now);
-            let take_over = if is_due {
+            let take_over = if self.is_replacing {
                 self.consensus.take_over()
             } else {
                 None
@@ -323,9 +316,12 @@ impl Agreeing {
                 };
             }
         }
-        let waits = self.store == Store::Failed || !self.consensus.is_settled();
-        let next = self.repeat_at.unwrap_or(turn.now.after(REPEAT_INTERVAL));
-        self.repeat_at = waits.then_some(next);
+        if self.store != Store::Failed && self.consensus.is_settled() {
+            turn.timers.stop(Timer::Announce);
+        } else if !turn.timers.is_running(Timer::Announce) {
+            turn.timers
+                .set(Timer::Announce, turn.now.after(REPEAT_INTERVAL));
+        }
     }
 }
 

@@ -243,6 +243,9 @@ impl Consensus {
     ///
     /// Its number is higher only because this node has begun anew: the device was removed and set up again while they were
     /// off. Their corosync.conf has the arbiters with which this node serves, and they do not reach those of the agreement.
+    ///
+    /// If they still want their arbiters, this node follows, even if that costs its quorum. It may itself be the outdated one,
+    /// restored from a snapshot, while an absent node serves with the agreement. Nothing that it hears tells these cases apart.
     fn is_obsolete(&self, agreement: &Agreement) -> bool {
         let is_wanted = |set| is_same(set, &self.own.wanted);
         let is_unused = |one: &Announcement| {
@@ -292,7 +295,7 @@ impl Consensus {
                 let is_open = current.sets.is_empty() || next.sets.is_empty();
                 debug_assert!(
                     is_open || next.sets.iter().any(|set| current.sets.contains(set)),
-                    "step 6: agreements that are one step apart share a set"
+                    "agreements that are one step apart share a set"
                 );
             }),
         }
@@ -414,14 +417,14 @@ impl Consensus {
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
     let is_identified = |one: &Arbiter| {
         let has_its_id = |other: &Arbiter| other.id == one.id && other.is(&one.host, one.id);
-        one.id.is_none() || agreed.iter().any(has_its_id)
+        one.id.is_unknown() || agreed.iter().any(has_its_id)
     };
     !is_same(wanted, agreed) || !wanted.iter().all(is_identified)
 }
 
 /// Returns the arbiters in the corosync.conf of all nodes. `None` if they differ.
 ///
-/// An identity counts even if only some nodes know it. Nodes of earlier releases never announce [`Arbiter::NO_IDENTITY`].
+/// An identity counts even if only some nodes know it. Nodes of earlier releases never announce an anonymous server.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     let agrees = |one: &&Announcement| all.iter().all(|other| is_same(&one.wanted, &other.wanted));
     if !all.iter().all(agrees) {
@@ -429,10 +432,10 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     }
     let identify = |arbiter: &Arbiter| {
         let announced = all.iter().flat_map(|one| &one.wanted);
-        let mut same_name = announced.filter(|other| is_same_host(&other.host, &arbiter.host));
+        let same_name = announced.filter(|other| is_same_host(&other.host, &arbiter.host));
         Arbiter {
             host: arbiter.host.clone(),
-            id: arbiter.id.or_else(|| same_name.find_map(|other| other.id)),
+            id: same_name.fold(arbiter.id, |id, other| id.or(other.id)),
         }
     };
     // The spelling is that of another node, which may run an earlier release.
@@ -442,12 +445,13 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::ServerIdentity::{Known, Unknown};
     use crate::base::SplitMix64;
 
     fn set(hosts: &[&str]) -> BTreeSet<Arbiter> {
         let arbiter = |host: &&str| Arbiter {
             host: (*host).to_owned(),
-            id: None,
+            id: Unknown,
         };
         hosts.iter().map(arbiter).collect()
     }
@@ -665,7 +669,7 @@ mod tests {
         let mut cluster = Cluster::new(&[&["a"], &["a"]], &[]);
         let known = Arbiter {
             host: "a".into(),
-            id: Some(5),
+            id: Known(5),
         };
         cluster.nodes[0].own.wanted = [known.clone()].into();
         cluster.announce(0);
@@ -673,9 +677,9 @@ mod tests {
         assert_eq!(cluster.sets(0), [BTreeSet::from([known.clone()])]);
         let new = Arbiter {
             host: "a".into(),
-            id: Some(6),
+            id: Known(6),
         };
-        assert!(!new.is("a", known.id) && new.is("a", None) && !new.is("b", None));
+        assert!(!new.is("a", known.id) && new.is("a", Unknown) && !new.is("b", Unknown));
     }
 
     /// Goes through all states that can follow from `start` with `changes` changes of corosync.conf and `restarts`.

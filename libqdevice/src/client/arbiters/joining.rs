@@ -8,9 +8,12 @@
 
 use super::agreeing::Agreeing;
 use super::servers::Servers;
-use crate::base::{Millis, NodeId, Time};
+use crate::base::{Millis, NodeId, ServerIdentity};
 use crate::client::event::Action;
-use crate::client::turn::{Local, Turn};
+use crate::client::local::Local;
+use crate::client::notice::Notice;
+use crate::client::timers::Timer;
+use crate::client::turn::Turn;
 use crate::report::{AwaitedFor, AwaitedNode};
 use crate::wire::{Announcement, Arbiter, is_same};
 use std::collections::BTreeSet;
@@ -20,35 +23,46 @@ use std::collections::BTreeSet;
 pub(in crate::client) struct Joining {
     /// The nodes whose device was alive at the last reading.
     alive: BTreeSet<NodeId>,
-    read_at: Option<Time>,
 }
 
 impl Joining {
-    pub(in crate::client) const fn next_deadline(&self) -> Option<Time> {
-        self.read_at
-    }
-
     /// Handles the answer to [`Action::ReadDevices`].
     pub(in crate::client) fn on_devices_alive(&mut self, alive: BTreeSet<NodeId>) {
         self.alive = alive;
     }
 
     /// Reads the devices of the other nodes if that is due.
-    pub(in crate::client) fn watch(&mut self, turn: &mut Turn<'_>) {
-        if self.read_at.is_none_or(|at| at <= turn.now) {
-            self.read_at = Some(turn.now.after(READ_INTERVAL));
+    pub(in crate::client) fn watch(turn: &mut Turn<'_>) {
+        if turn
+            .timers
+            .get(Timer::Joining)
+            .is_none_or(|at| at <= turn.now)
+        {
+            turn.timers
+                .set(Timer::Joining, turn.now.after(READ_INTERVAL));
             turn.act(Action::ReadDevices);
         }
     }
 
+    pub(in crate::client) fn end(&mut self, turn: &mut Turn<'_>) {
+        self.alive.clear();
+        turn.timers.stop(Timer::Joining);
+        turn.act(Action::EndJoining);
+        turn.tell(Notice::JoiningEnded);
+    }
+
     /// Whether the wait is over: all nodes have agreed, or this one is an addition to a working cluster.
     pub(in crate::client) fn is_over(&self, peers: &Peers<'_>) -> bool {
-        let is_working = |node: NodeId| {
-            self.alive.contains(&node)
-                && peers.local.membership.nodes.contains(node)
-                && peers.counts_own_arbiters(node)
-        };
-        peers.others().all(|node| peers.has_agreed(node)) || peers.others().any(is_working)
+        peers.others().all(|node| peers.has_agreed(node))
+            || peers
+                .others()
+                .any(|node| self.has_working_device(node, peers))
+    }
+
+    fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
+        self.alive.contains(&node)
+            && peers.local.membership.nodes.contains(node)
+            && peers.counts_own_arbiters(node)
     }
 }
 
@@ -62,34 +76,36 @@ pub(in crate::client) struct Peers<'a> {
 impl Peers<'_> {
     /// Returns the nodes that have not agreed, with the reason.
     pub(in crate::client) fn awaited(&self) -> Vec<AwaitedNode> {
-        let awaited = |node| {
-            let reason = match self.announcement(node) {
-                None => AwaitedFor::Connection,
-                Some(other) if other.cannot_store => AwaitedFor::Disk,
-                Some(other) if !is_same(&other.wanted, &self.own().wanted) => {
-                    AwaitedFor::Configuration
-                }
-                Some(_) => AwaitedFor::NewServers,
-            };
-            AwaitedNode { node, reason }
-        };
-        let others = self.others().filter(|node| !self.has_agreed(*node));
-        others.map(awaited).collect()
+        self.others()
+            .filter(|node| !self.has_agreed(*node))
+            .map(|node| AwaitedNode {
+                node,
+                reason: self.awaited_for(node),
+            })
+            .collect()
+    }
+
+    fn awaited_for(&self, node: NodeId) -> AwaitedFor {
+        match self.announcement(node) {
+            None => AwaitedFor::Connection,
+            Some(other) if other.cannot_store => AwaitedFor::Disk,
+            Some(other) if !is_same(&other.wanted, &self.own().wanted) => AwaitedFor::Configuration,
+            Some(_) => AwaitedFor::NewServers,
+        }
     }
 
     /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
-        let names = |one: &Announcement| -> BTreeSet<Arbiter> {
-            let arbiters = one.wanted.iter().cloned();
-            arbiters.map(|one| Arbiter { id: None, ..one }).collect()
-        };
-        let differs = |node: &NodeId| {
-            let other = self.announcement(*node);
-            own.agreement.sets.is_empty()
-                && other.is_some_and(|other| !is_same(&names(other), &names(own)))
-        };
-        self.others().filter(differs).collect()
+        if !own.agreement.sets.is_empty() {
+            return Vec::new();
+        }
+        self.others()
+            .filter(|node| {
+                self.announcement(*node)
+                    .is_some_and(|other| !is_same(&wanted_names(other), &wanted_names(own)))
+            })
+            .collect()
     }
 
     /// Whether a node has stored the agreement of this one, or has the same arbiters where no agreement can be made.
@@ -104,7 +120,8 @@ impl Peers<'_> {
 
     /// Whether a node counts the same arbiters as this one.
     fn counts_own_arbiters(&self, node: NodeId) -> bool {
-        let (own, consensus) = (self.own(), self.agreeing.consensus());
+        let own = self.own();
+        let consensus = self.agreeing.consensus();
         let Some(other) = self.announcement(node) else {
             // The node runs the C program or an early release. Only our server can tell whether it is connected.
             let is_outside_group =
@@ -148,6 +165,18 @@ impl Peers<'_> {
         let config = &self.local.config;
         config.nodes.ids().filter(|node| *node != config.node)
     }
+}
+
+/// Returns the arbiters in the corosync.conf of a node, without their identities.
+fn wanted_names(announcement: &Announcement) -> BTreeSet<Arbiter> {
+    announcement
+        .wanted
+        .iter()
+        .map(|arbiter| Arbiter {
+            host: arbiter.host.clone(),
+            id: ServerIdentity::Unknown,
+        })
+        .collect()
 }
 
 /// Time between two readings. votequorum does not report changes of the devices of other nodes.

@@ -1,16 +1,16 @@
-//! Which servers count: the agreement of the nodes, and the names of the servers. The result is a [`Quorum`].
+//! Which servers count: the agreement of the nodes, and the names of the servers. The result is a [`Quorum`](super::guard::Quorum).
 
 mod agreeing;
 mod consensus;
 mod joining;
 mod outsiders;
-mod quorum;
 mod return_plan;
 mod servers;
+mod take_over;
 
 pub(super) use agreeing::Agreeing;
 pub use consensus::StoredAgreement;
 pub(super) use joining::{Joining, Peers};
-pub(super) use quorum::Quorum;
 pub(super) use return_plan::ReturnPlan;
 pub(super) use servers::Servers;
+pub(super) use take_over::TakeOver;

@@ -3,8 +3,9 @@
 //! Our daemon joins the process group before its first poll, and votequorum calls a device alive for `timeout` after a poll. So
 //! a device runs another program if it is alive twice, more than `timeout` apart, and outside the group all that time.
 
-use crate::base::{Millis, NodeId, Time};
+use crate::base::{Millis, NodeId};
 use crate::client::event::Action;
+use crate::client::timers::Timer;
 use crate::client::turn::Turn;
 use std::collections::BTreeSet;
 
@@ -14,23 +15,23 @@ pub(super) struct Outsiders {
     nodes: BTreeSet<NodeId>,
     /// The nodes whose device was alive at the last reading.
     alive: BTreeSet<NodeId>,
-    read_at: Option<Time>,
 }
 
 impl Outsiders {
-    pub(super) const fn next_deadline(&self) -> Option<Time> {
-        self.read_at
-    }
-
     /// Watches these nodes. Any change of them begins anew.
     pub(super) fn watch(&mut self, nodes: BTreeSet<NodeId>, turn: &mut Turn<'_>) {
         if nodes != self.nodes {
-            self.read_at = (!nodes.is_empty()).then(|| turn.now.after(MARGIN));
+            if nodes.is_empty() {
+                turn.timers.stop(Timer::Outsiders);
+            } else {
+                turn.timers.set(Timer::Outsiders, turn.now.after(MARGIN));
+            }
             self.nodes = nodes;
             self.alive.clear();
         }
-        if self.read_at.is_some_and(|at| at <= turn.now) {
-            self.read_at = Some(turn.now.after(turn.local.config.timeout).after(MARGIN));
+        if turn.timers.is_expired(Timer::Outsiders, turn.now) {
+            let next = turn.now.after(turn.local.config.timeout).after(MARGIN);
+            turn.timers.set(Timer::Outsiders, next);
             turn.act(Action::ReadDevices);
         }
     }

@@ -2,9 +2,10 @@
 //!
 //! Otherwise servers that back different partitions would never agree again.
 
-use super::quorum::Quorum;
 use super::servers::Servers;
 use crate::base::{Millis, Quorate, SplitMix64, Time};
+use crate::client::guard::Quorum;
+use crate::client::timers::Timer;
 use crate::client::turn::Turn;
 
 /// Schedules when a node gives its votes back.
@@ -15,8 +16,6 @@ use crate::client::turn::Turn;
 pub(in crate::client) struct ReturnPlan {
     /// When corosync reported the ring, or a server last gave its vote.
     since: Time,
-    /// Time at which the node gives its votes back. `None` while it can use them.
-    at: Option<Time>,
     /// Servers that backed the node when it was last planned.
     backing: Vec<usize>,
     /// Servers that have got their votes back. The node connects again when it can reach more than half of all servers.
@@ -24,13 +23,10 @@ pub(in crate::client) struct ReturnPlan {
 }
 
 impl ReturnPlan {
-    pub(in crate::client) const fn next_deadline(&self) -> Option<Time> {
-        self.at
-    }
-
     /// Starts anew, for a new ring.
-    pub(in crate::client) const fn restart(&mut self, now: Time) {
-        (self.since, self.at) = (now, None);
+    pub(in crate::client) const fn restart(&mut self, turn: &mut Turn<'_>) {
+        self.since = turn.now;
+        turn.timers.stop(Timer::ReturnVotes);
     }
 
     /// Plans the return anew, because a server has given its vote.
@@ -39,40 +35,47 @@ impl ReturnPlan {
     /// the ring exists, and would otherwise always give its votes back at another time.
     ///
     /// A return that is due soon stays: the server repeats its vote because the first node has just given it back.
-    pub(in crate::client) fn on_vote(&mut self, now: Time) {
-        if self.at.is_none_or(|at| at > now.after(SAME_TIME)) {
-            self.restart(now);
+    pub(in crate::client) fn on_vote(&mut self, turn: &mut Turn<'_>) {
+        if !turn
+            .timers
+            .is_expired(Timer::ReturnVotes, turn.now.after(SAME_TIME))
+        {
+            self.restart(turn);
         }
     }
 
     /// Plans the return if the node has no use for its votes. An earlier time is kept.
-    ///
-    /// `has_withdrawn`: whether the node has voted against in the current ring.
     pub(in crate::client) fn update(
         &mut self,
-        has_withdrawn: bool,
         quorum: &Quorum,
         servers: &mut Servers,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
-        let (now, membership) = (turn.now, &turn.local.membership);
-        if quorum.suffice(|one| servers[one].is_running() || self.waiting.contains(&one)) {
+        let now = turn.now;
+        let membership = &turn.local.membership;
+        if quorum.suffice(|server| servers[server].is_running() || self.waiting.contains(&server)) {
             for server in self.waiting.drain(..) {
                 servers[server].connect_soon(now);
             }
         }
-        let is_backing = |server: usize| servers[server].is_backing() && quorum.counts(&[server]);
-        if !has_withdrawn || membership.quorate == Quorate::Yes || quorum.suffice(is_backing) {
-            self.at = None;
-            return;
+        let polls = turn.guard.polls();
+        let has_withdrawn = !polls.is_due() && polls.cast_at().is_none();
+        if !has_withdrawn
+            || membership.quorate == Quorate::Yes
+            || quorum.suffice(|server| turn.is_backed_by(server))
+        {
+            return turn.timers.stop(Timer::ReturnVotes);
         }
+        let backing: Vec<usize> = (0..servers.len())
+            .filter(|server| turn.is_backed_by(*server) && quorum.counts(&[*server]))
+            .collect();
+        let is_planned = turn.timers.is_running(Timer::ReturnVotes);
         // A server has withdrawn its vote, perhaps because another node of the partition has returned it.
-        if self.at.is_some() && !self.backing.iter().all(|server| is_backing(*server)) {
-            self.at = Some(now.after(Millis(1)));
-            return;
+        if is_planned && !self.backing.iter().all(|server| backing.contains(server)) {
+            return turn.timers.set(Timer::ReturnVotes, now.after(Millis(1)));
         }
-        self.backing = (0..servers.len()).filter(|one| is_backing(*one)).collect();
-        if self.at.is_some() || self.backing.is_empty() {
+        self.backing = backing;
+        if is_planned || self.backing.is_empty() {
             return;
         }
         // Servers that are only restarted are back before that.
@@ -88,7 +91,7 @@ impl ReturnPlan {
         while at <= now.after(Millis(interval / 2)) {
             at = at.after(Millis(interval + random.below(interval)));
         }
-        self.at = Some(at);
+        turn.timers.set(Timer::ReturnVotes, at);
     }
 
     /// Gives all votes back to the servers and disconnects from them, if that is due.
@@ -102,14 +105,16 @@ impl ReturnPlan {
         servers: &mut Servers,
         turn: &mut Turn<'_>,
     ) {
-        if self.at.take_if(|at| *at <= turn.now).is_none() {
+        if !turn.timers.take_expired(Timer::ReturnVotes, turn.now) {
             return;
         }
         let waits = is_settled && !quorum.suffice(|server| servers[server].is_running());
         let retry_at = turn.now.after(Millis(if waits { 600_000 } else { 3_000 }));
         servers.each(turn, |link, turn| {
             let server = turn.server;
-            if quorum.counts(&[server]) && (link.is_backing() || self.backing.contains(&server)) {
+            if quorum.counts(&[server])
+                && (turn.is_backed_by(server) || self.backing.contains(&server))
+            {
                 link.return_vote(retry_at, turn);
                 self.waiting.extend(waits.then_some(server));
             }

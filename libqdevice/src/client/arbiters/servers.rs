@@ -3,15 +3,15 @@
 //! A server accepts one connection of each node. If an arbiter gets a new name, the node may be connected to the old name while
 //! the new one counts, or the other way round.
 
-use super::quorum::Quorum;
-use crate::base::{Millis, Time, Vote, VoteReason};
-use crate::client::link::{Backing, ServerLink, Session};
+use crate::base::{Millis, ServerIdentity, Time, Vote};
+use crate::client::guard::{Guard, Quorum};
+use crate::client::link::{ServerLink, Session};
 use crate::client::reason::Reason;
-use crate::client::turn::{Local, Turn};
+use crate::client::turn::Turn;
 use crate::report::ConnectionState;
 use crate::wire::{Agreement, Arbiter, is_same_host};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Deref, DerefMut};
+use std::ops::{Index, IndexMut};
 
 /// The links to all servers. Those in corosync.conf come first, and none is ever removed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -19,23 +19,21 @@ pub(in crate::client) struct Servers {
     links: Vec<ServerLink>,
     /// Number of servers in corosync.conf.
     configured: usize,
-    /// Identities of the servers, as far as they are known.
-    identities: BTreeMap<usize, u64>,
     /// Links whose servers are connected under another name, with the link that has the connection.
     same_as: BTreeMap<usize, usize>,
 }
 
-impl Deref for Servers {
-    type Target = [ServerLink];
+impl Index<usize> for Servers {
+    type Output = ServerLink;
 
-    fn deref(&self) -> &[ServerLink] {
-        &self.links
+    fn index(&self, server: usize) -> &ServerLink {
+        &self.links[server]
     }
 }
 
-impl DerefMut for Servers {
-    fn deref_mut(&mut self) -> &mut [ServerLink] {
-        &mut self.links
+impl IndexMut<usize> for Servers {
+    fn index_mut(&mut self, server: usize) -> &mut ServerLink {
+        &mut self.links[server]
     }
 }
 
@@ -44,9 +42,27 @@ impl Servers {
         Self {
             configured: links.len(),
             links,
-            identities: BTreeMap::new(),
             same_as: BTreeMap::new(),
         }
+    }
+
+    pub(in crate::client) fn len(&self) -> usize {
+        self.links.len()
+    }
+
+    pub(in crate::client) fn get(&self, server: usize) -> Option<&ServerLink> {
+        self.links.get(server)
+    }
+
+    pub(in crate::client) fn iter(&self) -> impl Iterator<Item = &ServerLink> {
+        self.links.iter()
+    }
+
+    /// Returns the time of the next echo request to any server.
+    pub(in crate::client) fn next_echo(&self, guard: &Guard) -> Option<Time> {
+        (0..self.len())
+            .filter_map(|server| guard.grant(server).connection_lease()?.next_echo())
+            .min()
     }
 
     /// Calls a function for each link.
@@ -66,32 +82,35 @@ impl Servers {
     }
 
     /// Returns the links that this node uses.
-    pub(in crate::client) fn in_use(&self) -> impl Iterator<Item = &ServerLink> {
-        let (configured, others) = self.links.split_at(self.configured);
-        let others = others.iter().filter(|link| link.end().is_none());
-        configured.iter().chain(others)
+    pub(in crate::client) fn in_use(&self) -> impl Iterator<Item = usize> {
+        (0..self.len()).filter(|server| *server < self.configured || self[*server].end().is_none())
     }
 
-    /// Returns the arbiters in corosync.conf, each with the link that has its connection.
-    pub(super) fn wanted(&self) -> impl Iterator<Item = (Arbiter, usize)> {
-        (0..self.configured).map(|server| {
-            let connected = self.same_as.get(&server).copied().unwrap_or(server);
-            let (host, id) = (
-                self[server].host().to_owned(),
-                self.identities.get(&connected).copied(),
-            );
-            (Arbiter { host, id }, connected)
-        })
+    /// Returns the arbiters in corosync.conf.
+    pub(super) fn wanted(&self, guard: &Guard) -> BTreeSet<Arbiter> {
+        self.iter()
+            .zip(self.links_to_wanted())
+            .map(|(link, connected)| Arbiter {
+                host: link.host().to_owned(),
+                id: guard.grant(connected).identity(),
+            })
+            .collect()
+    }
+
+    /// Returns for each arbiter in corosync.conf the link that has its connection.
+    pub(super) fn links_to_wanted(&self) -> impl Iterator<Item = usize> {
+        (0..self.configured).map(|server| self.same_as.get(&server).copied().unwrap_or(server))
     }
 
     /// Returns the numbers of the server processes in corosync.conf. `None` unless all have been connected for `age`.
     pub(super) fn runs(&self, age: Millis, now: Time) -> Option<BTreeSet<u64>> {
-        let run = |(_, server): (Arbiter, usize)| {
-            let session = self[server].session()?;
-            let is_old = session.running_since()?.after(age) <= now;
-            if is_old { session.server().run } else { None }
-        };
-        self.wanted().map(run).collect()
+        self.links_to_wanted()
+            .map(|server| {
+                let session = self[server].session()?;
+                let is_old = session.running_since()?.after(age) <= now;
+                if is_old { session.server().run } else { None }
+            })
+            .collect()
     }
 
     /// Returns the other names of the servers, each with the name that has the connection.
@@ -104,36 +123,31 @@ impl Servers {
     pub(in crate::client) fn quorum<'a>(
         &self,
         sets: impl IntoIterator<Item = Option<&'a BTreeSet<Arbiter>>>,
+        guard: &Guard,
     ) -> Quorum {
-        let links = |set: Option<&BTreeSet<Arbiter>>| match set {
-            Some(set) => set.iter().map(|one| self.link_to(one, set)).collect(),
+        let sets = sets.into_iter().map(|set| match set {
+            Some(set) => set
+                .iter()
+                .map(|arbiter| self.link_to(arbiter, set, guard))
+                .collect(),
             None => (0..self.configured).map(Some).collect(),
-        };
-        Quorum::new(sets.into_iter().map(links).collect())
-    }
-
-    /// Returns what the vote of each server is worth.
-    pub(in crate::client) fn backings(&self, local: &Local) -> Vec<Backing> {
-        self.iter().map(|link| link.backing(local)).collect()
-    }
-
-    /// Returns for each server whether it is connected and supports leases.
-    pub(in crate::client) fn leasing(&self) -> Vec<bool> {
-        self.iter()
-            .map(|link| link.session().is_some_and(|session| session.server().lease))
-            .collect()
+        });
+        let other_names = self
+            .same_as
+            .iter()
+            .map(|(other, connected)| (*other, *connected));
+        Quorum::new(sets.collect(), other_names.collect())
     }
 
     /// Returns the link that stands for an arbiter of a set. `None` if its name leads to another server.
-    fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>) -> Option<usize> {
+    fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>, guard: &Guard) -> Option<usize> {
         let named = self.named(&arbiter.host)?;
         if self.first_name_of(named, set) != Some(arbiter) {
             // The set has two spellings of one name, and one server must not count twice.
             return None;
         }
         let server = self.stand_in_for(named, set).unwrap_or(named);
-        let id = self.identities.get(&server).copied();
-        let is_agreed_server = arbiter.is(&arbiter.host, id);
+        let is_agreed_server = arbiter.id.may_be(guard.grant(server).identity());
         is_agreed_server.then_some(server)
     }
 
@@ -145,20 +159,20 @@ impl Servers {
 
     /// Returns the first arbiter of a set that names a link.
     fn first_name_of<'a>(&self, server: usize, set: &'a BTreeSet<Arbiter>) -> Option<&'a Arbiter> {
-        set.iter().find(|one| self.named(&one.host) == Some(server))
+        set.iter()
+            .find(|arbiter| self.named(&arbiter.host) == Some(server))
     }
 
     /// Returns the link that reaches the server of link `named` under another name, if it counts in place of that link.
     fn stand_in_for(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let other = *self.same_as.get(&named)?;
-        let is_in_set = |server: usize| self.first_name_of(server, set).is_some();
-        if is_in_set(other) {
+        if self.first_name_of(other, set).is_some() {
             // The set has both names, and one server must not count twice.
             return None;
         }
         let mut pairs = self.same_as.iter();
         if pairs.any(|(earlier, connected)| {
-            *earlier < named && *connected == other && is_in_set(*earlier)
+            *earlier < named && *connected == other && self.first_name_of(*earlier, set).is_some()
         }) {
             // The set has two other names of that server, and only the first one counts.
             return None;
@@ -170,31 +184,6 @@ impl Servers {
         Some(other)
     }
 
-    /// Stores the identity of the server of this turn. A vote that the link has kept from another server ends.
-    pub(super) fn identify(&mut self, id: u64, turn: &mut Turn<'_>) {
-        let before = self.identities.insert(turn.server, id);
-        if before.is_some_and(|before| before != id) {
-            let link = &mut self.links[turn.server];
-            link.on_other_server(turn);
-            debug_assert!(
-                !link.has_kept_lease(),
-                "step 6: no lease of one server counts for another one"
-            );
-        }
-    }
-
-    /// Whether the id in the reply to INIT shows that another server has sent the last vote of a link.
-    ///
-    /// The id of a server follows its identity, which may have changed during the last connection.
-    pub(in crate::client) fn has_other_id(&self, server: usize) -> bool {
-        let link = &self[server];
-        let Some(id) = link.session().and_then(|session| session.server().id) else {
-            return false;
-        };
-        link.last_server_id().is_some_and(|last| last != id)
-            && self.identities.get(&server) != Some(&id)
-    }
-
     /// Handles the reply to INIT. A server process that already knows this node may be connected under another name.
     pub(in crate::client) fn on_init_reply(
         &mut self,
@@ -203,9 +192,11 @@ impl Servers {
     ) {
         let server = turn.server;
         self.same_as.remove(&server);
-        if let Some(other) = duplicate_at.and_then(|run| self.connected_to(run)) {
+        if let Some((run, other)) =
+            duplicate_at.and_then(|run| Some((run, self.connected_to(run)?)))
+        {
             if server < self.configured && other >= self.configured {
-                self.move_to_configured_name(other, turn);
+                self.move_to_configured_name(other, run, turn);
             } else {
                 self.same_as.insert(server, other);
             }
@@ -213,7 +204,7 @@ impl Servers {
         // A server with the relay sends its identity next.
         match self[server].session().map(Session::server) {
             Some(features) if !features.relay && turn.local.agreed.is_some() => {
-                self.identify(features.certified_id.unwrap_or(Arbiter::NO_IDENTITY), turn);
+                self[server].identify(features.certified, turn);
             }
             Some(_) | None => {}
         }
@@ -221,18 +212,17 @@ impl Servers {
 
     /// Lets the link of this turn take the place of link `old`, which reaches the same server under a name that corosync.conf
     /// no longer has. The old address may be taken away at any time.
-    fn move_to_configured_name(&mut self, old: usize, turn: &mut Turn<'_>) {
+    fn move_to_configured_name(&mut self, old: usize, run: u64, turn: &mut Turn<'_>) {
         let new = turn.server;
         // The links of corosync.conf come first.
         let (configured, others) = self.links.split_at_mut(old);
-        let (successor, old_link) = (&mut configured[new], &mut others[0]);
+        let successor = &mut configured[new];
+        let old_link = &mut others[0];
         let reason = Reason::ConfiguredName(successor.host().to_owned());
         old_link.disconnect(reason, &mut turn.of(old));
         old_link.rest(None);
         successor.succeed(old_link, turn);
-        if let Some(&id) = self.identities.get(&old) {
-            self.identities.insert(new, id);
-        }
+        turn.guard.on_other_name(old, new, run);
         for connected in self.same_as.values_mut().filter(|link| **link == old) {
             *connected = new;
         }
@@ -241,8 +231,10 @@ impl Servers {
 
     /// Returns the link that is connected to the server process with this number.
     fn connected_to(&self, run: u64) -> Option<usize> {
-        let run_of = |link: &ServerLink| link.session()?.server().run;
-        self.iter().position(|link| run_of(link) == Some(run))
+        self.iter().position(|link| {
+            link.session()
+                .is_some_and(|session| session.server().run == Some(run))
+        })
     }
 
     /// Lets a link rest while its server is connected under another name.
@@ -250,11 +242,12 @@ impl Servers {
     /// After the end of that connection, the other link connects first if it has kept its vote, or is already connecting.
     pub(in crate::client) fn rest_other_names(&mut self, turn: &Turn<'_>) {
         self.same_as.retain(|&server, other| {
+            let has_kept_vote =
+                turn.is_backed_by(*other) && turn.guard.grant(*other).earlier_lease().is_some();
             let other = &self.links[*other];
             let is_connected = other.session().is_some();
-            let goes_first = is_connected
-                || other.lasting_lease().is_some()
-                || other.state() == ConnectionState::Connecting;
+            let goes_first =
+                is_connected || has_kept_vote || other.state() == ConnectionState::Connecting;
             self.links[server].rest((!is_connected).then_some(turn.now.after(LATER)));
             if !goes_first {
                 self.links[server].connect_soon(turn.now);
@@ -271,7 +264,14 @@ impl Servers {
             if self.get(server).is_some_and(|link| link.end().is_none()) {
                 continue;
             }
-            let mut link = ServerLink::new(host, None, turn.local.run ^ server as u64);
+            if known.is_none() {
+                turn.guard.add_server(ServerIdentity::Unknown);
+            }
+            let mut link = ServerLink::new(
+                host,
+                ServerIdentity::Unknown,
+                turn.local.run ^ server as u64,
+            );
             if turn.local.membership.ring.is_some() {
                 link.start_late(&mut turn.of(server));
             }
@@ -291,36 +291,6 @@ impl Servers {
                 link.leave(&mut turn.of(server));
             }
         }
-    }
-
-    /// Gives up the votes that this node has kept from servers that it may now have reached under another name.
-    ///
-    /// Necessary before the node tells a server that it has withdrawn its vote.
-    pub(in crate::client) fn revoke_other_names(&mut self, quorum: &Quorum, turn: &mut Turn<'_>) {
-        let told: Vec<usize> = turn
-            .actions
-            .iter()
-            .filter(|(_, one)| one.tells_withdrawal())
-            .map(|(server, _)| *server)
-            .collect();
-        for other in 0..self.len() {
-            let is_kept = self[other].session().is_none() && self[other].vote() == Vote::Ack;
-            if is_kept && told.iter().any(|&one| self.may_be_same(one, other, quorum)) {
-                self.links[other].revoke(VoteReason::ServerDecision, &mut turn.of(other));
-            }
-        }
-    }
-
-    /// Whether two links may lead to the same server. Those that count together lead to different ones.
-    fn may_be_same(&self, one: usize, other: usize, quorum: &Quorum) -> bool {
-        let is_known =
-            self.same_as.get(&one) == Some(&other) || self.same_as.get(&other) == Some(&one);
-        let have_different_identities =
-            match (self.identities.get(&one), self.identities.get(&other)) {
-                (Some(one), Some(other)) => one != other && *one.min(other) != Arbiter::NO_IDENTITY,
-                _ => false,
-            };
-        is_known || !(quorum.counts(&[one, other]) || have_different_identities)
     }
 }
 

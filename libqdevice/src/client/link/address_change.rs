@@ -54,7 +54,8 @@ impl AddressChange {
     /// The first attempt must even find the same process, because a copy of the server may run at the other address. Later ones
     /// accept a server that has restarted, so that the node can report its vote in time.
     pub(super) fn allows(&self, server: &Features, now: Time) -> bool {
-        let is_same_server = server.id == self.left.id && server.protection >= self.left.protection;
+        let is_same_server =
+            server.id.may_be(self.left.id) && server.protection >= self.left.protection;
         let may_have_restarted = self.attempt == Attempt::Usual;
         now >= self.until || is_same_server && (server.run == self.left.run || may_have_restarted)
     }

@@ -2,7 +2,6 @@
 
 use super::address_change::AddressChange;
 use super::handshake::Handshake;
-use super::lease::Lease;
 use super::session::{LastSeq, News, Session};
 use crate::base::{Millis, Protection, Quorate, SplitMix64, Time};
 use crate::client::event::{Action, Link};
@@ -13,7 +12,7 @@ use crate::report::ConnectionState;
 
 /// The connection to one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(in crate::client) struct Connection {
+pub(super) struct Connection {
     host: String,
     phase: Phase,
     /// Sequence number at the end of the last connection.
@@ -66,12 +65,12 @@ impl Connection {
         }
     }
 
-    pub(in crate::client) fn host(&self) -> &str {
+    pub(super) fn host(&self) -> &str {
         &self.host
     }
 
     /// Returns the session with a server that has accepted this node.
-    pub(in crate::client) const fn session(&self) -> Option<&Session> {
+    pub(super) const fn session(&self) -> Option<&Session> {
         let Phase::Accepted(session) = &self.phase else {
             return None;
         };
@@ -86,7 +85,7 @@ impl Connection {
     }
 
     /// Whether the server is connected and receives all reports.
-    pub(in crate::client) fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         self.session().and_then(Session::running_since).is_some()
     }
 
@@ -104,13 +103,15 @@ impl Connection {
     }
 
     /// Returns whether the connection has ended for good without a failure. `None` until then.
-    pub(in crate::client) fn end(&self) -> Option<bool> {
-        let mut results = [true, false].into_iter();
-        results.find(|&ok| self.phase == Phase::Ended { ok })
+    pub(super) const fn end(&self) -> Option<bool> {
+        let Phase::Ended { ok } = self.phase else {
+            return None;
+        };
+        Some(ok)
     }
 
     /// Returns the state as shown to the administrator.
-    pub(in crate::client) fn state(&self) -> ConnectionState {
+    pub(super) fn state(&self) -> ConnectionState {
         match self.phase {
             _ if self.is_running() => ConnectionState::Connected,
             Phase::Backoff(_) | Phase::Ended { .. } => ConnectionState::Disconnected,
@@ -122,13 +123,12 @@ impl Connection {
         }
     }
 
-    /// Returns when the current phase times out.
+    /// Returns when the current phase times out. A session ends with its lease, which the guard has.
     pub(super) fn deadline(&self) -> Option<Time> {
         match &self.phase {
-            Phase::Starting | Phase::Ended { .. } => None,
+            Phase::Starting | Phase::Accepted(_) | Phase::Ended { .. } => None,
             Phase::Backoff(until) => *until,
             Phase::Connecting { until, .. } | Phase::Handshake(_, until) => Some(*until),
-            Phase::Accepted(session) => Some(session.lease().end()),
         }
     }
 
@@ -138,18 +138,15 @@ impl Connection {
     }
 
     /// Handles an event of the connection. Ignores events that do not fit the current phase.
-    ///
-    /// `kept` is the lease of an earlier connection, under which the node still casts the vote.
     pub(super) fn on_event(
         &mut self,
         event: Link,
-        kept: Option<Lease>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let is_open = self.is_open();
         match (&mut self.phase, event) {
             (Phase::Connecting { until, .. }, Link::Up) => {
-                self.phase = Phase::Handshake(Handshake::start(self.seq, kept, turn), *until);
+                self.phase = Phase::Handshake(Handshake::start(self.seq, turn), *until);
             }
             (Phase::Connecting { has_failed, .. }, Link::Down(fault)) => {
                 *has_failed = true;
@@ -166,9 +163,18 @@ impl Connection {
             (Phase::Handshake(handshake, _), Link::Certified(id)) => handshake.on_certified(id),
             (Phase::Handshake(handshake, until), Link::Received(Ok(message))) => {
                 *until = handshake.deadline_after_reply(turn).max(*until);
-                if let Some(session) = handshake.on_message(&message, &self.host, turn)? {
-                    self.end_address_change(&session, turn.now)?;
-                    self.phase = Phase::Accepted(session);
+                if let Some((server, greeting)) =
+                    handshake.on_message(&message, &self.host, turn)?
+                {
+                    if self
+                        .address_change
+                        .is_some_and(|change| !change.allows(&server, turn.now))
+                    {
+                        return Err(Reason::OtherServerAtAddress);
+                    }
+                    self.address_change = None;
+                    turn.guard.on_accepted(turn.server, greeting, turn.local);
+                    self.phase = Phase::Accepted(handshake.begin_session(server, turn));
                     return Ok(Some(News::Accepted));
                 }
             }
@@ -182,8 +188,9 @@ impl Connection {
             }
             // Without a lease, the vote would end with the connection, although the reply may still come.
             (Phase::Accepted(session), Link::OtherAddress(address)) if session.server().lease => {
+                let lease = turn.grant().connection_lease();
                 self.address_change =
-                    Some(AddressChange::new(session.server(), session.lease().end()));
+                    lease.map(|lease| AddressChange::new(session.server(), lease.end()));
                 return Err(Reason::OtherAddress(address));
             }
             // Only a server with the relay lets the new connection replace the old one.
@@ -202,29 +209,19 @@ impl Connection {
         Ok(None)
     }
 
-    /// Fails if a change of address has led to a server that the node must not use.
-    fn end_address_change(&mut self, session: &Session, now: Time) -> Result<(), Reason> {
-        if self
-            .address_change
-            .is_some_and(|change| !change.allows(&session.server(), now))
-        {
-            return Err(Reason::OtherServerAtAddress);
-        }
-        self.address_change = None;
-        Ok(())
-    }
-
     pub(super) fn connect(&mut self, turn: &mut Turn<'_>) {
-        let (port, usual_timeout) = (turn.local.config.port, turn.local.config.connect_timeout);
+        let usual_timeout = turn.local.config.connect_timeout;
         let timeout = match &mut self.address_change {
             Some(change) => change.begin_attempt(usual_timeout),
             None => usual_timeout,
         };
-        let (host, until, has_failed) = (self.host.clone(), turn.now.after(timeout), false);
-        self.phase = Phase::Connecting { until, has_failed };
+        self.phase = Phase::Connecting {
+            until: turn.now.after(timeout),
+            has_failed: false,
+        };
         turn.tell(Notice::Connecting {
-            host,
-            port,
+            host: self.host.clone(),
+            port: turn.local.config.port,
             timeout,
         });
         turn.act(Action::Connect);
@@ -257,7 +254,7 @@ impl Connection {
         }
     }
 
-    pub(in crate::client) fn retry_without_quorum(&mut self, now: Time) {
+    pub(super) fn retry_without_quorum(&mut self, now: Time) {
         self.connect_by(now.after(RETRY_WITHOUT_QUORUM));
     }
 
@@ -281,7 +278,7 @@ impl Connection {
     }
 
     /// Shortens the delay before the next attempt.
-    pub(in crate::client) fn connect_soon(&mut self, now: Time) {
+    pub(super) fn connect_soon(&mut self, now: Time) {
         self.connect_by(now.after(SOON));
     }
 
@@ -298,7 +295,7 @@ impl Connection {
     }
 
     /// Suspends the attempts to connect with `None`, or resumes them at this time.
-    pub(in crate::client) fn rest(&mut self, until: Option<Time>) {
+    pub(super) fn rest(&mut self, until: Option<Time>) {
         if let Phase::Backoff(at) = &mut self.phase {
             *at = until.map(|until| at.unwrap_or(until));
         }

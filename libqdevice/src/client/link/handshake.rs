@@ -2,14 +2,15 @@
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-send.c]
 
-use super::lease::Lease;
 use super::pace::Pace;
 use super::session::{Features, LastSeq, Session, server_error};
-use crate::base::{Millis, Protection, RingId, Time, TlsSupport};
+use crate::base::{Millis, Protection, RingId, ServerIdentity, Time, TlsSupport};
 use crate::client::event::Action;
+use crate::client::guard::{Greeting, Lease};
+use crate::client::local::Local;
 use crate::client::notice::Notice;
 use crate::client::reason::Reason;
-use crate::client::turn::{Local, Turn};
+use crate::client::turn::Turn;
 use crate::report::HeuristicsMode;
 use crate::vote::WaitForAll;
 use crate::wire::{
@@ -22,7 +23,8 @@ use crate::wire::{
 pub(super) struct Handshake {
     step: Step,
     seq: LastSeq,
-    certified_id: Option<u64>,
+    /// Identity that the certificate of the server shows.
+    certified: ServerIdentity,
     /// When the last request was sent.
     sent_at: Time,
     /// Heartbeat of a vote that the node has kept from an earlier connection.
@@ -48,15 +50,19 @@ enum Step {
 
 impl Handshake {
     /// Sends PREINIT with the cluster name. As in C, it has the same sequence number as the previous message.
-    pub(super) fn start(seq: LastSeq, kept: Option<Lease>, turn: &mut Turn<'_>) -> Self {
+    pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
         let cluster = turn.local.config.cluster_name.clone();
         turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
+        let kept = turn.grant().earlier_lease();
         Self {
             step: Step::PreInit,
             seq,
-            certified_id: None,
+            certified: ServerIdentity::Anonymous,
             sent_at: turn.now,
-            kept_heartbeat: kept.map(|lease| lease.terms().0),
+            kept_heartbeat: match kept {
+                Some(lease) if turn.is_backed_by(turn.server) => Some(lease.terms().0),
+                Some(_) | None => None,
+            },
             pace: Pace::default(),
         }
     }
@@ -84,13 +90,13 @@ impl Handshake {
         matches!(self.step, Step::Init { .. })
     }
 
-    /// Handles a message. Returns the session once the server has accepted this node.
+    /// Handles a message. Returns the server once it has accepted this node.
     pub(super) fn on_message(
         &mut self,
         message: &Message,
         host: &str,
         turn: &mut Turn<'_>,
-    ) -> Result<Option<Session>, Reason> {
+    ) -> Result<Option<(Features, Greeting)>, Reason> {
         let config = &turn.local.config;
         self.pace
             .on_reply(turn.now.since(self.sent_at), turn.now, config);
@@ -108,19 +114,30 @@ impl Handshake {
                 },
             ) => {
                 self.check_seq(reply.seq)?;
-                let server = accept(reply, protection, self.certified_id, turn)?;
-                let mut pace = self.pace.clone();
+                let server = accept(reply, protection, self.certified, turn)?;
                 if lease.announced() > config.heartbeat {
-                    pace.continue_slow(turn.now, config);
+                    self.pace.continue_slow(turn.now, config);
                 }
-                Ok(Some(Session::new(
-                    server, ring, lease, pace, self.seq, turn,
-                )))
+                let greeting = Greeting {
+                    id: reply
+                        .server_id
+                        .map_or(self.certified, ServerIdentity::Known),
+                    run: server.run,
+                    has_leases: server.lease,
+                    ring,
+                    lease,
+                };
+                Ok(Some((server, greeting)))
             }
             (Message::ServerError(error), _) => Err(server_error(*error)),
             (Message::EchoReply(_), _) => Err(Reason::UnexpectedEcho),
             (message, _) => Err(Reason::Unexpected(message.msg_type())),
         }
+    }
+
+    /// Begins the session with a server that has accepted this node.
+    pub(super) fn begin_session(&self, server: Features, turn: &mut Turn<'_>) -> Session {
+        Session::new(server, self.pace.clone(), self.seq, turn)
     }
 
     fn check_seq(&self, seq: Option<u32>) -> Result<(), Reason> {
@@ -143,11 +160,11 @@ impl Handshake {
         let client = turn.local.config.tls;
         let modes = [server, client];
         if !modes.contains(&TlsSupport::Unsupported) {
-            let (seq, certificate_requested) = (Some(self.seq.next()), wanted != 0);
+            let seq = Some(self.seq.next());
             turn.send(Message::StartTls(Plain { seq }));
             turn.act(Action::StartTls);
             self.step = Step::StartTls {
-                certificate_requested,
+                certificate_requested: wanted != 0,
             };
             return Ok(());
         }
@@ -177,7 +194,7 @@ impl Handshake {
     }
 
     pub(super) const fn on_certified(&mut self, id: u64) {
-        self.certified_id = Some(id);
+        self.certified = ServerIdentity::Known(id);
     }
 
     fn send_init(&mut self, protection: Protection, host: &str, turn: &mut Turn<'_>) {
@@ -188,7 +205,8 @@ impl Handshake {
             agreed,
             ..
         } = turn.local;
-        let (ring, relay) = (membership.ring(), agreed.map(|_| MsgType::Relay));
+        let ring = membership.ring();
+        let relay = agreed.map(|_| MsgType::Relay);
         let messages = MsgType::upstream().chain(relay).map(MsgType::number);
         // With `wait_for_all`, a node may keep its vote for longer than its lease.
         let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
@@ -229,13 +247,11 @@ const ROUND_TRIPS: u32 = 4;
 fn accept(
     reply: &InitReply,
     protection: Protection,
-    certified_id: Option<u64>,
+    certified: ServerIdentity,
     turn: &mut Turn<'_>,
 ) -> Result<Features, Reason> {
-    let (config, missing) = (
-        &turn.local.config,
-        Reason::OptionMissing(MsgType::InitReply),
-    );
+    let config = &turn.local.config;
+    let missing = Reason::OptionMissing(MsgType::InitReply);
     match reply.error {
         None => return Err(missing),
         Some(0) => {}
@@ -250,7 +266,8 @@ fn accept(
     ) else {
         return Err(missing);
     };
-    let (needed, accepted) = (config.min_request_size, config.max_reply_size);
+    let needed = config.min_request_size;
+    let accepted = config.max_reply_size;
     if u64::from(send) < needed {
         return Err(Reason::RequestsTooShort {
             server: send,
@@ -266,19 +283,22 @@ fn accept(
     if !algorithms.contains(&algorithm_number(config.strategy.algorithm())) {
         return Err(Reason::AlgorithmUnknownToServer);
     }
-    let has = |option: OptType| options.contains(&option.number());
-    if !has(OptType::Heuristics) && config.heuristics.mode != HeuristicsMode::Off {
+    if !options.contains(&OptType::Heuristics.number())
+        && config.heuristics.mode != HeuristicsMode::Off
+    {
         return Err(Reason::HeuristicsUnknownToServer);
     }
     turn.act(Action::Limit { receive, send });
     Ok(Features {
         protection,
-        heuristics: has(OptType::Heuristics),
-        keep_active_partition: has(OptType::KeepActivePartitionTieBreaker),
-        lease: has(OptType::Lease),
+        heuristics: options.contains(&OptType::Heuristics.number()),
+        keep_active_partition: options.contains(&OptType::KeepActivePartitionTieBreaker.number()),
+        lease: options.contains(&OptType::Lease.number()),
         relay: turn.local.agreed.is_some() && messages.contains(&MsgType::Relay.number()),
-        id: reply.server_id,
+        id: reply
+            .server_id
+            .map_or(ServerIdentity::Anonymous, ServerIdentity::Known),
         run: reply.run,
-        certified_id,
+        certified,
     })
 }

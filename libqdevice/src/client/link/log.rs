@@ -31,8 +31,10 @@ impl LinkLog {
     pub(super) fn on_connected(&mut self, host: &str, turn: &mut Turn<'_>) {
         self.connects += 1;
         self.logged.clear();
-        let (host, port) = (host.to_owned(), turn.local.config.port);
-        turn.tell(Notice::Connected { host, port });
+        turn.tell(Notice::Connected {
+            host: host.to_owned(),
+            port: turn.local.config.port,
+        });
     }
 
     pub(super) fn on_connect_failed(&mut self, fault: LinkFault, turn: &mut Turn<'_>) {

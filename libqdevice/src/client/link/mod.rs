@@ -1,40 +1,40 @@
-//! The link to one server: its connection, and its vote, which outlives the connection.
+//! The link to one server: its connection, and its last answer, which outlives the connection.
 //!
-//! It is the only reader of messages. Its result is a [`Backing`]. [C: qdevice-model-net.c]
+//! It is the only reader of messages, and tells the guard what they mean. [C: qdevice-model-net.c]
 
 mod address_change;
+mod answer;
 mod connection;
-mod grant;
 mod handshake;
 mod last_server;
-mod lease;
 mod log;
 mod pace;
 mod session;
 
-pub(super) use grant::{Backing, OldVote};
-pub(super) use lease::Lease;
+pub(super) use answer::OldVote;
+pub(super) use last_server::last_server_identity;
 pub(super) use session::{News, Session};
 
 use super::event::Link;
+use super::guard::Lease;
 use super::heuristics::Outcome;
+use super::local::Local;
 use super::reason::{Next, Reason};
-use super::turn::{Local, Turn};
-use crate::base::{Diagnostic, Heuristics, Time, Vote, VoteReason};
-use crate::report::HeuristicsMode;
+use super::turn::Turn;
+use crate::base::{Diagnostic, Heuristics, ServerIdentity, Time, Vote, VoteReason};
+use crate::report::{ConnectionState, HeuristicsMode};
 use crate::vote::Persistence;
-use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
+use crate::wire::{Echo, LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
+use answer::Answer;
 use connection::{Connection, SOON, Urgency};
-use grant::Grant;
 use last_server::LastServer;
 use log::LinkLog;
-use std::ops::{Deref, DerefMut};
 
 /// The link to one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct ServerLink {
     connection: Connection,
-    grant: Grant,
+    answer: Answer,
     last_server: LastServer,
     log: Diagnostic<LinkLog>,
 }
@@ -46,160 +46,110 @@ pub(super) enum ReloadedNodes {
     Changed,
 }
 
-impl Deref for ServerLink {
-    type Target = Connection;
-
-    fn deref(&self) -> &Connection {
-        &self.connection
-    }
-}
-
-impl DerefMut for ServerLink {
-    fn deref_mut(&mut self) -> &mut Connection {
-        &mut self.connection
-    }
-}
-
 impl ServerLink {
     /// Creates a link that waits for the first membership. `seed` determines its random delays.
-    pub(super) fn new(host: &str, last_server: Option<u64>, seed: u64) -> Self {
+    pub(super) fn new(host: &str, last_server: ServerIdentity, seed: u64) -> Self {
         Self {
             connection: Connection::new(host, seed),
-            grant: Grant::new(),
+            answer: Answer::new(),
             last_server: LastServer::new(last_server),
             log: Diagnostic::default(),
         }
     }
 
+    pub(super) fn host(&self) -> &str {
+        self.connection.host()
+    }
+
+    /// Returns the session with a server that has accepted this node.
+    pub(super) const fn session(&self) -> Option<&Session> {
+        self.connection.session()
+    }
+
+    /// Whether the server is connected and receives all reports.
+    pub(super) fn is_running(&self) -> bool {
+        self.connection.is_running()
+    }
+
+    pub(super) fn state(&self) -> ConnectionState {
+        self.connection.state()
+    }
+
+    /// Returns whether the link has ended for good without a failure. `None` until then.
+    pub(super) const fn end(&self) -> Option<bool> {
+        self.connection.end()
+    }
+
     /// Returns the last vote of the server, or of this node in its absence.
     pub(super) const fn vote(&self) -> Vote {
-        self.grant.vote()
+        self.answer.vote()
     }
 
-    pub(super) fn backing(&self, local: &Local) -> Backing {
-        self.grant
-            .backing(self.session().map(Session::lease), local)
-    }
-
-    /// Whether the server's last decision gives this node the vote in the current ring.
-    pub(super) fn is_backing(&self) -> bool {
-        self.grant.is_granted()
-    }
-
-    /// Whether the server's last decision was an ACK, for this ring or an earlier one.
-    pub(super) const fn has_grant(&self) -> bool {
-        self.grant.has_grant()
-    }
-
-    /// Whether the node casts the vote under the lease of an earlier connection or process.
-    pub(super) const fn has_kept_lease(&self) -> bool {
-        self.grant.kept_lease().is_some()
-    }
-
-    /// Returns the lease under which the vote stays valid without the connection.
-    pub(super) fn lasting_lease(&self) -> Option<Lease> {
-        if !self.is_backing() {
-            return None;
-        }
-        self.grant.kept_lease().or(self.honoured_lease())
-    }
-
-    /// Returns the lease of the connection, if the server waits for its end.
-    fn honoured_lease(&self) -> Option<Lease> {
-        let session = self.session()?;
-        (session.server().lease && self.is_running()).then(|| session.lease())
-    }
-
-    /// Whether the cluster may lose its quorum unless this link connects soon.
-    fn needs_server(&self) -> bool {
-        self.grant.deadline().is_some()
-    }
-
-    fn urgency(&self) -> Urgency {
-        if self.needs_server() {
-            Urgency::High
-        } else {
-            Urgency::Low
-        }
+    /// Whether the node expects no vote from this server in the current ring.
+    pub(super) fn is_against(&self) -> bool {
+        self.answer.is_against()
     }
 
     pub(super) fn log(&self) -> &LinkLog {
         &self.log
     }
 
-    pub(super) fn next_echo(&self) -> Option<Time> {
-        self.session()?.lease().next_echo()
-    }
-
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        let deadlines = [
-            self.deadline(),
-            self.next_echo(),
-            self.grant.deadline(),
-            self.last_server.take_over_at(),
-        ];
+        let deadlines = [self.connection.deadline(), self.answer.inherited_until()];
         deadlines.into_iter().flatten().min()
     }
 
-    /// Ends the vote and the connection if their leases have expired. Call this before anything else.
-    pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
-        if self.grant.deadline().is_some_and(|end| end <= turn.now) {
-            if self.session().is_some_and(Session::knows_membership) {
-                self.grant.expire_with_server(turn);
-            } else {
-                self.grant.end_lease(turn);
-            }
-            self.hurry_if_needed(turn.now);
+    /// Shortens the delay before the next attempt to connect.
+    pub(super) fn connect_soon(&mut self, now: Time) {
+        self.connection.connect_soon(now);
+    }
+
+    /// Suspends the attempts to connect with `None`, or resumes them at this time.
+    pub(super) fn rest(&mut self, until: Option<Time>) {
+        self.connection.rest(until);
+    }
+
+    pub(super) fn on_quorum_lost(&mut self, turn: &mut Turn<'_>) {
+        self.connection.retry_without_quorum(turn.now);
+    }
+
+    fn urgency(&self, turn: &Turn<'_>) -> Urgency {
+        if self.answer.needs_server(turn.grant()) {
+            Urgency::High
+        } else {
+            Urgency::Low
         }
-        if let Some(reason) = self.session().and_then(|one| one.lease().expiry(turn.now)) {
+    }
+
+    /// Ends the connection and the vote if their leases have expired.
+    pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
+        let lease = turn.grant().connection_lease();
+        if let Some(reason) = lease.and_then(|lease| expiry(&lease, turn.now)) {
             self.disconnect(reason, turn);
         }
-    }
-
-    /// Ends a vote without a lease if the event has ended the proof that it needs none.
-    pub(super) fn expire_unproved_vote(&mut self, turn: &mut Turn<'_>) {
-        self.grant.expire_unproved(turn);
-    }
-
-    fn hurry_if_needed(&mut self, now: Time) {
-        if self.needs_server() {
-            self.connect_soon(now);
-        }
+        self.answer.expire(turn);
     }
 
     /// Ends an attempt that takes too long, and starts the next one when it is due.
     pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
-        if self.is_overdue(turn.now) {
+        if self.connection.is_overdue(turn.now) {
             self.disconnect(Reason::ConnectTimeout, turn);
         }
-        if !self.is_open() && self.deadline().is_some_and(|at| at <= turn.now) {
-            self.connect(turn);
-        }
-        if self.last_server.finish_take_over(turn) {
-            self.report_take_over(turn);
+        let is_due = self.connection.deadline().is_some_and(|at| at <= turn.now);
+        if is_due && !self.connection.is_open() {
+            self.connection.connect(turn);
         }
     }
 
-    /// Whether the connected server waits for all nodes, because this node had its last vote from another one.
-    pub(super) fn replaces_server(&self, local: &Local) -> bool {
-        self.last_server(local) == Some(LeaseUpdate::OtherServer)
+    /// Returns the id of the connected server if it waits for all nodes, because this node had its last vote from another one.
+    pub(super) fn new_server(&self, local: &Local) -> Option<ServerIdentity> {
+        let id = self.session()?.server().id;
+        (self.last_server(local) == Some(LeaseUpdate::OtherServer)).then_some(id)
     }
 
-    /// Plans to end that wait, because an administrator has confirmed that the other server no longer runs.
-    pub(super) fn start_take_over(&mut self, turn: &mut Turn<'_>) {
-        let Some(id) = self.session().and_then(|session| session.server().id) else {
-            return;
-        };
-        if self.replaces_server(turn.local) {
-            self.last_server.start_take_over(id, turn);
-        }
-    }
-
-    pub(super) const fn abandon_take_over(&mut self) {
-        self.last_server.abandon_take_over();
-    }
-
-    fn report_take_over(&mut self, turn: &mut Turn<'_>) {
+    /// Treats the server with this id as the last one, and tells it. That ends its wait for all nodes.
+    pub(super) fn accept_server(&mut self, id: ServerIdentity, turn: &mut Turn<'_>) {
+        self.last_server.remember(id, turn);
         let last_server = self.last_server(turn.local);
         if let (true, Some(session)) = (self.is_running(), self.connection.session_mut()) {
             session.report_config(NodeListKind::ChangedConfig, last_server, turn);
@@ -214,10 +164,7 @@ impl ServerLink {
         } else {
             None
         };
-        let news = match self
-            .connection
-            .on_event(event, self.grant.kept_lease(), turn)
-        {
+        let news = match self.connection.on_event(event, turn) {
             Ok(news) => news?,
             Err(reason @ Reason::InitRefused(code)) => {
                 self.disconnect(reason, turn);
@@ -234,90 +181,79 @@ impl ServerLink {
         match &news {
             News::ConnectFailed(fault) => {
                 self.log.on_connect_failed(fault.clone(), turn);
-                self.connection.retry(self.urgency(), turn);
+                self.connection.retry(self.urgency(turn), turn);
             }
-            // This server may give the vote to others without waiting for the end of the lease.
-            News::Accepted
-                if !self.session()?.server().lease || self.replaces_server(turn.local) =>
-            {
-                self.grant.end_kept_lease(turn);
-            }
-            &News::Vote { vote, id, .. } => {
-                self.last_server
-                    .on_vote(vote, id, self.connection.session()?, turn);
-                self.grant.on_vote(vote, turn);
+            News::Accepted => self.answer.expire(turn),
+            &News::Vote {
+                vote,
+                had_grant,
+                id,
+                ..
+            } => {
+                let connected = self.session()?.server().id;
+                self.last_server.on_vote(vote, id, connected, turn);
+                self.answer.on_vote(vote, had_grant, turn);
                 if vote == Vote::Ack {
                     self.renew_if_late(turn);
                 }
             }
-            News::Accepted | News::Echo | News::Refused { .. } | News::Relay(_) => {}
+            News::Echo | News::Refused { .. } | News::Relay(_) => {}
         }
         Some(news)
     }
 
     /// Returns what the connected server hears about the last one.
     fn last_server(&self, local: &Local) -> Option<LeaseUpdate> {
-        self.last_server.compare(self.session()?, local)
+        self.last_server.compare(self.session()?.server().id, local)
     }
 
-    /// Returns the id of the server that has sent the last vote, if it has one.
-    pub(super) fn last_server_id(&self) -> Option<u64> {
-        self.last_server.id()
-    }
-
-    /// Ends a vote from an earlier connection, because another server answers now.
-    pub(super) fn on_other_server(&mut self, turn: &mut Turn<'_>) {
-        self.grant.on_other_server(turn);
-    }
-
-    /// Whether the lease is too old for a poll, and a new echo request can renew it. None renews that of an earlier connection.
-    pub(super) fn needs_echo(&self, turn: &Turn<'_>) -> bool {
-        let limit = self.backing(turn.local).limit();
-        limit.is_some_and(|limit| limit < turn.now)
-            && !self.has_kept_lease()
-            && self.next_echo().is_some()
+    /// Records the identity by which the nodes know the connected server.
+    pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
+        turn.guard.on_identity(turn.server, identity, turn.local);
+        self.answer.expire(turn);
     }
 
     fn renew_if_late(&mut self, turn: &mut Turn<'_>) {
-        if self.needs_echo(turn) {
+        if needs_echo(turn) {
             self.send_echo(turn);
         }
     }
 
+    /// Sends an echo request, unless the server is not connected or one is pending.
+    #[expect(clippy::unused_self, reason = "all steps of a link have one signature")]
     pub(super) fn send_echo(&mut self, turn: &mut Turn<'_>) {
-        if let Some(session) = self.session_mut() {
-            session.send_echo(turn);
+        let now = turn.now;
+        if let Some(lease) = turn.lease_mut().filter(|lease| !lease.awaits_echo()) {
+            let seq = lease.start_echo(now);
+            turn.send(Message::EchoRequest(Echo::new(seq)));
         }
     }
 
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
-        if let Some(session) = self.session_mut() {
+        if let Some(session) = self.connection.session_mut() {
             session.lengthen_heartbeat(turn);
         }
     }
 
-    /// Starts with the vote that the last process has left. Otherwise waits while votequorum counts that of a killed one.
     pub(super) fn on_first_membership(&mut self, old_vote: OldVote, turn: &mut Turn<'_>) {
-        match old_vote {
-            OldVote::Left(lease) => self.grant.take_over(lease, turn),
-            OldVote::OfKilledDaemon => self.grant.inherit(turn),
-            OldVote::None => self.grant.lapse(turn),
-        }
+        self.answer.start(old_vote, turn);
     }
 
     /// Lets a link that is added to a running node connect soon.
     pub(super) fn start_late(&mut self, turn: &mut Turn<'_>) {
-        self.grant.lapse(turn);
-        self.connect_at(turn.now.after(SOON));
+        self.answer.lapse(turn);
+        self.connection.connect_at(turn.now.after(SOON));
     }
 
     pub(super) fn on_membership(&mut self, turn: &mut Turn<'_>) {
         if self.is_running() {
-            self.grant.on_membership();
+            self.answer.on_membership();
         } else {
-            self.grant.on_membership_without_server(turn);
+            self.answer.on_membership_without_server(turn);
         }
-        self.hurry_if_needed(turn.now);
+        if self.answer.needs_server(turn.grant()) {
+            self.connect_soon(turn.now);
+        }
         self.lengthen_heartbeat(turn);
     }
 
@@ -345,7 +281,11 @@ impl ServerLink {
             });
         }
         let is_on = turn.local.config.heuristics.mode != HeuristicsMode::Off;
-        if is_on && self.session().is_some_and(|one| !one.server().heuristics) {
+        if is_on
+            && self
+                .session()
+                .is_some_and(|session| !session.server().heuristics)
+        {
             self.disconnect(Reason::HeuristicsUnknownToServer, turn);
         }
     }
@@ -353,7 +293,7 @@ impl ServerLink {
     /// Handles a reload after which the node withholds the vote, or no longer does so.
     pub(super) fn on_withholding_changed(&mut self, turn: &mut Turn<'_>) {
         if turn.local.withholds_vote() {
-            self.grant.revoke(VoteReason::AbsentQuorate, turn);
+            self.answer.refuse(VoteReason::AbsentQuorate, turn);
         }
         self.report(turn, Session::repeat_membership);
     }
@@ -363,7 +303,7 @@ impl ServerLink {
         let session = self.connection.session_mut();
         match session.filter(|session| session.running_since().is_some()) {
             Some(session) => send(session, turn),
-            None => self.grant.lapse(turn),
+            None => self.answer.lapse(turn),
         }
     }
 
@@ -375,9 +315,9 @@ impl ServerLink {
         }
         if outcome.of_membership {
             // No server can vote on this membership yet.
-            self.grant.lapse(turn);
-            if self.is_starting() {
-                self.connect(turn);
+            self.answer.lapse(turn);
+            if self.connection.is_starting() {
+                self.connection.connect(turn);
             }
         }
         self.send_first_reports(outcome.result, turn);
@@ -390,7 +330,7 @@ impl ServerLink {
         };
         if outcome.of_membership {
             session.report_membership(outcome.result, None, turn);
-            self.grant.on_reported(turn);
+            self.answer.on_reported(turn);
         }
         if outcome.is_regular {
             session.report_heuristics(outcome.result, turn);
@@ -405,16 +345,16 @@ impl ServerLink {
         let Some(session) = self.connection.session_mut() else {
             return;
         };
-        let is_kept = session.server().lease && self.grant.is_granted();
+        let is_kept = session.server().lease && turn.is_backed_by(turn.server);
         let lease = is_kept.then_some(LeaseUpdate::Kept);
         session.report_all(result, last_server, lease, turn);
         self.log.on_connected(self.connection.host(), turn);
         if !is_kept {
-            self.grant.on_vote(Vote::WaitForReply, turn);
+            self.answer.wait(Vote::WaitForReply, turn);
         }
     }
 
-    /// Ends the connection, then connects again or ends the link. See [`Grant::on_disconnect`] for the vote.
+    /// Ends the connection, then connects again or ends the link. See [`Answer::on_disconnect`] for the vote.
     pub(super) fn disconnect(&mut self, reason: Reason, turn: &mut Turn<'_>) {
         let config = &turn.local.config;
         // With several servers, the fault of one must not end the daemon.
@@ -423,8 +363,12 @@ impl ServerLink {
         let next = match reason.next() {
             _ if self.end().is_some() => return,
             // Anybody may have sent the refusal, so it does not end a vote.
-            Next::GiveUp if self.is_unverified() && self.needs_server() => Next::Retry,
-            Next::GiveUp if !persists || self.is_starting() => Next::Exit { ok: false },
+            Next::GiveUp
+                if self.connection.is_unverified() && self.answer.needs_server(turn.grant()) =>
+            {
+                Next::Retry
+            }
+            Next::GiveUp if !persists || self.connection.is_starting() => Next::Exit { ok: false },
             next @ (Next::Retry | Next::GiveUp | Next::Exit { .. }) => next,
         };
         let why = match next {
@@ -443,34 +387,33 @@ impl ServerLink {
         let urgency = if has_other_way {
             Urgency::Immediate
         } else {
-            self.urgency()
+            self.urgency(turn)
         };
-        self.close(next, urgency, turn);
+        self.connection.close(next, urgency, turn);
     }
 
     /// Connects in place of a link that has just left the same server under another name, and continues its vote.
     pub(super) fn succeed(&mut self, old: &mut Self, turn: &mut Turn<'_>) {
-        std::mem::swap(&mut self.grant, &mut old.grant);
+        std::mem::swap(&mut self.answer, &mut old.answer);
         self.last_server.clone_from(&old.last_server);
-        self.connect(turn);
+        self.connection.connect(turn);
     }
 
     /// Ends the link without a log line, because the node no longer needs this server.
     pub(super) fn leave(&mut self, turn: &mut Turn<'_>) {
         let next = Next::Exit { ok: true };
         self.end_session(next, Some(VoteReason::Shutdown), turn);
-        self.close(next, Urgency::Low, turn);
+        self.connection.close(next, Urgency::Low, turn);
     }
 
     /// Decides what remains of the vote, and says goodbye if nothing does. `why` is the reason to log if the vote changes.
     fn end_session(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
-        let lease = self.honoured_lease();
-        self.grant.on_disconnect(next, lease, why, turn);
+        self.answer.on_disconnect(next, why, turn);
         if matches!(next, Next::Exit { .. }) {
             // The goodbye is skipped if corosync has already gone.
             self.announce_end(turn);
         }
-        if let (Vote::Nack, Some(session)) = (self.grant.vote(), self.connection.session_mut()) {
+        if let (Vote::Nack, Some(session)) = (self.answer.vote(), self.connection.session_mut()) {
             session.send_goodbye(turn);
         }
     }
@@ -483,14 +426,61 @@ impl ServerLink {
 
     /// Gives up the vote of this server. If it is connected, tells it, and connects again at `retry_at`.
     pub(super) fn return_vote(&mut self, retry_at: Time, turn: &mut Turn<'_>) {
-        self.revoke(VoteReason::TooFewServers, turn);
-        if self.is_open() {
+        self.refuse(VoteReason::TooFewServers, turn);
+        if self.connection.is_open() {
             self.disconnect(Reason::TooFewServers, turn);
-            self.connect_at(retry_at);
+            self.connection.connect_at(retry_at);
         }
     }
 
-    pub(super) fn revoke(&mut self, reason: VoteReason, turn: &mut Turn<'_>) {
-        self.grant.revoke(reason, turn);
+    pub(super) fn refuse(&mut self, reason: VoteReason, turn: &mut Turn<'_>) {
+        self.answer.refuse(reason, turn);
+    }
+}
+
+/// Whether the lease of this turn's server is too old for a poll, and a new echo request can renew it.
+pub(super) fn needs_echo(turn: &Turn<'_>) -> bool {
+    let grant = turn.grant();
+    let limit = turn.guard.limit(turn.server, turn.local);
+    limit.is_some_and(|limit| limit < turn.now)
+        && !grant.is_kept()
+        && grant
+            .connection_lease()
+            .is_some_and(|lease| !lease.awaits_echo())
+}
+
+/// Returns why a lease has expired: the server did not reply, or this process was suspended. `None` while it runs.
+fn expiry(lease: &Lease, now: Time) -> Option<Reason> {
+    if now < lease.end() {
+        None
+    } else if lease.awaits_echo() && now.since(lease.end()) < MAX_LATENESS {
+        Some(Reason::EchoTimeout)
+    } else {
+        Some(Reason::Overslept(now.since(lease.renewed_at())))
+    }
+}
+
+/// Maximum delay, in milliseconds, with which a running process notices the end of a lease. After a
+/// longer delay, the process counts as suspended.
+const MAX_LATENESS: u64 = 500;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Millis;
+
+    #[test]
+    fn late_process_counts_as_suspended() {
+        let mut lease = Lease::new(Millis(8_000), Time::default());
+        lease.start_echo(Time::from_millis(1_000));
+        let reasons = [11_199, 11_699, 11_700].map(|now| expiry(&lease, Time::from_millis(now)));
+        assert_eq!(
+            reasons,
+            [
+                None,
+                Some(Reason::EchoTimeout),
+                Some(Reason::Overslept(11_700))
+            ]
+        );
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A node may poll votequorum only for a short time after it has *sent* an answered request: see
 //! [`vote_times::poll_window`]. On a slow link, every reply would come too late. The node then announces
-//! [`vote_times::slow_heartbeat`], which lengthens both its lease and the wait of the server.
+//! [`vote_times::slow_heartbeat`], which lengthens both its lease and the wait of the server. The lease grows only when the server
+//! has confirmed that heartbeat.
 
 use crate::base::{Diagnostic, Millis, Time, vote_times};
 use crate::client::config::ClientConfig;
@@ -64,7 +65,7 @@ impl Pace {
         };
         debug_assert!(
             vote_times::silent(heartbeat) <= vote_times::after_restart(config.heartbeat),
-            "step 2: a restarted server waits for the lease of this heartbeat"
+            "a restarted server waits for the lease of this heartbeat"
         );
         heartbeat
     }

@@ -8,30 +8,26 @@
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
 
-use super::lease::Lease;
 use super::pace::Pace;
-use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, Time, Vote};
+use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote};
 use crate::client::config::ClientConfig;
 use crate::client::event::Action;
+use crate::client::guard::Lease;
+use crate::client::local::Local;
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Reason};
-use crate::client::turn::{Local, Turn};
+use crate::client::turn::Turn;
 use crate::wire::{
-    Echo, HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReport, Options,
-    Plain, Relay, ReplyErrorCode, ServerError,
+    HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReport, Options, Relay,
+    ReplyErrorCode, ServerError,
 };
 
 /// A connection on which the server has accepted this node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::client) struct Session {
     server: Features,
-    lease: Lease,
     pace: Pace,
     seq: LastSeq,
-    /// Ring of the last INIT or membership report. Votes for other rings are ignored.
-    reported: RingId,
-    /// Whether the server has answered a report of the membership.
-    knows_membership: bool,
     /// Last reported result of the heuristics.
     heuristics: Heuristics,
     /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node reports every change.
@@ -52,12 +48,12 @@ pub(in crate::client) struct Features {
     pub(in crate::client) lease: bool,
     /// Whether node and server support [`Relay`].
     pub(in crate::client) relay: bool,
-    /// Id of the server, if it has one.
-    pub(in crate::client) id: Option<u64>,
+    /// Id in the reply to INIT.
+    pub(in crate::client) id: ServerIdentity,
     /// Random number of the server process, if it has one.
     pub(in crate::client) run: Option<u64>,
     /// Identity that the certificate of the server shows. A C server does not send it.
-    pub(in crate::client) certified_id: Option<u64>,
+    pub(in crate::client) certified: ServerIdentity,
 }
 
 /// Event of a connection that matters beyond it.
@@ -74,6 +70,8 @@ pub(in crate::client) enum News {
     Vote {
         vote: Vote,
         is_pushed: bool,
+        /// Whether the node held a grant of this server before.
+        had_grant: bool,
         id: Option<u64>,
     },
     /// An echo reply has renewed the lease.
@@ -82,14 +80,7 @@ pub(in crate::client) enum News {
 }
 
 impl Session {
-    pub(super) fn new(
-        server: Features,
-        reported: RingId,
-        lease: Lease,
-        pace: Pace,
-        seq: LastSeq,
-        turn: &mut Turn<'_>,
-    ) -> Self {
+    pub(super) fn new(server: Features, pace: Pace, seq: LastSeq, turn: &mut Turn<'_>) -> Self {
         let longest = turn.local.agreed.map(|agreed| agreed.longest_heartbeat);
         if server.relay && longest > Some(turn.local.config.heartbeat) {
             // First, because a restarted server must not decide before it knows this.
@@ -98,16 +89,12 @@ impl Session {
                 ..Relay::default()
             }));
         }
-        let (heuristics, running_since) = (Heuristics::Undefined, None);
         let mut session = Self {
             server,
-            lease,
             pace,
             seq,
-            reported,
-            knows_membership: false,
-            heuristics,
-            running_since,
+            heuristics: Heuristics::Undefined,
+            running_since: None,
         };
         // The timeout may have grown meanwhile, or the handshake has shown that the link is slow.
         session.lengthen_heartbeat(turn);
@@ -116,10 +103,6 @@ impl Session {
 
     pub(in crate::client) const fn server(&self) -> Features {
         self.server
-    }
-
-    pub(in crate::client) const fn lease(&self) -> Lease {
-        self.lease
     }
 
     pub(in crate::client) const fn running_since(&self) -> Option<Time> {
@@ -141,14 +124,17 @@ impl Session {
         message: Message,
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
-        let (kind, seq) = (message.msg_type(), message.seq());
+        let kind = message.msg_type();
+        let seq = message.seq();
         let is_running = self.running_since.is_some();
         let (vote, ring, id) = match message {
             Message::Relay(relay) if self.server.relay => return Ok(Some(News::Relay(relay))),
             Message::EchoReply(_) => return self.on_echo_reply(seq, turn),
             Message::ServerError(error) => return self.on_error(error, turn),
             Message::SetOptionReply(options) => {
-                self.lease.on_confirmed(options.heartbeat.and(seq));
+                if let Some(lease) = turn.lease_mut() {
+                    lease.on_confirmed(options.heartbeat.and(seq));
+                }
                 return Ok(None);
             }
             // Accepts a vote that arrives before this node has sent its first report. The C client disconnects.
@@ -158,7 +144,9 @@ impl Session {
             }
             // The next two replies are incomplete without a list kind or a heuristics result.
             Message::NodeListReply(reply) if is_running => {
-                self.knows_membership |= reply.kind == Some(NodeListKind::Membership);
+                if reply.kind == Some(NodeListKind::Membership) {
+                    turn.guard.on_report_answered(turn.server);
+                }
                 let undecided = matches!(reply.vote, Some(Vote::WaitForReply | Vote::AskLater));
                 // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
                 // the old vote stays. The C client stops casting it.
@@ -191,34 +179,36 @@ impl Session {
             | Message::HeuristicsChangeReply(_)
             | Message::Relay(_) => return Err(Reason::Unexpected(kind)),
         };
-        let (Some(_), Some(mut vote), Some(ring)) = (seq, vote, ring) else {
+        let (Some(seq), Some(vote), Some(ring)) = (seq, vote, ring) else {
             return Err(Reason::OptionMissing(kind));
         };
-        // Before the first reports, the membership may have changed since INIT.
-        if ring != self.reported || !is_running && ring != turn.local.membership.ring() {
-            turn.tell(Notice::VoteForOldRing { vote, ring });
-            vote = Vote::NoChange;
-        }
-        // The server waits until each pushed vote is confirmed, even one for an old ring.
-        let (is_pushed, confirmation) = (
-            kind == MsgType::VoteInfo,
-            Message::VoteInfoReply(Plain { seq }),
-        );
-        if is_pushed && vote == Vote::Nack {
-            turn.act(Action::Confirm(confirmation));
-        } else if is_pushed {
-            turn.send(confirmation);
+        let is_pushed = kind == MsgType::VoteInfo;
+        let had_grant = turn.grant().is_held();
+        let vote = self.current_vote(vote, ring, turn);
+        if !is_pushed {
+            turn.guard.on_reply(turn.server, vote, ring);
+        } else if let Some(confirmation) = turn.guard.on_push(turn.server, vote, ring, seq) {
+            turn.output.add_permitted(confirmation);
         }
         Ok(Some(News::Vote {
             vote,
             is_pushed,
+            had_grant,
             id,
         }))
     }
 
-    /// Whether the server knows a ring of this node. Only then does it ask the node before others get the vote.
-    pub(super) const fn knows_membership(&self) -> bool {
-        self.knows_membership
+    /// Returns the vote, or [`Vote::NoChange`] if it is for an old ring.
+    fn current_vote(&self, vote: Vote, ring: RingId, turn: &mut Turn<'_>) -> Vote {
+        // Before the first reports, the membership may have changed since INIT. The confirmation of a NACK still ends a kept grant.
+        let is_overtaken = self.running_since.is_none()
+            && ring != turn.local.membership.ring()
+            && vote != Vote::Nack;
+        if turn.grant().is_reported(ring) && !is_overtaken {
+            return vote;
+        }
+        turn.tell(Notice::VoteForOldRing { vote, ring });
+        Vote::NoChange
     }
 
     /// Keeps the old heartbeat if the server rejects a new one. Any other error ends the connection.
@@ -228,8 +218,12 @@ impl Session {
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let invalid = ReplyErrorCode::InvalidHeartbeatInterval.number();
-        let is_slow = self.lease.announced() > turn.local.config.heartbeat;
-        if error.error != Some(invalid) || !self.lease.on_refused(error.seq) {
+        let usual = turn.local.config.heartbeat;
+        let Some(lease) = turn.lease_mut() else {
+            return Err(server_error(error));
+        };
+        let is_slow = lease.announced() > usual;
+        if error.error != Some(invalid) || !lease.on_refused(error.seq) {
             return Err(server_error(error));
         }
         if is_slow {
@@ -250,27 +244,34 @@ impl Session {
         turn: &mut Turn<'_>,
     ) -> Result<Option<News>, Reason> {
         let seq = seq.ok_or(Reason::OptionMissing(MsgType::EchoReply))?;
-        let round_trip = self
-            .lease
-            .on_echo_reply(seq, turn.now)
+        let now = turn.now;
+        let lease = turn.lease_mut().ok_or(Reason::UnexpectedEcho)?;
+        let round_trip = lease
+            .on_echo_reply(seq, now)
             .ok_or(Reason::UnexpectedEcho)?;
-        self.pace.on_reply(round_trip, turn.now, &turn.local.config);
-        if let Some(heartbeat) = self.heartbeat_after_echo(round_trip, turn.local) {
+        let lease = *lease;
+        self.pace.on_reply(round_trip, now, &turn.local.config);
+        if let Some(heartbeat) = self.heartbeat_after_echo(&lease, round_trip, turn.local) {
             self.announce(heartbeat, turn);
         }
         Ok(Some(News::Echo))
     }
 
     /// Returns the heartbeat that suits the cluster and the round trip. `None` if the current one must stay.
-    fn heartbeat_after_echo(&self, round_trip: u64, local: &Local) -> Option<Millis> {
-        if self.lease.is_changing() {
+    fn heartbeat_after_echo(
+        &self,
+        lease: &Lease,
+        round_trip: u64,
+        local: &Local,
+    ) -> Option<Millis> {
+        if lease.is_changing() {
             return None;
         }
         let config = &local.config;
         let may_shorten = self.running_since.is_some()
-            && self.lease.may_shorten()
+            && lease.may_shorten()
             && local.is_quorate_without_device();
-        let announced = self.lease.announced();
+        let announced = lease.announced();
         match config.short_heartbeat {
             Some(short) if may_shorten && round_trip <= u64::from(short.0) / 4 => Some(short),
             // One late reply does not end the short heartbeat.
@@ -286,45 +287,41 @@ impl Session {
     /// Call this before reporting a membership, because the server uses the heartbeat for its decision.
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
         let heartbeat = self.pace.heartbeat(&turn.local.config);
-        if !turn.local.is_quorate_without_device() && heartbeat > self.lease.announced() {
+        let lease = turn.grant().connection_lease();
+        if !turn.local.is_quorate_without_device()
+            && lease.is_some_and(|lease| heartbeat > lease.announced())
+        {
             self.announce(heartbeat, turn);
         }
     }
 
     fn announce(&mut self, heartbeat: Millis, turn: &mut Turn<'_>) {
-        if self.lease.announced() != heartbeat {
-            if heartbeat > turn.local.config.heartbeat {
-                let round_trip = self.pace.round_trip();
-                turn.tell(Notice::SlowLink {
-                    round_trip,
-                    heartbeat,
-                });
-            }
-            let options = Options {
-                heartbeat: Some(heartbeat),
-                ..self.options()
-            };
-            self.lease.announce(heartbeat, self.seq.0, turn.now);
-            turn.send(Message::SetOption(options));
+        let now = turn.now;
+        let Some(lease) = turn
+            .lease_mut()
+            .filter(|lease| lease.announced() != heartbeat)
+        else {
+            return;
+        };
+        let options = Options {
+            heartbeat: Some(heartbeat),
+            ..self.options()
+        };
+        lease.announce(heartbeat, self.seq.0, now);
+        if heartbeat > turn.local.config.heartbeat {
+            turn.tell(Notice::SlowLink {
+                round_trip: self.pace.round_trip(),
+                heartbeat,
+            });
         }
-    }
-
-    /// Sends an echo request unless one is pending.
-    pub(super) fn send_echo(&mut self, turn: &mut Turn<'_>) {
-        if self.lease.next_echo().is_some() {
-            let seq = self.lease.start_echo(turn.now);
-            turn.send(Message::EchoRequest(Echo::new(seq)));
-        }
+        turn.send(Message::SetOption(options));
     }
 
     /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes without a delay.
     pub(super) fn send_goodbye(&mut self, turn: &mut Turn<'_>) {
         if self.server.lease {
-            let options = Options {
-                lease: Some(LeaseUpdate::Goodbye),
-                ..self.options()
-            };
-            turn.act(Action::SendGoodbye(Message::SetOption(options)));
+            let goodbye = turn.guard.say_goodbye(turn.server, self.seq.next());
+            turn.output.add_permitted(goodbye);
         }
     }
 
@@ -388,13 +385,14 @@ impl Session {
         turn: &mut Turn<'_>,
     ) {
         let membership = &turn.local.membership;
-        (self.reported, self.heuristics) = (membership.ring(), heuristics);
+        self.heuristics = heuristics;
+        turn.guard.on_report(turn.server, turn.local);
         let nodes = membership.nodes.ids().collect();
         let mut report = NodeListReport {
             heuristics,
             // The report has room for one statement. A vote that the partition cannot use is not worth keeping.
-            lease: self.use_of_vote(turn.local).or(lease),
-            ..NodeListReport::membership(self.seq.next(), self.reported, nodes)
+            lease: self.use_of_vote(turn).or(lease),
+            ..NodeListReport::membership(self.seq.next(), membership.ring(), nodes)
         };
         if self.server.lease {
             // The server decides on this report, and must know by then whether the node serves.
@@ -407,7 +405,7 @@ impl Session {
     /// Reports the same membership again, so that the server repeats its decision.
     pub(super) fn repeat_membership(&mut self, turn: &mut Turn<'_>) {
         // A new membership is reported when its heuristics have run.
-        if self.reported == turn.local.membership.ring() {
+        if turn.grant().is_reported(turn.local.membership.ring()) {
             self.report_membership(self.heuristics, None, turn);
         }
     }
@@ -427,7 +425,7 @@ impl Session {
         let lease = if self.server.lease && turn.local.may_keep_vote() {
             Some(LeaseUpdate::Kept)
         } else {
-            self.use_of_vote(turn.local)
+            self.use_of_vote(turn)
         };
         turn.send(Message::NodeList(NodeListReport {
             quorate: Some(membership.quorate),
@@ -438,8 +436,8 @@ impl Session {
     }
 
     /// Returns the option that lets the server prefer another partition, if this one has no use for the vote.
-    fn use_of_vote(&self, local: &Local) -> Option<LeaseUpdate> {
-        if self.server.lease && !local.can_use_vote() {
+    fn use_of_vote(&self, turn: &Turn<'_>) -> Option<LeaseUpdate> {
+        if self.server.lease && !turn.guard.can_use_vote(turn.local) {
             Some(LeaseUpdate::CannotUse)
         } else {
             None

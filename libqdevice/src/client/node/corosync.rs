@@ -1,14 +1,15 @@
 //! How the node handles the events of its corosync. [C: qdevice-votequorum.c, qdevice-cmap.c]
 
-use super::{Node, report};
+use super::Node;
 use crate::base::{NodeList, Quorate, RingId, Time};
 use crate::client::config::{ClusterConfig, ConfigFault, same_nodes};
 use crate::client::event::{Action, CastFault, Corosync};
-use crate::client::heuristics::Purpose;
+use crate::client::heuristics::{Purpose, Runs};
 use crate::client::link::{OldVote, ReloadedNodes, ServerLink};
 use crate::client::notice::Notice;
+use crate::client::output::Output;
 use crate::client::reason::Reason;
-use crate::client::turn::{Actions, Local, Turn};
+use crate::client::turn::Shared;
 use crate::vote::{StrategyFault, VoteFacts};
 
 impl Node {
@@ -16,42 +17,30 @@ impl Node {
         &mut self,
         now: Time,
         event: Corosync,
-        actions: &mut Actions,
+        output: &mut Output,
     ) -> Result<(), Reason> {
-        let Local {
-            config, membership, ..
-        } = &mut self.local;
+        let Shared { local, guard, .. } = &mut self.shared;
+        let parts = &mut self.parts;
         match event {
-            Corosync::Votequorum(running) => membership.running = running,
-            Corosync::Membership { ring, nodes } => self.on_membership(now, ring, nodes, actions),
-            Corosync::Quorum { quorate, nodes } => {
-                let is_lost = (membership.quorate, quorate) == (Quorate::Yes, Quorate::No);
-                (membership.forming, membership.quorate) = (false, quorate);
-                membership.quorum_nodes = nodes;
-                membership.has_served |= quorate == Quorate::Yes && self.voter.cast_at().is_some();
-                let turn = &mut Turn::new(now, &self.local, actions);
-                if is_lost {
-                    self.servers
-                        .each(turn, |link, _| link.retry_without_quorum(now));
-                }
-                self.servers.each(turn, ServerLink::on_quorum);
-                self.voter.on_quorum(now);
-            }
+            Corosync::Votequorum(running) => local.set_running(running),
+            Corosync::Membership { ring, nodes } => self.on_membership(now, ring, nodes, output),
+            Corosync::Quorum { quorate, nodes } => self.on_quorum(now, quorate, nodes, output),
             Corosync::WaitsForAll(is_waiting) => {
-                let could_use_vote = self.local.can_use_vote();
-                self.local.membership.has_ended_wait = !is_waiting;
-                if self.local.can_use_vote() != could_use_vote {
-                    let turn = &mut Turn::new(now, &self.local, actions);
-                    self.servers.each(turn, ServerLink::repeat_quorum);
+                let could_use_vote = guard.can_use_vote(local);
+                local.set_waiting_for_all(is_waiting);
+                if guard.can_use_vote(local) != could_use_vote {
+                    let turn = &mut self.shared.turn(now, output);
+                    parts.servers.each(turn, ServerLink::repeat_quorum);
                 }
             }
             Corosync::ExpectedVotes { votes, facts } => {
-                let checked = config.strategy.check_votes(&config.nodes, &facts);
-                membership.running.expected_votes = votes;
-                self.servers.each(
-                    &mut Turn::new(now, &self.local, actions),
-                    ServerLink::lengthen_heartbeat,
-                );
+                let checked = local
+                    .config
+                    .strategy
+                    .check_votes(&local.config.nodes, &facts);
+                local.membership.running.expected_votes = votes;
+                let turn = &mut self.shared.turn(now, output);
+                parts.servers.each(turn, ServerLink::lengthen_heartbeat);
                 // The device may have been removed from corosync.conf. The reload that follows shows it.
                 if !matches!(checked, Err(StrategyFault::DeviceVotes { votes: 0, .. })) {
                     checked?;
@@ -60,7 +49,7 @@ impl Node {
             Corosync::Reloaded {
                 config: Ok(config),
                 facts,
-            } => self.on_reload(now, config, &facts, actions)?,
+            } => self.on_reload(now, config, &facts, output)?,
             Corosync::Reloaded {
                 config: Err(ConfigFault::NoModel),
                 ..
@@ -68,32 +57,34 @@ impl Node {
             Corosync::Reloaded {
                 config: Err(fault), ..
             } => {
-                actions.push((0, Action::Tell(Notice::ConfigRefused(fault))));
+                output.add(0, Action::Tell(Notice::ConfigRefused(fault)));
                 return Err(Reason::NoNodeList);
             }
-            Corosync::CastFailed(CastFault::TryAgain) => self.voter.on_busy(now),
+            Corosync::CastFailed(CastFault::TryAgain) => {
+                parts.voter.on_busy(&mut self.shared.turn(now, output));
+            }
             Corosync::CastFailed(CastFault::OldRing) => {
-                actions.push((0, Action::Tell(Notice::OldRingPolled)));
-                self.voter.on_old_ring();
+                output.add(0, Action::Tell(Notice::OldRingPolled));
+                parts.voter.on_old_ring(&mut self.shared.turn(now, output));
             }
             Corosync::CastFailed(CastFault::Refused(error)) => {
                 return Err(Reason::PollFailed(error));
             }
             Corosync::Group(members) => {
-                if let Some(agreeing) = &mut self.agreeing {
+                if let Some(agreeing) = &mut parts.agreeing {
                     agreeing.on_group(members);
                 }
             }
             Corosync::Announced { node, text } => {
-                if let Some(agreeing) = &mut self.agreeing {
+                if let Some(agreeing) = &mut parts.agreeing {
                     agreeing.on_text(node, &text);
                 }
             }
-            Corosync::DevicesAlive(nodes) if self.local.is_joining => {
-                self.joining.on_devices_alive(nodes);
+            Corosync::DevicesAlive(nodes) if local.is_joining => {
+                parts.joining.on_devices_alive(nodes);
             }
             Corosync::DevicesAlive(nodes) => {
-                if let Some(agreeing) = &mut self.agreeing {
+                if let Some(agreeing) = &mut parts.agreeing {
                     agreeing.on_devices_alive(&nodes);
                 }
             }
@@ -103,17 +94,17 @@ impl Node {
     }
 
     /// Handles a new membership. corosync blocks until this node has polled.
-    fn on_membership(&mut self, now: Time, ring: RingId, nodes: NodeList, actions: &mut Actions) {
-        let membership = &mut self.local.membership;
-        let is_first = membership.ring.replace(ring).is_none();
-        (membership.forming, membership.nodes) = (true, nodes);
-        self.local.note_new_ring(now);
-        self.voter.on_membership(now, &self.local);
-        self.return_plan.restart(now);
-        let turn = &mut Turn::new(now, &self.local, actions);
+    fn on_membership(&mut self, now: Time, ring: RingId, nodes: NodeList, output: &mut Output) {
+        let is_first = self.shared.local.membership.ring.is_none();
+        self.shared.local.set_ring(ring, nodes);
+        let parts = &mut self.parts;
+        let turn = &mut self.shared.turn(now, output);
+        turn.guard.on_ring(now, turn.local);
+        parts.voter.on_membership(turn);
+        parts.return_plan.restart(turn);
         if is_first {
             let left = self.start.left_vote.take();
-            self.servers.each(turn, |link, turn| {
+            parts.servers.each(turn, |link, turn| {
                 let old_vote = match left.as_ref().and_then(|left| left.lease(link.host(), turn)) {
                     Some(lease) => OldVote::Left(lease),
                     None if self.start.has_old_vote => OldVote::OfKilledDaemon,
@@ -121,15 +112,30 @@ impl Node {
                 };
                 link.on_first_membership(old_vote, turn);
             });
-            let is_backed = self.quorum().suffice(|one| self.servers[one].is_backing());
+            let is_backed = parts
+                .quorum(turn.guard)
+                .suffice(|server| turn.is_backed_by(server));
             if let (Some(left), true) = (left, is_backed) {
-                self.voter.take_over(left.cast_at());
+                turn.guard.resume_vote(left.cast_at());
             }
         } else {
-            self.servers.each(turn, ServerLink::on_membership);
+            parts.servers.each(turn, ServerLink::on_membership);
         }
-        let outcome = self.heuristics.request(Purpose::Membership, turn);
-        report(outcome, &mut self.servers, turn);
+        let outcome = parts.heuristics.request(Purpose::Membership, turn);
+        parts.report(outcome, turn);
+    }
+
+    fn on_quorum(&mut self, now: Time, quorate: Quorate, nodes: NodeList, output: &mut Output) {
+        let was_quorate = self.shared.local.membership.quorate == Quorate::Yes;
+        self.shared.local.set_quorum(quorate, nodes);
+        let parts = &mut self.parts;
+        let turn = &mut self.shared.turn(now, output);
+        turn.guard.on_quorum(turn.local);
+        if was_quorate && quorate == Quorate::No {
+            parts.servers.each(turn, ServerLink::on_quorum_lost);
+        }
+        parts.servers.each(turn, ServerLink::on_quorum);
+        parts.voter.on_quorum(turn);
     }
 
     /// Applies a reload of corosync.conf: nodes, timeouts and heuristics.
@@ -138,10 +144,10 @@ impl Node {
         now: Time,
         new: ClusterConfig,
         facts: &VoteFacts,
-        actions: &mut Actions,
+        output: &mut Output,
     ) -> Result<(), Reason> {
-        let withheld_vote = self.local.withholds_vote();
-        let config = &mut self.local.config;
+        let withheld_vote = self.shared.local.withholds_vote();
+        let config = &mut self.shared.local.config;
         let nodes = if same_nodes(&config.nodes, &new.nodes) {
             ReloadedNodes::Same
         } else {
@@ -155,24 +161,28 @@ impl Node {
         }
         let commands = config.heuristics.commands.clone();
         let has_new_ring_time = config.ring_time != new.ring_time;
-        let restart_needed = self.observer.restart_needed(config, &new.start_keys);
-        let notices = config.reload(new).into_iter().chain(restart_needed);
-        actions.extend(notices.map(|notice| (0, Action::Tell(notice))));
+        let restart_needed = self.parts.observer.restart_needed(config, &new.start_keys);
+        for notice in config.reload(new).into_iter().chain(restart_needed) {
+            output.add(0, Action::Tell(notice));
+        }
         let has_new_commands = commands != config.heuristics.commands;
-        self.local.votes = config.configured_votes();
-        let turn = &mut Turn::new(now, &self.local, actions);
-        self.servers
+        self.shared.local.votes = config.configured_votes();
+        let turn = &mut self.shared.turn(now, output);
+        self.parts
+            .servers
             .each(turn, |link, turn| link.on_reload(nodes, turn));
         if has_new_ring_time {
-            self.servers.each(turn, ServerLink::repeat_quorum);
+            self.parts.servers.each(turn, ServerLink::repeat_quorum);
         }
-        if withheld_vote != self.local.withholds_vote() {
-            self.servers.each(turn, ServerLink::on_withholding_changed);
+        if withheld_vote != turn.local.withholds_vote() {
+            self.parts
+                .servers
+                .each(turn, ServerLink::on_withholding_changed);
         }
-        self.heuristics.schedule(turn);
+        Runs::schedule(turn);
         if has_new_commands {
-            let outcome = self.heuristics.on_new_commands(turn);
-            report(outcome, &mut self.servers, turn);
+            let outcome = self.parts.heuristics.on_new_commands(turn);
+            self.parts.report(outcome, turn);
         }
         Ok(())
     }

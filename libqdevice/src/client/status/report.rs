@@ -5,10 +5,10 @@ use crate::base::{KeepActivePartition, NodeId, Quorate, Time, Vote};
 use crate::client::arbiters::{Agreeing, Peers};
 use crate::client::config::ClientConfig;
 use crate::client::link::{ServerLink, Session};
+use crate::client::local::Local;
 use crate::client::node::Node;
 use crate::client::observer::View;
 use crate::client::reason::{LinkFault, Reason};
-use crate::client::turn::Local;
 use crate::report::{
     ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, ForcedReport,
     Heading, LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
@@ -19,21 +19,19 @@ use crate::wire::ReplyErrorCode;
 /// Returns the reply to the IPC command `json status`. The daemon adds the values that the node does not know.
 pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceReport {
     let view = node.view();
-    let (config, membership, link) = (
-        &view.local.config,
-        &view.local.membership,
-        typical_link(&view),
-    );
+    let config = &view.local.config;
+    let membership = &view.local.membership;
+    let server = typical_server(&view);
     let consensus = view.agreeing.map(Agreeing::consensus);
     let peers = view.peers();
     let silent = consensus.iter().flat_map(|consensus| consensus.silent());
-    let mut reaching = announcers(&view, |node, one| {
+    let mut reaching = announcers(&view, |node, announced| {
         // A node announces its connections only while its corosync.conf differs from the agreement.
-        node != config.node && !one.counts_wanted() && one.has_agreed_arbiters
+        node != config.node && !announced.counts_wanted() && announced.has_agreed_arbiters
     });
     reaching.extend(view.reaches_majority().then_some(config.node));
     reaching.sort_unstable();
-    let failing = announcers(&view, |_, one| one.cannot_store);
+    let failing = announcers(&view, |_, announced| announced.cannot_store);
     let name = config.cluster_name.to_string();
     let yields_to = consensus.iter().flat_map(|all| all.yields_to());
     let apart = view.observer.apart().iter().map(|(node, since)| ApartNode {
@@ -75,14 +73,14 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         expected_votes: membership.running.expected_votes,
         expected_votes_at_start: Some(view.local.votes.expected_at_start()),
         needed_expected_votes: needed_expected_votes(view.local),
-        keeps_vote: Some(view.local.keeps_vote()),
-        forced: view.forced.starts_at().map(|at| ForcedReport {
+        keeps_vote: Some(view.guard.proof().holds(view.local)),
+        forced: view.guard.forced_from().map(|at| ForcedReport {
             is_cast: view.is_forced(),
             starts_at_ms: wall(at),
         }),
         awaits_corosync_restart: awaits_corosync_restart(&view),
-        server: server_choice(config, link),
-        link: link_report(link, view.local, wall),
+        server: server_choice(config, &view.servers[server]),
+        link: link_report(&view, server, wall),
         cast: cast_report(&view, wall),
         servers: backing_servers(&view, wall),
         agreement: view.agreement(),
@@ -96,7 +94,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
             failing,
             ..StorageReport::default()
         }),
-        other_name: announcers(&view, |_, one| one.has_other_name(&name)),
+        other_name: announcers(&view, |_, announced| announced.has_other_name(&name)),
         yields_to: yields_to.copied().collect(),
         apart: apart.collect(),
         other_programs: silent.copied().collect(),
@@ -133,23 +131,27 @@ fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) 
     let Some(agreeing) = view.agreeing else {
         return Vec::new();
     };
-    let is_member = |node| view.local.membership.nodes.ids().any(|one| one == node);
-    let is_wanted = |node: &NodeId| {
-        let announcement = agreeing.consensus().announcement(*node);
-        (is_member(*node) || agreeing.reaches(*node))
-            && announcement.is_some_and(|one| matches(*node, one))
-    };
-    view.local.config.nodes.ids().filter(is_wanted).collect()
+    let members = &view.local.membership.nodes;
+    view.local
+        .config
+        .nodes
+        .ids()
+        .filter(|node| members.contains(*node) || agreeing.reaches(*node))
+        .filter(|node| {
+            let announcement = agreeing.consensus().announcement(*node);
+            announcement.is_some_and(|announcement| matches(*node, announcement))
+        })
+        .collect()
 }
 
 /// Returns a link that is connected if more than half of them are, and otherwise one that is not.
-pub(super) fn typical_link<'a>(view: &View<'a>) -> &'a ServerLink {
+pub(super) fn typical_server(view: &View<'_>) -> usize {
     let is_connected = view.reaches_majority();
     let typical = view
         .servers
         .in_use()
-        .find(|link| link.is_running() == is_connected);
-    typical.unwrap_or(&view.servers[0])
+        .find(|server| view.servers[*server].is_running() == is_connected);
+    typical.unwrap_or(0)
 }
 
 fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
@@ -166,34 +168,39 @@ fn server_choice(config: &ClientConfig, link: &ServerLink) -> ServerChoice {
 }
 
 /// Returns a report for each server. Empty if the node has only one server.
-fn backing_servers<'a>(view: &View<'a>, wall: Wall<'_>) -> Vec<BackingServer> {
+fn backing_servers(view: &View<'_>, wall: Wall<'_>) -> Vec<BackingServer> {
     if !view.names_servers() {
         return Vec::new();
     }
-    let same_as = |host| view.servers.other_names().find(|(other, _)| *other == host);
-    let counts = |link: &ServerLink| {
-        let index = view
-            .servers
-            .iter()
-            .position(|one| one.host() == link.host());
-        view.quorum.counts(index.as_slice())
-    };
-    let report = |link: &'a ServerLink| BackingServer {
+    view.servers
+        .in_use()
+        .map(|server| backing_server(view, server, wall))
+        .collect()
+}
+
+fn backing_server(view: &View<'_>, server: usize, wall: Wall<'_>) -> BackingServer {
+    let link = &view.servers[server];
+    let same_as = view
+        .servers
+        .other_names()
+        .find(|(other, _)| *other == link.host());
+    BackingServer {
         host: link.host().to_owned(),
         port: view.local.config.port,
         vote: link.vote(),
-        counts: counts(link),
-        link: link_report(link, view.local, wall),
-        same_as: same_as(link.host()).map(|(_, connected)| connected.to_owned()),
-    };
-    view.servers.in_use().map(report).collect()
+        counts: view.quorum.counts(&[server]),
+        link: link_report(view, server, wall),
+        same_as: same_as.map(|(_, connected)| connected.to_owned()),
+    }
 }
 
-fn link_report(link: &ServerLink, local: &Local, wall: Wall<'_>) -> LinkReport {
+fn link_report(view: &View<'_>, server: usize, wall: Wall<'_>) -> LinkReport {
+    let link = &view.servers[server];
+    let local = view.local;
     let session = link
         .session()
         .filter(|session| session.running_since().is_some());
-    let lease = session.map(Session::lease);
+    let lease = session.and(view.guard.grant(server).connection_lease());
     let round_trip = session.map(|session| session.round_trip(&local.config));
     LinkReport {
         round_trip_ms: round_trip.map(|(measured, _)| measured),
@@ -205,7 +212,7 @@ fn link_report(link: &ServerLink, local: &Local, wall: Wall<'_>) -> LinkReport {
         lease_ends_at_ms: lease.map(|lease| wall(lease.end())),
         heartbeat_ms: lease.map(|lease| lease.announced().0.into()),
         has_lease: session.map(|session| session.server().lease),
-        replaces_server: link.replaces_server(local),
+        replaces_server: link.new_server(local).is_some(),
         connects: link.log().connects(),
         last_failure: link.log().last_failure().map(|(at, reason)| LinkFailure {
             at_ms: wall(*at),
@@ -231,7 +238,8 @@ fn failure_cause(reason: &Reason) -> Option<FailureCause> {
 }
 
 fn cast_report(view: &View<'_>, wall: Wall<'_>) -> CastReport {
-    let (vote, last) = (current_vote(view), view.voter.last_poll());
+    let vote = current_vote(view);
+    let last = view.guard.polls().last();
     CastReport {
         vote,
         active: matches!(vote, Vote::Ack | Vote::Nack),

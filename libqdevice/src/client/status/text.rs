@@ -1,7 +1,7 @@
 //! Text of `corosync-qdevice-tool -s`. It is the same as in C, including the tabs. [C: qdevice-ipc-cmd.c,
 //! qdevice-net-ipc-cmd.c]
 
-use super::report::{current_vote, typical_link};
+use super::report::{current_vote, typical_server};
 use crate::base::{
     Algorithm, KeepActivePartition, NodeState, Protection, Quorate, TieBreaker, Time, Verbosity,
     Vote,
@@ -17,14 +17,15 @@ use std::fmt::{self, Write};
 /// Returns the status text of a node. With several servers, it has a section for each and the combined result.
 pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> String) -> String {
     let view = &node.view();
-    let mut text = link_text(view, &view.servers[0], verbosity, wall);
-    for link in view.servers.in_use().skip(1) {
+    let mut text = link_text(view, 0, verbosity, wall);
+    for server in view.servers.in_use().skip(1) {
         let verbose = verbosity.is_verbose();
         text.push('\n');
         // Writing to a String does not fail.
         let _ = Report {
             view,
-            link,
+            server,
+            link: &view.servers[server],
             verbose,
             wall,
         }
@@ -35,19 +36,21 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
         // Proxmox VE shows only the last line with each key. So the state needs a host to which it applies.
-        let (host, port) = (typical_link(view).host(), view.local.config.port);
+        let host = view.servers[typical_server(view)].host();
+        let port = view.local.config.port;
         let _ = writeln!(text, "QNetd host:\t\t{host}:{port}");
         let _ = writeln!(text, "State:\t\t\t{}", state_text(combined_state(view)));
     }
-    if let Some(at) = view.forced.starts_at() {
+    if let Some(at) = view.guard.forced_from() {
         let when = if view.is_forced() { "since" } else { "from" };
         let _ = writeln!(text, "\nForced vote:\t\t{when} {}", wall(at));
     }
-    if let Some(agreement) = view.agreement().filter(|one| !one.is_configured) {
-        let (agreed, configured) = (
-            agreement.servers.join(", "),
-            agreement.configured.join(", "),
-        );
+    if let Some(agreement) = view
+        .agreement()
+        .filter(|agreement| !agreement.is_configured)
+    {
+        let agreed = agreement.servers.join(", ");
+        let configured = agreement.configured.join(", ");
         let _ = write!(text, "\nServers that count:\t{agreed}");
         // The names are the same if only the CA has changed.
         if configured != agreed {
@@ -60,7 +63,7 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
 
 /// Returns the state of several servers as a whole. They are connected if enough of those that count are.
 fn combined_state(view: &View<'_>) -> ConnectionState {
-    match typical_link(view).state() {
+    match view.servers[typical_server(view)].state() {
         ConnectionState::Connected if !view.reaches_majority() => ConnectionState::Disconnected,
         state @ (ConnectionState::Connected
         | ConnectionState::Connecting
@@ -81,14 +84,15 @@ const fn state_text(state: ConnectionState) -> &'static str {
 /// Returns the status text of the node and one link. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
 pub(in crate::client) fn link_text(
     view: &View<'_>,
-    link: &ServerLink,
+    server: usize,
     verbosity: Verbosity,
     wall: &dyn Fn(Time) -> String,
 ) -> String {
     let mut text = String::new();
     let report = Report {
         view,
-        link,
+        server,
+        link: &view.servers[server],
         verbose: verbosity.is_verbose(),
         wall,
     };
@@ -123,6 +127,7 @@ pub fn summary(node: &Node) -> String {
 
 struct Report<'a> {
     view: &'a View<'a>,
+    server: usize,
     link: &'a ServerLink,
     verbose: bool,
     wall: &'a dyn Fn(Time) -> String,
@@ -193,7 +198,7 @@ impl Report<'_> {
             "Expected votes:\t\t{}",
             membership.running.expected_votes
         )?;
-        match self.view.voter.last_poll() {
+        match self.view.guard.polls().last() {
             None => writeln!(out, "Last poll call:\t\tNever"),
             Some((at, vote)) => {
                 writeln!(
@@ -301,7 +306,8 @@ impl Report<'_> {
             tls_active(session.server().protection)
         )?;
         writeln!(out, "Connected since:\t{}", (self.wall)(since))?;
-        if let Some(at) = session.lease().echo_reply_at() {
+        let lease = self.view.guard.grant(self.server).connection_lease();
+        if let Some(at) = lease.and_then(|lease| lease.echo_reply_at()) {
             writeln!(out, "Echo reply received:\t{}", (self.wall)(at))?;
         }
         Ok(())

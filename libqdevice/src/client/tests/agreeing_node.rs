@@ -231,7 +231,7 @@ impl Node {
 pub(super) fn set(hosts: &[(&str, u64)]) -> BTreeSet<Arbiter> {
     let arbiter = |(host, id): &(&str, u64)| Arbiter {
         host: (*host).to_owned(),
-        id: Some(*id),
+        id: Some(*id).into(),
     };
     hosts.iter().map(arbiter).collect()
 }

@@ -3,6 +3,7 @@
 use super::agreeing_node::{Node, agreed_on, set};
 use super::harness::{RING, init_reply};
 use crate::base::{NodeId, NodeList, Time, Vote};
+use crate::client::timers::Timer;
 use crate::client::{Action, Corosync, Event, Link, LinkFault, StoredAgreement};
 use crate::report::ConnectionState;
 use crate::wire::{Message, Relay, ReplyErrorCode};
@@ -20,7 +21,7 @@ fn nodes_with_one_arbiter_agree_at_once() {
     node.hear(0, &[("a", 5)]);
     assert_eq!((node.texts.len(), node.stored.agreement.step), (sent, step));
     assert!(!node.servers.view().names_servers() && node.votes.last() == Some(&true));
-    assert_eq!(node.servers.view().agreeing.unwrap().next_deadline(), None);
+    assert_eq!(node.servers.shared().timers.get(Timer::Announce), None);
 }
 
 /// In a split, the node with the vote gets a shorter list.

@@ -1,9 +1,11 @@
 use crate::base::{Algorithm, Millis, Quorate, Time, Vote};
+use crate::client::output::Output;
 use crate::client::tests::harness::confirmation;
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, init_reply, list_reply, vote_info,
 };
-use crate::client::turn::Turn;
+use crate::client::timers::Timer;
+use crate::client::voter::has_cast_recently;
 use crate::client::{
     Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason,
 };
@@ -49,7 +51,7 @@ fn periodic_poll_restarts_without_lease() {
     bench.quorum(Quorate::No);
     bench.receive(vote_info(1, Vote::Ack, RING));
     bench.wait_with_server(4_000);
-    while bench.node.view().voter.next_deadline().is_some() {
+    while bench.node.shared().timers.is_running(Timer::Poll) {
         bench.wait(10);
     }
     bench.quorum(Quorate::Yes);
@@ -413,14 +415,12 @@ fn rejected_last_poll_is_not_repeated() {
 #[test]
 fn poll_is_recent_for_a_quarter_of_the_timeout() {
     let bench = Bench::voting();
-    let view = bench.node.view();
-    let is_recent_after = |millis| {
-        let (now, actions) = (bench.time().after(Millis(millis)), &mut Vec::new());
-        view.voter
-            .has_cast_recently(&Turn::new(now, view.local, actions))
-    };
-    assert!(is_recent_after(2_499));
-    assert!(!is_recent_after(2_500));
+    let mut shared = bench.node.shared().clone();
+    for (millis, is_recent) in [(2_499, true), (2_500, false)] {
+        let output = &mut Output::default();
+        let turn = shared.turn(bench.time().after(Millis(millis)), output);
+        assert_eq!(has_cast_recently(&turn), is_recent);
+    }
 }
 
 #[test]

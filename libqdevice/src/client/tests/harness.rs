@@ -1,9 +1,11 @@
 //! Test bench: a client with a clock and a simulated corosync and server.
 
 use crate::base::{
-    Heuristics, NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, Time, TlsSupport, Vote,
+    Heuristics, NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId, ServerIdentity, Time,
+    TlsSupport, Vote,
 };
 use crate::client::config::tests::cmap;
+use crate::client::guard::{Grant, Lease};
 use crate::client::link::ServerLink;
 use crate::client::{
     Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
@@ -259,12 +261,21 @@ impl Bench {
         &self.node.view().servers[0]
     }
 
+    pub(in crate::client) fn grant(&self) -> &Grant {
+        self.node.shared().guard.grant(0)
+    }
+
+    /// Returns the lease of the open connection.
+    pub(in crate::client) fn lease(&self) -> Lease {
+        self.grant().connection_lease().unwrap()
+    }
+
     pub(in crate::client) fn report(&self) -> DeviceReport {
         report_of(&self.node)
     }
 
     pub(in crate::client) fn last_poll(&self) -> Option<(Time, bool)> {
-        self.node.view().voter.last_poll()
+        self.node.view().guard.polls().last()
     }
 
     /// Whether the node waits for its next attempt to connect.
@@ -346,7 +357,7 @@ impl Bench {
             nodes: nodes.clone(),
             wanted: [Arbiter {
                 host: self.node.config().host.clone(),
-                id: None,
+                id: ServerIdentity::Unknown,
             }]
             .into(),
             waits_for_all: wait_for_all == WaitForAll::Yes,
@@ -357,6 +368,11 @@ impl Bench {
             self.corosync(Corosync::Announced { node, text });
         }
         self.handle(Event::AgreementStored(true));
+    }
+
+    /// Answers the first report of the membership without a decision.
+    pub(in crate::client) fn answer_report(&mut self) {
+        self.receive(list_reply(NodeListKind::Membership, Vote::NoChange, RING));
     }
 
     /// Replies to an echo request.

@@ -144,7 +144,7 @@ fn needed_vote_keeps_long_heartbeat() {
 fn slow_network_keeps_long_heartbeat() {
     let mut bench = admitted();
     for seq in 1..5 {
-        let sent = bench.server().next_echo().unwrap().since(bench.time());
+        let sent = bench.lease().next_echo().unwrap().since(bench.time());
         bench.wait(sent + 501);
         bench.echo(seq);
     }
@@ -180,7 +180,7 @@ fn heartbeat_is_confirmed_before_first_reports() {
         panic!("no new heartbeat");
     };
     bench.receive(Message::SetOptionReply(options));
-    let lease = bench.server().session().unwrap().lease();
+    let lease = bench.lease();
     assert_eq!(lease.terms().0, Millis(16_000));
 }
 

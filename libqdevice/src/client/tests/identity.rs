@@ -9,6 +9,9 @@ use crate::client::{
 use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{Announcement, Arbiter};
 
+/// Number that a server without certificates sends as its identity.
+const ANONYMOUS: u64 = 0;
+
 fn with_tls() -> Node {
     let config = ClientConfig {
         tls: TlsSupport::Supported,
@@ -62,7 +65,7 @@ fn casts(node: &Node) -> bool {
 #[test]
 fn server_without_identity_is_not_the_agreed_one() {
     let mut node = with_tls();
-    node.connect(0, Arbiter::NO_IDENTITY);
+    node.connect(0, ANONYMOUS);
     node.vote(0, Vote::Ack);
     assert!(!casts(&node));
 }
@@ -79,9 +82,9 @@ fn c_server_counts_only_with_the_agreed_ca() {
 
 #[test]
 fn nodes_agree_on_server_without_identity() {
-    let unnamed = [("a", Arbiter::NO_IDENTITY)];
+    let unnamed = [("a", ANONYMOUS)];
     let mut node = with_tls();
-    node.connect(0, Arbiter::NO_IDENTITY);
+    node.connect(0, ANONYMOUS);
     node.vote(0, Vote::Ack);
     node.hear(0, &[("a", 5)]);
     assert_eq!(node.sets(), [set(&[("a", 5)])]);
@@ -102,7 +105,11 @@ fn identity_that_one_node_knows_is_agreed() {
         let announcement = Announcement {
             number,
             nodes: [NodeId(1), NodeId(2)].into(),
-            wanted: [Arbiter { host, id: None }].into(),
+            wanted: [Arbiter {
+                host,
+                id: crate::base::ServerIdentity::Unknown,
+            }]
+            .into(),
             is_ready: true,
             agreement: node.stored.agreement.clone(),
             ..Announcement::default()
@@ -169,9 +176,9 @@ fn server_hears_only_of_its_own_vote() {
 
 /// Returns a node with the vote that has just left its connection for another address.
 fn moving_node() -> Node {
-    let unnamed = [("a", Arbiter::NO_IDENTITY)];
+    let unnamed = [("a", ANONYMOUS)];
     let mut node = Node::new(&["a"], agreed_on(&[&unnamed]));
-    node.connect(0, Arbiter::NO_IDENTITY);
+    node.connect(0, ANONYMOUS);
     node.vote(0, Vote::Ack);
     node.link(0, Link::OtherAddress("192.0.2.2".into()));
     node
@@ -218,7 +225,7 @@ fn hung_handshake_at_other_address_ends_in_time() {
     let deadline = node.servers.view().servers[0].next_deadline().unwrap();
     assert_eq!(deadline.as_millis(), node.now + 4_000);
     node.wait(4_000);
-    node.connect(0, Arbiter::NO_IDENTITY);
+    node.connect(0, ANONYMOUS);
     assert!(is_connected(&node) && node.has_reported_vote);
 }
 
@@ -254,9 +261,11 @@ fn foreign_server_is_left_for_other_address() {
 fn only_vote_of_agreed_server_is_reported_as_kept() {
     for (first_server, is_reported) in [(5, true), (6, false)] {
         let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+        node.server_id = Some(first_server);
         node.connect(0, first_server);
         node.vote(0, Vote::Ack);
         node.link(0, Link::Down(LinkFault::Closed));
+        node.server_id = Some(5);
         node.connect(0, 5);
         assert_eq!(node.has_reported_vote, is_reported, "{first_server}");
     }

@@ -308,7 +308,7 @@ fn inherited_vote_ends_also_with_a_server() {
 
 #[test]
 fn wait_for_all_prolongs_no_lease() {
-    let lease_end = |bench: &Bench| bench.server().lasting_lease().unwrap().end().as_millis();
+    let lease_end = |bench: &Bench| bench.grant().lasting_lease().unwrap().end().as_millis();
     let mut bench = lost();
     bench.start_with(WaitForAll::Yes);
     bench.wait(lease_end(&bench) - bench.now - 1);
@@ -569,7 +569,7 @@ fn only_verified_refusal_ends_kept_vote() {
     let seq = bench.sent().last().unwrap().seq().unwrap();
     bench.receive(preinit_reply(seq, TlsSupport::Unsupported));
     assert!(bench.is_backing_off());
-    assert!(bench.server().has_kept_lease());
+    assert!(bench.grant().earlier_lease().is_some());
 
     let mut bench = lost();
     let seq = send_init(&mut bench);
@@ -577,7 +577,7 @@ fn only_verified_refusal_ends_kept_vote() {
         max_request_size: Some(1),
         ..init_reply(seq)
     }));
-    assert!(!bench.server().has_grant());
+    assert!(!bench.grant().is_held());
 }
 
 #[test]

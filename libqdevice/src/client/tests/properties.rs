@@ -153,7 +153,7 @@ impl World {
                 }
                 Action::SendGoodbye(_) => {
                     assert!(self.has_link, "sends goodbye without a connection");
-                    let last = view.voter.last_poll();
+                    let last = view.guard.polls().last();
                     assert!(last.is_some_and(|(_, vote)| !vote), "keeps its vote");
                 }
                 Action::Disconnect => {
@@ -167,10 +167,11 @@ impl World {
                         "an old ring is cast"
                     );
                     // The server may send a vote before this node has sent its reports.
-                    let may = link.session().is_some() || link.lasting_lease().is_some();
+                    let may =
+                        link.session().is_some() || view.guard.grant(0).lasting_lease().is_some();
                     assert!(may || !vote, "casts without a lease");
                     assert!(
-                        !vote || link.backing(view.local).allows_poll(self.time()),
+                        !vote || view.guard.allows_poll(0, self.time(), view.local),
                         "the vote would outlast its lease"
                     );
                 }

@@ -1,15 +1,18 @@
 //! When a node gives back the votes of too few servers.
 
 use super::servers::{decide, node_with_three_servers};
-use crate::base::{Quorate, RingId, Time, Vote};
-use crate::client::arbiters::{Quorum, ReturnPlan, Servers};
+use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
+use crate::client::arbiters::{ReturnPlan, Servers};
+use crate::client::guard::Quorum;
 use crate::client::link::ServerLink;
-use crate::client::turn::{Local, Turn};
+use crate::client::output::Output;
+use crate::client::timers::{Timer, Timers};
+use crate::client::turn::Shared;
 
 /// The plan of a node without quorum, with the parts that it reads.
 struct Planner {
     plan: ReturnPlan,
-    local: Local,
+    shared: Shared,
     quorum: Quorum,
     servers: Servers,
 }
@@ -28,25 +31,32 @@ impl Planner {
         let view = node.view();
         Self {
             plan: ReturnPlan::default(),
-            local: view.local.clone(),
+            shared: Shared {
+                timers: Timers::default(),
+                ..node.shared().clone()
+            },
             quorum: view.quorum,
             servers: view.servers.clone(),
         }
     }
 
     /// Returns the time of the return.
-    fn update(&mut self, now: u64, has_withdrawn: bool) -> Option<u64> {
-        let actions = &mut Vec::new();
-        let turn = Turn::new(at(now), &self.local, actions);
-        self.plan
-            .update(has_withdrawn, &self.quorum, &mut self.servers, &turn);
-        self.plan.next_deadline().map(Time::as_millis)
+    fn update(&mut self, now: u64) -> Option<u64> {
+        let output = &mut Output::default();
+        let turn = &mut self.shared.turn(at(now), output);
+        self.plan.update(&self.quorum, &mut self.servers, turn);
+        self.due().map(Time::as_millis)
+    }
+
+    const fn due(&self) -> Option<Time> {
+        self.shared.timers.get(Timer::ReturnVotes)
     }
 
     /// Gives the vote back. Returns the time of that, and the milliseconds until the link connects again.
     fn give_back(&mut self, is_settled: bool) -> (u64, u64) {
-        let (due, actions) = (self.update(0, true).unwrap(), &mut Vec::new());
-        let turn = &mut Turn::new(at(due), &self.local, actions);
+        let due = self.update(0).unwrap();
+        let output = &mut Output::default();
+        let turn = &mut self.shared.turn(at(due), output);
         self.plan
             .on_timeout(is_settled, &self.quorum, &mut self.servers, turn);
         (due, self.servers[0].next_deadline().unwrap().since(at(due)))
@@ -55,22 +65,26 @@ impl Planner {
 
 #[test]
 fn only_useless_vote_is_returned() {
-    assert_eq!(Planner::after(Vote::Nack).update(0, true), None);
+    assert_eq!(Planner::after(Vote::Nack).update(0), None);
     let mut planner = Planner::after(Vote::Ack);
-    assert_eq!(planner.update(0, false), None);
-    let due = planner.update(0, true).unwrap();
-    assert_eq!(planner.update(due - 1, true), Some(due));
-    assert_eq!(planner.update(0, true), Some(due));
-    planner.local.membership.quorate = Quorate::Yes;
-    assert_eq!(planner.update(0, true), None);
+    let mut forming = Planner::after(Vote::Ack);
+    forming.shared.guard.on_ring(at(0), &forming.shared.local);
+    assert_eq!(forming.update(0), None);
+    let due = planner.update(0).unwrap();
+    assert_eq!(planner.update(due - 1), Some(due));
+    assert_eq!(planner.update(0), Some(due));
+    planner.shared.local.membership.quorate = Quorate::Yes;
+    assert_eq!(planner.update(0), None);
 }
 
 #[test]
 fn returns_are_10_to_20_s_apart_and_5_s_ahead() {
     let (mut planner, mut last) = (Planner::after(Vote::Ack), 0);
     let mut next_after = |now| {
-        planner.plan.restart(at(0));
-        planner.update(now, true).unwrap()
+        planner
+            .plan
+            .restart(&mut planner.shared.turn(at(0), &mut Output::default()));
+        planner.update(now).unwrap()
     };
     for _ in 0..10 {
         let due = next_after(u64::saturating_sub(last, 5_000));
@@ -87,8 +101,12 @@ fn returns_are_10_to_20_s_apart_and_5_s_ahead() {
 fn partitions_return_at_different_times() {
     let due = |node, seq| {
         let mut planner = Planner::after(Vote::Ack);
-        planner.local.membership.ring = Some(RingId::new(node, seq));
-        planner.update(0, true).unwrap()
+        let ring = RingId::new(node, seq);
+        let Shared { local, guard, .. } = &mut planner.shared;
+        local.membership.ring = Some(ring);
+        guard.on_report(0, local);
+        guard.on_reply(0, Vote::Ack, ring);
+        planner.update(0).unwrap()
     };
     for seq in 1..20 {
         assert_ne!(due(1, seq), due(2, seq), "{seq}");
@@ -99,9 +117,11 @@ fn partitions_return_at_different_times() {
 fn new_vote_cancels_return_unless_it_is_near() {
     for (ahead, stays) in [(1_499, true), (1_500, true), (1_501, false)] {
         let mut planner = Planner::after(Vote::Ack);
-        let due = planner.update(0, true).unwrap();
-        planner.plan.on_vote(at(due - ahead));
-        assert_eq!(planner.plan.next_deadline(), stays.then_some(at(due)));
+        let due = planner.update(0).unwrap();
+        planner
+            .plan
+            .on_vote(&mut planner.shared.turn(at(due - ahead), &mut Output::default()));
+        assert_eq!(planner.due(), stays.then_some(at(due)));
     }
 }
 
@@ -110,7 +130,9 @@ fn node_stays_away_until_it_reaches_a_majority() {
     assert_eq!(Planner::after(Vote::Ack).give_back(true).1, 3_000);
     let with_one_server = || {
         let mut planner = Planner::after(Vote::Ack);
-        planner.servers[1..].fill(ServerLink::new("lost", None, 0));
+        for server in [1, 2] {
+            planner.servers[server] = ServerLink::new("lost", ServerIdentity::Unknown, 0);
+        }
         planner
     };
     assert_eq!(with_one_server().give_back(false).1, 3_000);
@@ -118,6 +140,6 @@ fn node_stays_away_until_it_reaches_a_majority() {
     let (now, pause) = planner.give_back(true);
     assert_eq!(pause, 600_000);
     planner.servers[1] = Planner::after(Vote::Ack).servers[1].clone();
-    planner.update(now, true);
+    planner.update(now);
     assert_eq!(planner.servers[0].next_deadline(), Some(at(now + 100)));
 }

@@ -3,6 +3,7 @@
 use crate::base::{NodeId, NodeList, Quorate, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::{OTHER_RING, quorum_nodes};
+use crate::client::timers::Timer;
 use crate::client::{Corosync, Event, StoredAgreement};
 
 fn report_quorum(node: &mut Node, quorate: Quorate) {
@@ -84,7 +85,8 @@ fn outsiders_are_watched_in_formed_ring() {
             report_quorum(&mut node, Quorate::Yes);
         }
         // Without outsiders, the next deadline is that of the repeated announcement.
-        let next = node.servers.view().agreeing.unwrap().next_deadline();
+        let timers = &node.servers.shared().timers;
+        let next = timers.get(Timer::Outsiders).or(timers.get(Timer::Announce));
         assert_eq!(next.unwrap().as_millis(), deadline);
     }
 }

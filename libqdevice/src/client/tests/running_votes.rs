@@ -59,6 +59,7 @@ fn alone_of_three(expected_votes: Option<u32>) -> Bench {
         ..config()
     });
     bench.receive(Message::InitReply(init_reply(2)));
+    bench.answer_report();
     bench.membership(OTHER_RING, &[1]);
     bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
     bench
@@ -186,6 +187,7 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
         }));
         bench.take_part();
         bench.hear_waits_for_all(WaitForAll::Yes);
+        bench.answer_report();
         bench.membership(OTHER_RING, members);
         bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);

@@ -29,6 +29,7 @@ impl LastNode {
         let options = accepted.supported_options.as_mut().unwrap();
         options.push(OptType::Lease.number());
         bench.receive(Message::InitReply(accepted));
+        bench.answer_report();
         bench.membership(OTHER_RING, &[1]);
         bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);
@@ -56,7 +57,7 @@ impl LastNode {
                         .extend(reply.map(|one| (now + round_trip, one)));
                 } else if let Action::Cast { vote, .. } = action {
                     assert!(vote, "withdrawn at {now}");
-                    let end = self.bench.server().lasting_lease().unwrap().end();
+                    let end = self.bench.grant().lasting_lease().unwrap().end();
                     assert!(Time::from_millis(now + 9_990) <= end);
                     self.cast_at = now;
                 }
@@ -85,7 +86,7 @@ impl LastNode {
     }
 
     fn heartbeat(&self) -> Millis {
-        self.bench.server().session().unwrap().lease().announced()
+        self.bench.lease().announced()
     }
 }
 
@@ -167,6 +168,6 @@ fn slow_handshake_outlasts_connect_timeout() {
     bench.receive(preinit_reply(1, TlsSupport::Unsupported));
     bench.wait(3_000);
     bench.receive(Message::InitReply(init_reply(2)));
-    let lease = bench.server().session().unwrap().lease();
+    let lease = bench.lease();
     assert_eq!(lease.announced(), SLOW);
 }

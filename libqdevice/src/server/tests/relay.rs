@@ -143,7 +143,7 @@ fn take_over_asks_node_with_other_arbiters() {
     connect(&mut bench, 1, relaying(1));
     let arbiter = |host: &str| Arbiter {
         host: host.into(),
-        id: None,
+        id: crate::base::ServerIdentity::Unknown,
     };
     let mut announcement = Announcement {
         wanted: [arbiter("new")].into(),

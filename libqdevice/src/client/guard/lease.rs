@@ -9,11 +9,10 @@
 //! [`Lease::limit`].
 
 use crate::base::{Millis, Time, vote_times};
-use crate::client::reason::Reason;
 
 /// Lease that limits how long this node may keep the server's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::client) struct Lease {
+pub struct Lease {
     /// Heartbeat that the server confirmed last.
     confirmed: Millis,
     /// Heartbeat that determines the length of the lease: the shortest one that the server may be
@@ -44,7 +43,7 @@ impl Lease {
     /// Creates a lease after a server has accepted this node.
     ///
     /// `heartbeat` was announced in a message sent at `renewed_at`.
-    pub(in crate::client) const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
+    pub const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
         Self {
             confirmed: heartbeat,
             heartbeat,
@@ -58,7 +57,7 @@ impl Lease {
     }
 
     /// Returns the arguments of [`Lease::new`] for a lease that ends at the same time.
-    pub(in crate::client) const fn terms(&self) -> (Millis, Time) {
+    pub const fn terms(&self) -> (Millis, Time) {
         (self.heartbeat, self.renewed_at)
     }
 
@@ -66,11 +65,7 @@ impl Lease {
     ///
     /// The lease ends 1.4 heartbeats after the last answered message was sent. The server waits for
     /// 1.5 heartbeats. The difference covers clock drift and delays.
-    pub(in crate::client) fn end(&self) -> Time {
-        debug_assert!(
-            self.heartbeat <= self.confirmed,
-            "step 2: the lease follows from a heartbeat that the server knows, or from a shorter one"
-        );
+    pub fn end(&self) -> Time {
         self.renewed_at.after(vote_times::lease(self.heartbeat))
     }
 
@@ -78,26 +73,27 @@ impl Lease {
     /// is killed. The vote must not outlast the lease.
     ///
     /// `None` if the lease is shorter than `timeout`.
-    pub(in crate::client) fn limit(&self, timeout: Millis) -> Option<Time> {
+    pub fn limit(&self, timeout: Millis) -> Option<Time> {
         let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0)?;
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the server has yet to confirm a longer heartbeat.
-    pub(super) fn awaits_longer(&self) -> bool {
-        self.change.is_some_and(|change| change.to > self.heartbeat)
+    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected a longer one.
+    pub(super) fn is_longest(&self, usual: Millis) -> bool {
+        let is_growing = self.announced() > self.heartbeat;
+        !is_growing && (self.refused || self.heartbeat >= usual)
     }
 
-    pub(super) const fn renewed_at(&self) -> Time {
+    pub const fn renewed_at(&self) -> Time {
         self.renewed_at
     }
 
-    pub(in crate::client) const fn echo_reply_at(&self) -> Option<Time> {
+    pub const fn echo_reply_at(&self) -> Option<Time> {
         self.echo_reply_at
     }
 
     /// Returns the time of the next echo request. `None` while one is pending.
-    pub(super) fn next_echo(&self) -> Option<Time> {
+    pub fn next_echo(&self) -> Option<Time> {
         if self.echo_sent.is_some() {
             return None;
         }
@@ -105,7 +101,7 @@ impl Lease {
     }
 
     /// Registers the next echo request and returns its sequence number.
-    pub(super) const fn start_echo(&mut self, now: Time) -> u32 {
+    pub const fn start_echo(&mut self, now: Time) -> u32 {
         self.echo_seq = self.echo_seq.wrapping_add(1);
         self.echo_sent = Some(now);
         self.echo_seq
@@ -114,7 +110,7 @@ impl Lease {
     /// Renews the lease after an echo reply. Returns the round-trip time in milliseconds.
     ///
     /// `None` if no request with this number is pending.
-    pub(super) fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
+    pub fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
         if seq != self.echo_seq {
             return None;
         }
@@ -124,54 +120,48 @@ impl Lease {
         Some(now.since(sent))
     }
 
-    /// Returns why the lease has expired: the server did not reply, or this process was suspended. `None` while it runs.
-    pub(super) fn expiry(&self, now: Time) -> Option<Reason> {
-        if now < self.end() {
-            None
-        } else if self.echo_sent.is_some() && now.since(self.end()) < MAX_LATENESS {
-            Some(Reason::EchoTimeout)
-        } else {
-            Some(Reason::Overslept(now.since(self.renewed_at)))
-        }
+    /// Whether an echo request is unanswered.
+    pub const fn awaits_echo(&self) -> bool {
+        self.echo_sent.is_some()
     }
 
     /// Returns the last announced heartbeat, even if the server has not confirmed it.
-    pub(in crate::client) fn announced(&self) -> Millis {
+    pub fn announced(&self) -> Millis {
         self.change.map_or(self.confirmed, |change| change.to)
     }
 
     /// Whether a shorter heartbeat may be announced.
     ///
     /// `false` while a change is unanswered, and after the server has rejected one.
-    pub(super) const fn may_shorten(&self) -> bool {
+    pub const fn may_shorten(&self) -> bool {
         self.change.is_none() && !self.refused
     }
 
     /// Records that message `seq` has announced the heartbeat `to`.
     ///
     /// A shorter heartbeat applies at once, a longer one only after the server has confirmed it.
-    pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
+    pub fn announce(&mut self, to: Millis, seq: u32, now: Time) {
         self.heartbeat = self.heartbeat.min(to);
-        let sent = now;
-        self.change = Some(Change { seq, to, sent });
+        self.change = Some(Change { seq, to, sent: now });
     }
 
     /// Applies the pending heartbeat change if the server confirms it.
-    pub(super) fn on_confirmed(&mut self, seq: Option<u32>) {
+    pub fn on_confirmed(&mut self, seq: Option<u32>) {
         if let Some(change) = self.change.filter(|change| Some(change.seq) == seq) {
             self.change = None;
-            (self.confirmed, self.heartbeat) = (change.to, change.to);
+            self.confirmed = change.to;
+            self.heartbeat = change.to;
             self.renewed_at = self.renewed_at.max(change.sent);
         }
     }
 
     /// Whether the server has yet to answer a change of the heartbeat.
-    pub(super) const fn is_changing(&self) -> bool {
+    pub const fn is_changing(&self) -> bool {
         self.change.is_some()
     }
 
     /// Handles a rejected heartbeat. Returns whether a change was pending.
-    pub(super) fn on_refused(&mut self, seq: Option<u32>) -> bool {
+    pub fn on_refused(&mut self, seq: Option<u32>) -> bool {
         let Some(change) = self.change else {
             return false;
         };
@@ -183,10 +173,6 @@ impl Lease {
         true
     }
 }
-
-/// Maximum delay, in milliseconds, with which a running process notices the end of a lease. After a
-/// longer delay, the process counts as suspended.
-const MAX_LATENESS: u64 = 500;
 
 #[cfg(test)]
 mod tests {
@@ -281,14 +267,6 @@ mod tests {
         assert!(lease.on_refused(Some(5)));
         assert_eq!(lease.end(), at(11_200));
         assert!(!lease.may_shorten());
-    }
-
-    #[test]
-    fn late_process_counts_as_suspended() {
-        let mut lease = lease(8_000);
-        lease.start_echo(at(1_000));
-        assert_eq!(lease.expiry(at(11_699)), Some(Reason::EchoTimeout));
-        assert_eq!(lease.expiry(at(11_700)), Some(Reason::Overslept(11_700)));
     }
 
     #[test]

@@ -1,0 +1,106 @@
+//! The proof that a vote needs no lease, because no other partition can become quorate.
+//!
+//! It exists only with `lms` and `wait_for_all`:
+//!
+//! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
+//! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
+//! - This node has held the vote without a gap, and under leases until the absent node must have lost its old quorum.
+//! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
+//!   another's wait while their ring forms, and nothing would show that.
+//!
+//! The algorithm `test` needs no proof, because it gives every partition the vote.
+
+use crate::base::{Millis, Quorate, Time, Vote};
+use crate::client::local::Local;
+use crate::vote::WaitForAll;
+
+/// What has happened in the current ring, as far as the proof needs it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct Proof {
+    absent_quorum: AbsentQuorum,
+    /// Whether this node has been quorate while it cast the vote.
+    has_served: bool,
+}
+
+/// Quorum of the nodes outside the ring, as far as this node knows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+enum AbsentQuorum {
+    /// No node is absent, or the absent ones have lost their quorum without ever getting the vote.
+    #[default]
+    Lost,
+    /// They may have their old quorum until this time.
+    Until(Time),
+    /// This node has withdrawn its vote in this ring, so they may have had it.
+    Unknown,
+}
+
+impl Proof {
+    /// Whether this node keeps its vote without a lease.
+    pub fn holds(&self, local: &Local) -> bool {
+        let is_proved = local.agreed.is_some_and(|agreed| agreed.all_wait_for_all)
+            && local.absent_nodes() <= 1
+            && self.absent_quorum == AbsentQuorum::Lost;
+        // The announcements lag behind a change of votequorum until the end of the call.
+        let wait_for_all = if is_proved {
+            local.membership.running.wait_for_all
+        } else {
+            WaitForAll::No
+        };
+        local.algorithm_keeps_vote(wait_for_all)
+    }
+
+    /// Whether this node is alone without quorum and no longer waits for all, although the others may rely on that.
+    ///
+    /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
+    /// votequorum begins to wait again. A node that has served in this ring may do so again, because the others have then
+    /// had a gap in their vote.
+    pub fn has_lost_wait(&self, local: &Local) -> bool {
+        let membership = &local.membership;
+        let strategy = local.config.strategy;
+        membership.has_ended_wait
+            && !membership.forming
+            && membership.quorate == Quorate::No
+            && membership.nodes.ids().count() == 1
+            && !self.has_served
+            && local.waits_for_all()
+            && strategy.vote_when_disconnected(Quorate::Yes, WaitForAll::Yes) == Vote::NoChange
+    }
+
+    pub(super) const fn next_deadline(&self) -> Option<Time> {
+        match self.absent_quorum {
+            AbsentQuorum::Until(end) => Some(end),
+            AbsentQuorum::Lost | AbsentQuorum::Unknown => None,
+        }
+    }
+
+    /// Records until when a node outside the new ring may be quorate, even if its daemon is dead.
+    ///
+    /// Its ring may begin later than this one, and then waits for `sync_timeout`. The rest is a margin for clock drift.
+    pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
+        let config = &local.config;
+        let is_awaited = config.wait_for_all == WaitForAll::Yes && local.absent_nodes() > 0;
+        let length = config.ring_time.0.saturating_add(config.sync_timeout.0);
+        self.absent_quorum = if is_awaited {
+            AbsentQuorum::Until(now.after(Millis(length.saturating_add(length / 50))))
+        } else {
+            AbsentQuorum::Lost
+        };
+        self.has_served = false;
+    }
+
+    pub(super) const fn note_service(&mut self) {
+        self.has_served = true;
+    }
+
+    pub(super) fn note_withdrawal(&mut self, local: &Local) {
+        if local.absent_nodes() > 0 {
+            self.absent_quorum = AbsentQuorum::Unknown;
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Time) {
+        if self.next_deadline().is_some_and(|end| end <= now) {
+            self.absent_quorum = AbsentQuorum::Lost;
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! The parts of a node around its guard, and how an event of one of them reaches the others.
+
+use crate::base::{Diagnostic, Vote, VoteReason};
+use crate::client::arbiters::{Agreeing, Joining, ReturnPlan, Servers, TakeOver};
+use crate::client::event::{Action, Link};
+use crate::client::forced::{self, Forced};
+use crate::client::guard::{Guard, Quorum};
+use crate::client::heuristics::{Outcome, Purpose, Runs};
+use crate::client::left_vote::LeftVote;
+use crate::client::link::{News, ServerLink, needs_echo};
+use crate::client::local::Local;
+use crate::client::observer::{Observer, View};
+use crate::client::reason::Reason;
+use crate::client::timers::Timer;
+use crate::client::turn::Turn;
+use crate::client::voter::{self, Voter};
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Parts {
+    pub(super) heuristics: Runs,
+    pub(super) servers: Servers,
+    /// `None` if this node counts the servers in its corosync.conf and does not talk to the others.
+    pub(super) agreeing: Option<Agreeing>,
+    pub(super) take_over: TakeOver,
+    pub(super) joining: Joining,
+    pub(super) return_plan: ReturnPlan,
+    pub(super) forced: Forced,
+    pub(super) voter: Voter,
+    pub(super) observer: Diagnostic<Observer>,
+}
+
+/// How an event ends the work of the node.
+pub(super) enum End {
+    /// The node ends all connections.
+    Disconnect(Reason),
+    /// The next daemon continues the vote, so this one does not poll again.
+    VoteLeft,
+}
+
+impl End {
+    pub(super) const SHUTDOWN: Self = Self::Disconnect(Reason::ShutdownRequested);
+}
+
+impl From<Reason> for End {
+    fn from(reason: Reason) -> Self {
+        Self::Disconnect(reason)
+    }
+}
+
+impl Parts {
+    pub(super) fn new(servers: Servers) -> Self {
+        Self {
+            heuristics: Runs::default(),
+            servers,
+            agreeing: None,
+            take_over: TakeOver::default(),
+            joining: Joining::default(),
+            return_plan: ReturnPlan::default(),
+            forced: Forced::default(),
+            voter: Voter::default(),
+            observer: Diagnostic::default(),
+        }
+    }
+
+    pub(super) fn view<'a>(&'a self, local: &'a Local, guard: &'a Guard) -> View<'a> {
+        View {
+            local,
+            guard,
+            heuristics: &self.heuristics,
+            servers: &self.servers,
+            agreeing: self.agreeing.as_ref(),
+            quorum: self.quorum(guard),
+            forced: &self.forced,
+            observer: &self.observer,
+        }
+    }
+
+    /// Returns the servers that count.
+    pub(super) fn quorum(&self, guard: &Guard) -> Quorum {
+        match &self.agreeing {
+            Some(agreeing) => agreeing.quorum(&self.servers, guard),
+            None => self.servers.quorum([None], guard),
+        }
+    }
+
+    /// Handles an event of the connection to the server of this turn.
+    pub(super) fn on_link(&mut self, event: Link, turn: &mut Turn<'_>) {
+        let server = turn.server;
+        if server >= self.servers.len() {
+            return;
+        }
+        if let Link::OtherAddress(address) = &event {
+            if self.view(turn.local, turn.guard).is_foreign(server) {
+                let reason = Reason::ForeignServer(address.clone());
+                return self.servers[server].disconnect(reason, turn);
+            }
+        }
+        if let Some(news) = self.servers[server].on_event(event, turn) {
+            self.on_news(server, news, &mut turn.of(0));
+        }
+    }
+
+    fn on_news(&mut self, server: usize, news: News, turn: &mut Turn<'_>) {
+        match news {
+            News::Accepted => {
+                self.servers.on_init_reply(None, &mut turn.of(server));
+                let has_kept_vote =
+                    turn.is_backed_by(server) && turn.guard.grant(server).earlier_lease().is_some();
+                let outcome = match self.heuristics.last_outcome() {
+                    // Only the first report renews a kept vote, and its lease may end before another run does.
+                    Some(last) if has_kept_vote => Some(last),
+                    Some(_) | None => self.heuristics.request(Purpose::Connect, turn),
+                };
+                self.report(outcome, turn);
+            }
+            News::Refused { duplicate_at } => {
+                self.servers
+                    .on_init_reply(duplicate_at, &mut turn.of(server));
+            }
+            News::Vote {
+                vote: Vote::Ack,
+                is_pushed,
+                ..
+            } => {
+                // As in C, the node polls even if the vote is unchanged.
+                voter::repeat_poll(turn);
+                if is_pushed {
+                    self.return_plan.on_vote(turn);
+                }
+            }
+            News::Vote {
+                vote: Vote::Nack, ..
+            } => {
+                voter::repeat_poll(turn);
+                if self.quorum(turn.guard).counts(&[server]) {
+                    turn.guard.end_force();
+                }
+            }
+            News::Relay(relay) => {
+                let Some(agreeing) = &mut self.agreeing else {
+                    return;
+                };
+                agreeing.on_relay(&relay, &mut self.servers, &mut turn.of(server));
+                if relay.take_over {
+                    self.take_over.order_for_agreement(agreeing, turn);
+                }
+            }
+            News::Echo => {
+                // While this reply was under way, the leases of nearer servers may have become too old for a poll.
+                let has_missed_poll = !voter::has_cast_recently(turn)
+                    && (0..self.servers.len()).any(|other| needs_echo(&turn.of(other)));
+                if has_missed_poll || needs_echo(&turn.of(server)) {
+                    self.send_echoes(turn);
+                }
+            }
+            News::Vote { .. } | News::ConnectFailed(_) => {}
+        }
+    }
+
+    pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) -> Result<(), End> {
+        if turn.timers.is_expired(Timer::FirstHeuristics, turn.now) {
+            return Err(Reason::FirstHeuristicsTimeout.into());
+        }
+        let quorum = self.quorum(turn.guard);
+        let next_echo = self.servers.next_echo(turn.guard);
+        if next_echo.is_some_and(|at| at <= turn.now) {
+            self.send_echoes(turn);
+        }
+        self.servers.each(turn, ServerLink::on_timeout);
+        self.heuristics.on_timeout(turn);
+        let is_settled = self
+            .agreeing
+            .as_ref()
+            .is_none_or(|agreeing| agreeing.consensus().is_settled());
+        self.return_plan
+            .on_timeout(is_settled, &quorum, &mut self.servers, turn);
+        Ok(())
+    }
+
+    /// All links send their heartbeats together. votequorum can be polled only shortly after the replies of all servers that the
+    /// vote needs. With a short timeout, they would otherwise miss each other again and again.
+    fn send_echoes(&mut self, turn: &mut Turn<'_>) {
+        self.servers.each(turn, ServerLink::send_echo);
+    }
+
+    /// Passes a result of the heuristics to all links.
+    pub(super) fn report(&mut self, outcome: Option<Outcome>, turn: &mut Turn<'_>) {
+        if let Some(outcome) = outcome {
+            self.servers
+                .each(turn, |link, turn| link.on_heuristics(outcome, turn));
+        }
+    }
+
+    pub(super) fn order_take_over(&mut self, turn: &mut Turn<'_>) {
+        self.take_over.order_for_links(&self.servers, turn);
+        if let Some(agreeing) = &mut self.agreeing {
+            self.take_over.order_for_agreement(agreeing, turn);
+        }
+    }
+
+    pub(super) fn force(&mut self, turn: &mut Turn<'_>) {
+        if let Ok(ring) = forced::check(turn.local, &self.servers, &self.quorum(turn.guard)) {
+            self.forced.order(ring, turn);
+        }
+    }
+
+    /// Leaves the vote for the next daemon if enough leases outlast it. Otherwise the node shuts down.
+    pub(super) fn restart(&mut self, turn: &mut Turn<'_>) -> End {
+        let Some(left) = LeftVote::of(&self.servers, &self.quorum(turn.guard), turn) else {
+            return End::SHUTDOWN;
+        };
+        self.servers.each(turn, ServerLink::announce_end);
+        turn.act(Action::LeaveVote(left));
+        End::VoteLeft
+    }
+
+    pub(super) fn disconnect_all(&mut self, reason: &Reason, turn: &mut Turn<'_>) {
+        self.servers
+            .each(turn, |link, turn| link.disconnect(reason.clone(), turn));
+        if *reason == Reason::DeviceRemoved {
+            turn.act(Action::ForgetServers);
+        }
+        // The result of this poll determines the exit code.
+        voter::repeat_poll(turn);
+    }
+
+    /// Follows the agreement of the nodes.
+    pub(super) fn update_arbiters(&mut self, turn: &mut Turn<'_>) {
+        self.servers.rest_other_names(turn);
+        if self.servers.end().is_some() {
+            return;
+        }
+        if let Some(agreeing) = &mut self.agreeing {
+            agreeing.update(&mut self.servers, turn);
+        }
+        self.take_over
+            .update(&mut self.servers, self.agreeing.as_mut(), turn);
+        if let Some(agreeing) = &mut self.agreeing {
+            agreeing.step(turn);
+        }
+    }
+
+    /// Logs the grants that the event has left without a basis, asks the guard for the poll, and records the result.
+    pub(super) fn vote(&mut self, turn: &mut Turn<'_>) {
+        self.servers.each(turn, ServerLink::expire);
+        let quorum = self.quorum(turn.guard);
+        for server in turn.guard.end_other_names(&quorum) {
+            self.servers[server].refuse(VoteReason::ServerDecision, &mut turn.of(server));
+        }
+        self.forced.update(&self.servers, &quorum, turn);
+        self.voter.settle(&self.servers, &quorum, turn);
+        if !turn.local.is_joining {
+            self.return_plan.update(&quorum, &mut self.servers, turn);
+            self.observer
+                .observe(&self.servers, self.agreeing.as_ref(), &quorum, turn);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The result of one call of the node.
+
+use super::event::Action;
+use super::guard::{Permit, Settlement};
+use super::notice::Notice;
+
+/// Actions for the driver, each with the index of its server.
+pub(super) type Actions = Vec<(usize, Action)>;
+
+/// The actions of one call. The driver gets them in the order of the fields.
+#[derive(Debug, Default)]
+pub(super) struct Output {
+    /// First, because the vote must be withdrawn before any server can notice that.
+    poll: Option<Permit>,
+    steps: Actions,
+    confirmations: Vec<Permit>,
+    /// Whether the daemon exits without a failure. `None` if it goes on.
+    exit: Option<bool>,
+}
+
+impl Output {
+    /// Adds an action of the policy. Drops one that only the guard may create.
+    pub(super) fn add(&mut self, server: usize, action: Action) {
+        if Permit::is_needed_for(&action) {
+            debug_assert!(false, "the policy has no permit for {action:?}");
+        } else {
+            self.steps.push((server, action));
+        }
+    }
+
+    pub(super) fn add_permitted(&mut self, permit: Permit) {
+        self.steps.push(permit.into_action());
+    }
+
+    pub(super) fn settle(&mut self, settlement: Settlement) {
+        self.poll = settlement.poll;
+        self.confirmations = settlement.confirmations;
+    }
+
+    pub(super) const fn exit(&mut self, ok: bool) {
+        self.exit = Some(ok);
+    }
+
+    /// Returns the vote of the poll. `None` if this call does not poll.
+    pub(super) fn polled_vote(&self) -> Option<bool> {
+        let Action::Cast { vote, .. } = self.poll.as_ref()?.action() else {
+            return None;
+        };
+        Some(*vote)
+    }
+
+    pub(super) fn notices(&self) -> impl Iterator<Item = &Notice> {
+        self.steps.iter().filter_map(|(_, action)| {
+            let Action::Tell(notice) = action else {
+                return None;
+            };
+            Some(notice)
+        })
+    }
+
+    pub(super) fn append_to(mut self, out: &mut Actions) {
+        out.extend(self.poll.map(Permit::into_action));
+        out.append(&mut self.steps);
+        out.extend(self.confirmations.into_iter().map(Permit::into_action));
+        out.extend(self.exit.map(|ok| (0, Action::Exit { ok })));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::RingId;
+
+    #[test]
+    #[should_panic = "the policy has no permit"]
+    fn policy_cannot_poll() {
+        let ring = RingId::new(1, 4);
+        Output::default().add(0, Action::Cast { ring, vote: true });
+    }
+}

@@ -1,0 +1,64 @@
+//! The timers of the node's policy.
+//!
+//! The guard derives its deadlines from its leases, so no policy can stop them. A connection has the deadline of its phase.
+
+use crate::base::Time;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timer {
+    /// When to poll votequorum again.
+    Poll,
+    /// When the first result of the heuristics is overdue.
+    FirstHeuristics,
+    /// When to start the next regular run of the heuristics.
+    RegularHeuristics,
+    /// When to give the votes back, because too few servers back the node.
+    ReturnVotes,
+    /// When a forced vote begins, or next ends votequorum's wait for all nodes.
+    Force,
+    /// When a take-over has waited for all leases.
+    TakeOver,
+    /// When to announce again, or to try again to store the agreement.
+    Announce,
+    /// When to read the devices of the other nodes, during the wait after `join`.
+    Joining,
+    /// When to read the devices of the members from which this node hears nothing.
+    Outsiders,
+}
+
+const TIMERS: usize = Timer::Outsiders as usize + 1;
+
+/// The time of each [`Timer`] that runs.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(super) struct Timers([Option<Time>; TIMERS]);
+
+impl Timers {
+    pub(super) const fn get(&self, timer: Timer) -> Option<Time> {
+        self.0[timer as usize]
+    }
+
+    pub(super) const fn is_running(&self, timer: Timer) -> bool {
+        self.get(timer).is_some()
+    }
+
+    pub(super) const fn set(&mut self, timer: Timer, at: Time) {
+        self.0[timer as usize] = Some(at);
+    }
+
+    pub(super) const fn stop(&mut self, timer: Timer) {
+        self.0[timer as usize] = None;
+    }
+
+    pub(super) fn is_expired(&self, timer: Timer, now: Time) -> bool {
+        self.get(timer).is_some_and(|at| at <= now)
+    }
+
+    /// Stops a timer if it has expired. Returns whether it has.
+    pub(super) fn take_expired(&mut self, timer: Timer, now: Time) -> bool {
+        self.0[timer as usize].take_if(|at| *at <= now).is_some()
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Time> {
+        self.0.iter().flatten().min().copied()
+    }
+}
