@@ -5,7 +5,7 @@
 //!
 //! 1. casts the vote only in the ring of the grants, and only while their leases outlast votequorum's timeout. That also
 //!    covers a kill of this process,
-//! 2. withdraws the vote as soon as too few of those grants are left,
+//! 2. withdraws the vote as soon as too few of those grants are left, and again if an old message of corosync restores it,
 //! 3. ends the old quorum of a forming ring as soon as too few servers wait, and
 //! 4. releases a server only after votequorum has accepted the withdrawal. A confirmation also waits until votequorum has counted it.
 //!
@@ -196,7 +196,7 @@ impl Guard {
         if local.membership.quorate == Quorate::Yes && self.polls.cast_at().is_some() {
             self.proof.note_service();
         }
-        self.polls.on_quorum();
+        self.polls.on_quorum(local);
     }
 
     /// Records that corosync was too busy for the last poll.
@@ -229,8 +229,11 @@ impl Guard {
     }
 
     /// Ends a grant, and returns the message that tells the server. It can then give the vote to others without a delay.
+    ///
+    /// No later ACK of this connection counts, because the server does not wait for its lease.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Permit {
         self.grants[server].release();
+        self.grants[server].close();
         self.releasing.push(server);
         let goodbye = Message::SetOption(Options {
             seq: Some(seq),
@@ -421,7 +424,9 @@ impl Guard {
         } else if self.polls.is_due() {
             // corosync claims the quorum of the old ring until the node polls in the new one.
             local.is_quorum_at_stake() && !quorum.suffice(|server| self.grants[server].waits())
-        } else if self.polls.is_withdrawn() || self.is_forced(now, local) {
+        } else if self.polls.is_withdrawn() {
+            self.polls.may_be_restored()
+        } else if self.is_forced(now, local) {
             false
         } else {
             let may_poll = self.polls.retry_at().is_none() || self.is_releasing();

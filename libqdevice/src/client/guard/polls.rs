@@ -10,6 +10,8 @@ pub struct Polls {
     last: Option<(Time, bool)>,
     effect: Effect,
     count: Count,
+    /// Whether votequorum has reported a quorum that needs the vote since the last poll.
+    has_counted_vote: bool,
 }
 
 /// Effect of the last poll.
@@ -66,6 +68,11 @@ impl Polls {
         self.effect == Effect::Accepted && self.cast_at().is_none()
     }
 
+    /// Whether votequorum counts the vote although it has accepted a withdrawal. A delayed message of corosync causes that.
+    pub(super) fn may_be_restored(&self) -> bool {
+        self.is_withdrawn() && self.has_counted_vote
+    }
+
     /// Whether votequorum has the vote of the last poll, rather than that of an earlier poll or daemon.
     pub(super) const fn is_vote_known(&self) -> bool {
         self.last.is_some() && !self.has_failed()
@@ -92,6 +99,7 @@ impl Polls {
     pub(super) const fn record(&mut self, at: Time, vote: Vote) {
         self.last = Some((at, matches!(vote, Vote::Ack)));
         self.effect = Effect::Accepted;
+        self.has_counted_vote = false;
     }
 
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
@@ -102,12 +110,13 @@ impl Polls {
         }
     }
 
-    pub(super) const fn on_quorum(&mut self) {
+    pub(super) fn on_quorum(&mut self, local: &Local) {
         self.count = Count::Awaited;
         if let (Effect::Outdated, Some((at, _))) = (self.effect, self.last) {
             // The ring has formed without a poll, so votequorum has given up the vote.
             self.record(at, Vote::Nack);
         }
+        self.has_counted_vote = local.is_quorum_at_stake();
     }
 
     pub(super) const fn on_busy(&mut self, now: Time) {

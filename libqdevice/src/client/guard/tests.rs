@@ -455,3 +455,23 @@ fn other_server_ends_vote_without_lease_of_agreed_one() {
         assert_eq!(bench.poll(Wish::Cast), Some(!on_servers));
     }
 }
+
+#[test]
+fn ack_after_goodbye_is_no_grant() {
+    let mut bench = Bench::serving(1);
+    let _goodbye = bench.guard.say_goodbye(0, 7);
+    bench.guard.on_reply(0, Vote::Ack, OTHER_RING);
+    assert_eq!(bench.poll(Wish::Cast), Some(false));
+}
+
+#[test]
+fn restored_vote_is_withdrawn_again() {
+    let mut bench = Bench::serving(1);
+    bench.guard.give_up(0);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+    bench.notify(Quorate::No);
+    assert_eq!(bench.poll(Wish::NoPoll), None);
+    bench.notify(Quorate::Yes);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+    assert_eq!(bench.poll(Wish::NoPoll), None);
+}
