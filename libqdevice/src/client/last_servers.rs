@@ -57,7 +57,7 @@ impl LastServers {
         let addresses = words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'));
         // corosync uses the loopback address while its interface is down.
         let addresses: BTreeSet<String> = addresses
-            .filter(|one| !["127.0.0.1", "::1"].contains(one))
+            .filter(|address| !["127.0.0.1", "::1"].contains(address))
             .map(str::to_owned)
             .collect();
         if addresses.is_empty() {

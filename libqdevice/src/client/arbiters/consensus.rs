@@ -115,9 +115,9 @@ impl Consensus {
     /// Whether another node may get its vote from servers that do not know of this one.
     pub(super) fn may_be_judged_apart(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
-        self.others().any(|one| {
-            one.has_other_name(&self.own.cluster)
-                || is_open && !is_same(&one.wanted, &self.own.wanted)
+        self.others().any(|peer| {
+            peer.has_other_name(&self.own.cluster)
+                || is_open && !is_same(&peer.wanted, &self.own.wanted)
         })
     }
 
@@ -215,9 +215,11 @@ impl Consensus {
 
     /// Whether each configured node has announced that it waits for all of these nodes.
     pub(super) fn all_wait_for_all(&self) -> bool {
-        let waits = |one: &Announcement| one.waits_for_all && one.nodes == self.own.nodes;
-        let mut nodes = self.own.nodes.iter();
-        self.own.waits_for_all && nodes.all(|node| self.announcement(*node).is_some_and(waits))
+        self.own.waits_for_all
+            && self.own.nodes.iter().all(|node| {
+                self.announcement(*node)
+                    .is_some_and(|peer| peer.waits_for_all && peer.nodes == self.own.nodes)
+            })
     }
 
     /// Returns the newest agreement of another node, if this node must follow it and has not stored it yet.
@@ -227,14 +229,13 @@ impl Consensus {
 
     /// Returns the agreement with the highest number, if that is higher than this node's.
     fn newest(&self) -> Option<&Agreement> {
-        let followed = |node| {
-            let one = self.heard.get(node)?;
-            (self.together.contains(node) || !self.refuses(one)).then_some(&one.agreement)
-        };
         self.own
             .nodes
             .iter()
-            .filter_map(followed)
+            .filter_map(|node| {
+                let peer = self.heard.get(node)?;
+                (self.together.contains(node) || !self.refuses(peer)).then_some(&peer.agreement)
+            })
             .filter(|agreement| agreement.number() > self.own.agreement.number())
             .max_by_key(|agreement| agreement.number())
     }
@@ -247,36 +248,36 @@ impl Consensus {
     /// If they still want their arbiters, this node follows, even if that costs its quorum. It may itself be the outdated one,
     /// restored from a snapshot, while an absent node serves with the agreement. Nothing that it hears tells these cases apart.
     fn is_obsolete(&self, agreement: &Agreement) -> bool {
-        let is_wanted = |set| is_same(set, &self.own.wanted);
-        let is_unused = |one: &Announcement| {
-            // A node that has reached no server yet takes its list for the agreed one, if the names are the same.
-            is_same(&one.wanted, &self.own.wanted)
-                && (one.counts_wanted() || !one.has_agreed_arbiters)
-        };
         let mut holders = self
             .others()
-            .filter(|one| one.agreement.number() == agreement.number());
+            .filter(|peer| peer.agreement.number() == agreement.number());
         self.is_serving
             && self.own.counts_wanted()
             && !agreement.sets.is_empty()
-            && !agreement.sets.iter().any(is_wanted)
-            && holders.all(is_unused)
+            && !agreement.sets.iter().any(|set| self.is_wanted(set))
+            // A node that has reached no server yet takes its list for the agreed one, if the names are the same.
+            && holders.all(|peer| self.is_wanted(&peer.wanted) && (peer.counts_wanted() || !peer.has_agreed_arbiters))
+    }
+
+    /// Whether these are the arbiters in this node's corosync.conf.
+    fn is_wanted(&self, set: &BTreeSet<Arbiter>) -> bool {
+        is_same(set, &self.own.wanted)
     }
 
     /// Whether a node has begun a change that this one does not want. Outside this ring, it may be a clone that has the consent
     /// of another clone.
     ///
     /// That step still counts this node's set, and cannot be completed without this node. So it is safe not to follow.
-    fn refuses(&self, one: &Announcement) -> bool {
-        let (current, next) = (&self.own.agreement, &one.agreement);
+    fn refuses(&self, peer: &Announcement) -> bool {
+        let current = &self.own.agreement;
+        let next = &peer.agreement;
         let ([agreed], [old, new]) = (&current.sets[..], &next.sets[..]) else {
             return false;
         };
-        let is_wanted = |set| is_same(set, &self.own.wanted);
         next.number() == (current.take_overs, current.step.saturating_add(1))
             && old == agreed
-            && !is_wanted(new)
-            && !is_wanted(&one.wanted)
+            && !self.is_wanted(new)
+            && !self.is_wanted(&peer.wanted)
     }
 
     /// Returns the agreement that this node must store next. `None` if it keeps the current one.
@@ -304,53 +305,58 @@ impl Consensus {
     /// Returns the step that follows the current agreement, if all nodes are ready for it.
     fn next_step(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
-        let step = |sets| Agreement {
-            take_overs: current.take_overs,
-            step: current.step.saturating_add(1),
-            sets,
-            former: BTreeSet::new(),
-        };
         if self.silent.intersection(&self.own.nodes).next().is_some() {
-            return (!current.sets.is_empty()).then(|| step(Vec::new()));
+            return (!current.sets.is_empty()).then(|| self.step_to(Vec::new()));
         }
         let all: Vec<&Announcement> = self.others().chain([&self.own]).collect();
-        let has_stored = |one: &&Announcement| one.agreement.number() == current.number();
-        let mut nodes = all.iter().flat_map(|one| &one.nodes);
+        let mut nodes = all.iter().flat_map(|peer| &peer.nodes);
         if !nodes.all(|node| *node == self.node || self.heard.contains_key(node))
-            || !all.iter().all(has_stored)
+            || !all
+                .iter()
+                .all(|peer| peer.agreement.number() == current.number())
         {
             return None;
         }
-        let different: BTreeSet<_> = all.iter().map(|one| &one.agreement.sets).collect();
+        let different: BTreeSet<_> = all.iter().map(|peer| &peer.agreement.sets).collect();
         if different.len() > 1 {
             // Two nodes have taken this step at the same time. All sets count. They are sorted, so that every node stores the
             // same step. Any of them may follow alone; if it is not the wanted one, a usual change comes next.
             let is_open = different.iter().any(|sets| sets.is_empty());
             let sets: BTreeSet<_> = different.into_iter().flatten().cloned().collect();
-            return Some(step(if is_open {
+            return Some(self.step_to(if is_open {
                 Vec::new()
             } else {
                 sets.into_iter().collect()
             }));
         }
-        let are_ready = all.iter().all(|one| one.is_ready);
+        let are_ready = all.iter().all(|peer| peer.is_ready);
         match (&current.sets[..], wanted_by(&all)) {
             // A node that is still alone may not have the final list.
             ([], _) if all.len() == 1 || !are_ready => None,
-            ([], Some(wanted)) => Some(step(vec![wanted])),
-            ([], None) => Some(step(vec![self.wanted_by_lowest(&all)?])),
-            ([.., _, new], _) => Some(step(vec![new.clone()])),
+            ([], Some(wanted)) => Some(self.step_to(vec![wanted])),
+            ([], None) => Some(self.step_to(vec![self.wanted_by_lowest(&all)?])),
+            ([.., _, new], _) => Some(self.step_to(vec![new.clone()])),
             ([agreed], Some(wanted)) if are_ready && is_new(&wanted, agreed) => {
-                Some(step(vec![agreed.clone(), wanted]))
+                Some(self.step_to(vec![agreed.clone(), wanted]))
             }
-            ([agreed], _) if !current.former.is_empty() => Some(step(vec![agreed.clone()])),
+            ([agreed], _) if !current.former.is_empty() => Some(self.step_to(vec![agreed.clone()])),
             ([_], _) => None,
+        }
+    }
+
+    /// Returns the next step, with these sets.
+    fn step_to(&self, sets: Vec<BTreeSet<Arbiter>>) -> Agreement {
+        Agreement {
+            take_overs: self.own.agreement.take_overs,
+            step: self.own.agreement.step.saturating_add(1),
+            sets,
+            former: BTreeSet::new(),
         }
     }
 
     /// Returns the arbiters of the lowest node, if the lists differ in more than the names of the servers.
     fn wanted_by_lowest(&self, all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
-        let runs: BTreeSet<_> = all.iter().map(|one| &one.runs).collect();
+        let runs: BTreeSet<_> = all.iter().map(|peer| &peer.runs).collect();
         let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
         let lowest = self.announcement(*self.own.nodes.first()?)?;
         (are_apart && self.own.nodes.is_subset(&self.together)).then(|| lowest.wanted.clone())
@@ -361,12 +367,11 @@ impl Consensus {
         let current = &self.own.agreement;
         let mut all = self.others().chain([&self.own]);
         current.former.is_empty()
-            && all.all(|one| one.agreement.number() == current.number() && one.counts_wanted())
+            && all.all(|peer| peer.agreement.number() == current.number() && peer.counts_wanted())
     }
 
     /// Describes the agreement. `None` if there is none.
     pub(in crate::client) fn report(&self) -> Option<AgreementReport> {
-        let names = |set: &BTreeSet<Arbiter>| set.iter().map(|one| one.host.clone()).collect();
         // During a change, the set that counts already.
         Some(AgreementReport {
             servers: names(self.own.agreement.sets.first()?),
@@ -381,21 +386,23 @@ impl Consensus {
         if self.own.counts_wanted() {
             return Vec::new();
         }
-        let reason = |node: &NodeId| match self.announcement(*node) {
-            None => Some(AwaitedFor::Connection),
-            Some(one) if one.cannot_store => Some(AwaitedFor::Disk),
-            Some(one) if !is_same(&one.wanted, &self.own.wanted) => Some(AwaitedFor::Configuration),
-            Some(one) => (!one.is_ready).then_some(AwaitedFor::NewServers),
-        };
-        let nodes = self.own.nodes.iter();
-        let awaited = nodes.filter_map(|node| {
-            let reason = reason(node)?;
-            Some(AwaitedNode {
-                node: *node,
-                reason,
+        self.own
+            .nodes
+            .iter()
+            .filter_map(|&node| {
+                let reason = self.awaited_for(node)?;
+                Some(AwaitedNode { node, reason })
             })
-        });
-        awaited.collect()
+            .collect()
+    }
+
+    fn awaited_for(&self, node: NodeId) -> Option<AwaitedFor> {
+        match self.announcement(node) {
+            None => Some(AwaitedFor::Connection),
+            Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
+            Some(peer) if !self.is_wanted(&peer.wanted) => Some(AwaitedFor::Configuration),
+            Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
+        }
     }
 
     /// Returns the agreement that counts the arbiters in this node's corosync.conf at once. An administrator has confirmed
@@ -415,31 +422,50 @@ impl Consensus {
 
 /// Whether the nodes want other arbiters than the agreed ones, or have learned an identity only after the first agreement.
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
-    let is_identified = |one: &Arbiter| {
-        let has_its_id = |other: &Arbiter| other.id == one.id && other.is(&one.host, one.id);
-        one.id.is_unknown() || agreed.iter().any(has_its_id)
-    };
-    !is_same(wanted, agreed) || !wanted.iter().all(is_identified)
+    !is_same(wanted, agreed)
+        || !wanted.iter().all(|arbiter| {
+            arbiter.id.is_unknown()
+                || agreed
+                    .iter()
+                    .any(|known| known.id == arbiter.id && is_same_host(&known.host, &arbiter.host))
+        })
 }
 
 /// Returns the arbiters in the corosync.conf of all nodes. `None` if they differ.
 ///
 /// An identity counts even if only some nodes know it. Nodes of earlier releases never announce an anonymous server.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
-    let agrees = |one: &&Announcement| all.iter().all(|other| is_same(&one.wanted, &other.wanted));
-    if !all.iter().all(agrees) {
+    if !all
+        .iter()
+        .all(|peer| all.iter().all(|other| is_same(&peer.wanted, &other.wanted)))
+    {
         return None;
     }
-    let identify = |arbiter: &Arbiter| {
-        let announced = all.iter().flat_map(|one| &one.wanted);
-        let same_name = announced.filter(|other| is_same_host(&other.host, &arbiter.host));
-        Arbiter {
-            host: arbiter.host.clone(),
-            id: same_name.fold(arbiter.id, |id, other| id.or(other.id)),
-        }
-    };
     // The spelling is that of another node, which may run an earlier release.
-    Some(all.first()?.wanted.iter().map(identify).collect())
+    let wanted = &all.first()?.wanted;
+    Some(
+        wanted
+            .iter()
+            .map(|arbiter| identified(arbiter, all))
+            .collect(),
+    )
+}
+
+/// Returns an arbiter with the first identity that a node has announced under its name.
+fn identified(arbiter: &Arbiter, all: &[&Announcement]) -> Arbiter {
+    let id = all
+        .iter()
+        .flat_map(|peer| &peer.wanted)
+        .filter(|other| is_same_host(&other.host, &arbiter.host))
+        .fold(arbiter.id, |id, other| id.or(other.id));
+    Arbiter {
+        host: arbiter.host.clone(),
+        id,
+    }
+}
+
+fn names(set: &BTreeSet<Arbiter>) -> Vec<String> {
+    set.iter().map(|arbiter| arbiter.host.clone()).collect()
 }
 
 #[cfg(test)]

@@ -108,7 +108,8 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
 ///
 /// `None` if it does not, or if the algorithm gives this partition no vote anyway.
 fn needed_expected_votes(local: &Local) -> Option<u64> {
-    let (votes, algorithm) = (&local.votes, local.config.strategy.algorithm());
+    let votes = &local.votes;
+    let algorithm = local.config.strategy.algorithm();
     if local.are_absent_quorate() && votes.allows_split_brain(algorithm) {
         Some(votes.node_votes() + votes.device_votes())
     } else {

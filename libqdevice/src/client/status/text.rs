@@ -116,7 +116,8 @@ pub fn summary(node: &Node) -> String {
         let (backing, all) = view.backing();
         return format!("{backing} of {all} servers back the vote, {vote}");
     }
-    let (host, port) = (view.servers[0].host(), node.config().port);
+    let host = view.servers[0].host();
+    let port = node.config().port;
     let state = match view.servers[0].state() {
         ConnectionState::Connected => "Connected to",
         ConnectionState::Connecting => "Connecting to",
@@ -135,7 +136,8 @@ struct Report<'a> {
 
 impl Report<'_> {
     fn device(&self, out: &mut String) -> fmt::Result {
-        let (config, membership) = (&self.view.local.config, &self.view.local.membership);
+        let config = &self.view.local.config;
+        let membership = &self.view.local.membership;
         writeln!(out, "Qdevice information\n-------------------")?;
         writeln!(out, "Model:\t\t\tNet")?;
         writeln!(out, "Node ID:\t\t{}", config.node)?;
