@@ -1,4 +1,4 @@
-//! What a node knows of its own cluster, and what follows from that for its vote.
+//! The facts of the own cluster, and their meaning for the vote.
 
 use super::config::ClientConfig;
 use super::membership::Membership;

@@ -14,7 +14,7 @@ pub(super) struct Output {
     poll: Option<Permit>,
     steps: Actions,
     confirmations: Vec<Permit>,
-    /// Whether the daemon exits without a failure. `None` if it goes on.
+    /// Whether the daemon exits without a failure. `None` if it keeps running.
     exit: Option<bool>,
 }
 

@@ -16,7 +16,7 @@ pub(super) enum Timer {
     ReturnVotes,
     /// When a forced vote begins, or next ends votequorum's wait for all nodes.
     Force,
-    /// When a take-over has waited for all leases.
+    /// When a take-over is due.
     TakeOver,
     /// When to announce again, or to try again to store the agreement.
     Announce,

@@ -31,7 +31,7 @@ pub(in crate::client) struct Agreeing {
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
     outsiders: Outsiders,
-    /// Whether a take-over has waited for all leases, and has yet to store its agreement.
+    /// Whether a take-over is due, and has yet to store its agreement.
     is_replacing: bool,
 }
 

@@ -13,7 +13,7 @@ use crate::client::turn::Turn;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct TakeOver(Option<Subject>);
 
-/// What names the old arbiters.
+/// The place that still names the old arbiters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Subject {
     Agreement,

@@ -1,4 +1,4 @@
-//! What one server has promised this node, and until when.
+//! The promise of one server to this node, and its end.
 //!
 //! **Invariant:** a grant is for one ring, and has one lease: that of the connection on which its ACK has arrived. Only a
 //! [`Proof`] upholds it beyond that lease. It never counts for another server than the one that has given it.
@@ -8,7 +8,7 @@ use super::proof::Proof;
 use crate::base::{RingId, ServerIdentity, Time};
 use crate::client::local::Local;
 
-/// What a server has shown when it accepted this node.
+/// The facts of a connection on which a server has just accepted this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Greeting {
     /// Id in its reply to INIT. For a server without one, the identity of its certificate.
@@ -294,6 +294,14 @@ impl Grant {
     pub(super) const fn release(&mut self) {
         self.give_up();
         self.stop_relying();
+    }
+
+    /// Ends a grant whose lease had ended at this time, so that no proof upholds it.
+    pub(super) fn end_if_expired(&mut self, at: Time) {
+        if self.is_held() && self.lease().is_none_or(|lease| lease.end() <= at) {
+            self.standing = Standing::Undecided;
+            self.term = Term::Ended;
+        }
     }
 
     /// Ends the grant if neither a lease nor the proof upholds it. Returns whether that was so.

@@ -17,6 +17,7 @@
 
 mod grant;
 mod lease;
+mod outbox;
 mod permit;
 mod polls;
 mod proof;
@@ -36,6 +37,7 @@ pub use super::local::{Agreed, Local};
 use super::event::Action;
 use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
 use crate::wire::{LeaseUpdate, Message, Options, Plain, Relay};
+use outbox::{Outbox, is_confirmation};
 
 /// The facts that decide whether this node may vote. A `server` is the index of a link.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -45,10 +47,7 @@ pub struct Guard {
     proof: Proof,
     /// Ring in which an administrator has forced the vote, and when the leases of the absent nodes must have ended.
     forced: Option<(RingId, Time)>,
-    /// Confirmations and announcements that wait for a poll, or for its count.
-    held: Vec<(usize, Message)>,
-    /// Those that the last call has let go. The driver skips them if the poll fails.
-    let_go: Vec<(usize, Message)>,
+    outbox: Outbox,
     /// Servers that this call releases, or begins to release.
     releasing: Vec<usize>,
 }
@@ -69,7 +68,7 @@ pub struct Settlement {
     pub confirmations: Vec<Permit>,
 }
 
-/// What the servers have said.
+/// Events of the servers.
 impl Guard {
     /// Adds a server. `id` is that of the server which has given the last vote under its name.
     pub fn add_server(&mut self, id: ServerIdentity) {
@@ -87,7 +86,7 @@ impl Guard {
 
     /// Records that a server has accepted this node.
     pub fn on_accepted(&mut self, server: usize, greeting: Greeting, local: &Local) {
-        self.forget_messages(server);
+        self.outbox.forget(server);
         self.grants[server].open(greeting, local);
     }
 
@@ -114,7 +113,7 @@ impl Guard {
         match vote {
             Vote::Ack => {
                 // The server would take a late confirmation for the end of this grant.
-                self.forget_confirmation(server);
+                self.outbox.forget_confirmation(server);
                 self.grants[server].accept(ring);
             }
             Vote::Nack => self.grants[server].release(),
@@ -129,11 +128,11 @@ impl Guard {
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
         let confirmation = Message::VoteInfoReply(Plain { seq: Some(seq) });
         // A server counts only the confirmation of its latest vote.
-        self.forget_confirmation(server);
+        self.outbox.forget_confirmation(server);
         if vote == Vote::Nack && self.grants[server].is_reported(ring) {
             self.give_up(server);
             self.releasing.push(server);
-            self.held.push((server, confirmation));
+            self.outbox.hold(server, confirmation);
             return None;
         }
         self.on_reply(server, vote, ring);
@@ -142,7 +141,7 @@ impl Guard {
 
     /// Records the end of a connection. Its lease stays if the server waits for it.
     pub fn on_closed(&mut self, server: usize) {
-        self.forget_messages(server);
+        self.outbox.forget(server);
         self.grants[server].close();
     }
 
@@ -165,19 +164,9 @@ impl Guard {
     pub const fn resume_vote(&mut self, cast_at: Time) {
         self.polls.record(cast_at, Vote::Ack);
     }
-
-    fn forget_messages(&mut self, server: usize) {
-        self.held.retain(|(to, _)| *to != server);
-        self.let_go.retain(|(to, _)| *to != server);
-    }
-
-    fn forget_confirmation(&mut self, server: usize) {
-        self.held
-            .retain(|(to, message)| *to != server || !is_confirmation(message));
-    }
 }
 
-/// What corosync has said. `local` has the state after the event.
+/// Events of corosync. `local` has the state after the event.
 impl Guard {
     pub const fn polls(&self) -> &Polls {
         &self.polls
@@ -201,17 +190,17 @@ impl Guard {
 
     /// Records that corosync was too busy for the last poll.
     pub fn on_busy(&mut self, now: Time) {
-        self.held.append(&mut self.let_go);
+        self.outbox.hold_again();
         self.polls.on_busy(now);
     }
 
     /// Records that votequorum has rejected the last poll, because it is in the next ring.
     pub fn on_old_ring(&mut self) {
-        self.held.append(&mut self.let_go);
+        self.outbox.hold_again();
     }
 }
 
-/// What the policy may do at any time.
+/// Calls that the policy may make at any time.
 impl Guard {
     /// Stops polling under a grant of the open connection. The grant still covers the last poll.
     pub fn pause(&mut self, server: usize) {
@@ -245,9 +234,7 @@ impl Guard {
 
     /// Sends an announcement once votequorum has accepted the poll that fits it.
     pub fn announce(&mut self, server: usize, relay: Relay) {
-        self.held
-            .retain(|(to, message)| *to != server || is_confirmation(message));
-        self.held.push((server, Message::Relay(relay)));
+        self.outbox.hold(server, Message::Relay(relay));
     }
 
     /// Records the word of an administrator that the absent nodes are off. Returns when it begins to back the vote in this ring.
@@ -270,7 +257,7 @@ impl Guard {
     }
 }
 
-/// What follows from the facts.
+/// Conclusions from the facts.
 impl Guard {
     /// Limit of a vote that needs no lease.
     pub const UNLIMITED: Time = Time::from_millis(u64::MAX);
@@ -338,7 +325,7 @@ impl Guard {
 
     /// Returns when to call [`settle`](Self::settle) at the latest.
     pub fn next_deadline(&self) -> Option<Time> {
-        let hold = if self.held.is_empty() {
+        let hold = if self.outbox.is_empty() {
             None
         } else {
             self.polls.wait_for_count_ends_at()
@@ -352,7 +339,12 @@ impl Guard {
 
     /// Ends the grant of a server if neither a lease nor the proof upholds it. Returns whether the node has lost it, or its wait.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
-        self.proof.expire(now);
+        if let Some(proved_at) = self.proof.expire(now) {
+            // After a suspend, one call can see both ends. The proof comes too late for a lease that has ended first.
+            for grant in &mut self.grants {
+                grant.end_if_expired(proved_at);
+            }
+        }
         self.grants[server].expire(now, local, &self.proof)
     }
 
@@ -385,8 +377,11 @@ impl Guard {
             self.expire(server, now, local);
         }
         self.end_other_names(quorum);
-        let mut held = self.held.iter();
-        if held.any(|(server, message)| is_confirmation(message) && quorum.counts(&[*server])) {
+        if self
+            .outbox
+            .unconfirmed()
+            .any(|server| quorum.counts(&[server]))
+        {
             // An arbiter that reaches the node can move even a forced vote.
             self.end_force();
         }
@@ -469,26 +464,16 @@ impl Guard {
             && self.polls.may_wait_for_count()
             && local.claims_quorum_by_vote()
             && !quorum.suffice(|server| self.grants[server].is_held());
-        self.let_go.clear();
-        let mut permits = Vec::new();
-        for (server, message) in std::mem::take(&mut self.held) {
-            let is_confirmation = is_confirmation(&message);
-            // A C server takes a late confirmation for that of a later ACK, which it then never sends.
-            if !is_vote_known || is_confirmation && awaits_count && self.grants[server].has_leases()
-            {
-                self.held.push((server, message));
-                continue;
+        self.outbox.let_go(|server, message| {
+            if !is_vote_known || !is_confirmation(message) {
+                return is_vote_known;
             }
-            if is_confirmation {
+            // A C server takes a late confirmation for that of a later ACK, which it then never sends.
+            let may_go = !awaits_count || !self.grants[server].has_leases();
+            if may_go {
                 self.grants[server].release();
             }
-            permits.push(Permit::new(server, Action::Confirm(message.clone())));
-            self.let_go.push((server, message));
-        }
-        permits
+            may_go
+        })
     }
-}
-
-const fn is_confirmation(message: &Message) -> bool {
-    matches!(message, Message::VoteInfoReply(_))
 }

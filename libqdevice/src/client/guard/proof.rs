@@ -14,7 +14,7 @@ use crate::base::{Millis, Quorate, Time, Vote};
 use crate::client::local::Local;
 use crate::vote::WaitForAll;
 
-/// What has happened in the current ring, as far as the proof needs it.
+/// The history of the current ring, as far as the proof needs it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Proof {
     absent_quorum: AbsentQuorum,
@@ -98,9 +98,10 @@ impl Proof {
         }
     }
 
-    pub(super) fn expire(&mut self, now: Time) {
-        if self.next_deadline().is_some_and(|end| end <= now) {
-            self.absent_quorum = AbsentQuorum::Lost;
-        }
+    /// Ends the wait for the absent node if it is over. Returns when that was.
+    pub(super) fn expire(&mut self, now: Time) -> Option<Time> {
+        let end = self.next_deadline().filter(|end| *end <= now)?;
+        self.absent_quorum = AbsentQuorum::Lost;
+        Some(end)
     }
 }

@@ -2,10 +2,10 @@
 
 use super::{Agreed, Greeting, Guard, Lease, Local, Permit, Quorum, Wish};
 use crate::base::ServerIdentity::{self, Anonymous, Known, Unknown};
-use crate::base::{Millis, NodeList, Quorate, RingId, Time, Vote};
+use crate::base::{Algorithm, Millis, NodeList, Quorate, RingId, Time, Vote};
 use crate::client::Action;
 use crate::client::tests::harness::{OTHER_RING, RING, config, confirmation, running_votes};
-use crate::vote::WaitForAll;
+use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{Message, Relay};
 
 const NEXT_RING: RingId = RingId::new(1, 12);
@@ -213,7 +213,7 @@ fn id_follows_new_certificates() {
 }
 
 #[test]
-fn short_lease_suffices_only_if_vote_is_needless_or_server_refuses_more() {
+fn short_lease_rarely_allows_needed_vote() {
     let mut bench = Bench::serving(1);
     bench
         .guard
@@ -237,7 +237,7 @@ fn short_lease_suffices_only_if_vote_is_needless_or_server_refuses_more() {
 }
 
 #[test]
-fn paused_grant_covers_last_poll_but_allows_no_new_one() {
+fn paused_grant_covers_only_last_poll() {
     let mut bench = Bench::serving(1);
     bench.guard.on_reply(0, Vote::WaitForReply, OTHER_RING);
     assert_eq!(bench.poll(Wish::Cast), None);
@@ -287,7 +287,7 @@ fn nack_for_earlier_report_is_confirmed_at_once() {
 }
 
 #[test]
-fn failed_withdrawal_is_repeated_and_holds_announcements_back() {
+fn failed_withdrawal_holds_announcements_back() {
     let mut bench = Bench::serving(1);
     let announcement = vec![Action::Confirm(Message::Relay(Relay::default()))];
     bench.guard.give_up(0);
@@ -306,7 +306,7 @@ fn failed_withdrawal_is_repeated_and_holds_announcements_back() {
 }
 
 #[test]
-fn goodbye_follows_withdrawal_even_after_failed_poll() {
+fn goodbye_repeats_failed_poll() {
     let mut bench = Bench::serving(1);
     bench.guard.on_busy(bench.now);
     let goodbye = bench.guard.say_goodbye(0, 7);
@@ -324,7 +324,7 @@ fn forming_ring_waits_until_lease_ends() {
 }
 
 #[test]
-fn forming_ring_waits_only_for_server_that_waits_for_it() {
+fn forming_ring_needs_waiting_server() {
     let mut undecided = Bench::with_servers(1);
     let mut released = Bench::with_servers(1);
     released.push_nack(0);
@@ -373,7 +373,7 @@ fn release_ends_grant_under_other_name() {
 }
 
 #[test]
-fn grant_moves_only_to_other_name_of_same_process() {
+fn grant_moves_only_within_one_process() {
     for (run, is_closed, is_moved) in [(9, true, true), (10, true, false), (9, false, false)] {
         let mut bench = Bench::serving(1);
         bench.guard.add_server(Unknown);
@@ -387,7 +387,7 @@ fn grant_moves_only_to_other_name_of_same_process() {
 }
 
 #[test]
-fn forced_vote_waits_for_all_leases_and_holds_for_one_ring() {
+fn forced_vote_waits_and_ends_with_ring() {
     let mut bench = Bench::with_servers(1);
     let starts_at = bench.guard.force(bench.now, &bench.local).as_millis();
     assert_eq!(bench.at(starts_at - 1).poll(Wish::Cast), None);
@@ -408,7 +408,7 @@ fn forced_vote_waits_for_all_leases_and_holds_for_one_ring() {
 }
 
 #[test]
-fn forced_vote_is_withdrawn_before_nack_is_confirmed() {
+fn nack_ends_forced_vote() {
     let mut bench = Bench::with_servers(1);
     let starts_at = bench.guard.force(bench.now, &bench.local).as_millis();
     assert_eq!(bench.at(starts_at).poll(Wish::Cast), Some(true));
@@ -428,7 +428,7 @@ fn joining_node_never_polls() {
 /// Returns a node that keeps the vote of a lost server, because its algorithm needs no lease.
 fn without_lease() -> Bench {
     let mut bench = Bench::serving(1);
-    bench.local.config.strategy = crate::vote::Strategy::of(crate::base::Algorithm::Test);
+    bench.local.config.strategy = Strategy::of(Algorithm::Test);
     bench.guard.on_closed(0);
     assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(true));
     bench
@@ -442,7 +442,7 @@ fn vote_without_lease_ends_with_its_proof() {
 }
 
 #[test]
-fn other_server_ends_vote_without_lease_of_agreed_one() {
+fn other_server_ends_unleased_vote() {
     for on_servers in [false, true] {
         let mut bench = without_lease();
         bench.local.set_agreed(Some(Agreed {
@@ -474,4 +474,29 @@ fn restored_vote_is_withdrawn_again() {
     bench.notify(Quorate::Yes);
     assert_eq!(bench.poll(Wish::NoPoll), Some(false));
     assert_eq!(bench.poll(Wish::NoPoll), None);
+}
+
+/// The proof holds from 37 s after the ring on. The process is suspended until 60 s.
+#[test]
+fn late_proof_upholds_no_lease() {
+    for (renewed_at, is_kept) in [(0, false), (30_000, true)] {
+        let mut bench = Bench::with_servers(3);
+        bench.local.config.strategy = Strategy::of(Algorithm::Lms);
+        bench.local.config.wait_for_all = WaitForAll::Yes;
+        bench.local.set_running(running_votes(WaitForAll::Yes));
+        bench.local.set_agreed(Some(Agreed {
+            longest_heartbeat: HEARTBEAT,
+            on_servers: true,
+            with_all_nodes: true,
+            all_wait_for_all: true,
+        }));
+        bench.enter(OTHER_RING, &[1]);
+        for server in 0..3 {
+            bench.at(renewed_at).connect(server, Known(5));
+            bench.guard.on_reply(server, Vote::Ack, OTHER_RING);
+        }
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+        bench.notify(Quorate::Yes);
+        assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
+    }
 }

@@ -173,7 +173,7 @@ impl Answer {
 
     /// Votes against if the guard ends the grant, or the wait for the vote of a killed daemon is over.
     ///
-    /// A node that waits for a decision goes on if it has returned within its lease. The server then asks it before others get the vote.
+    /// A node that waits for a decision keeps waiting if it has returned within its lease. The server then asks it before others get the vote.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         let has_ended = turn.guard.expire(turn.server, turn.now, turn.local);
         let is_waiting = self.vote != Vote::Ack || self.is_outdated;
