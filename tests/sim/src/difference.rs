@@ -118,7 +118,21 @@ impl World {
     ///
     /// With `wait_for_all`, a lack of quorum outlasts its cause.
     pub(crate) fn difference(&self) -> Option<Difference> {
-        self.present_difference().or(self.outage.first_cause)
+        self.present_difference()
+            .or(self.outage.first_cause)
+            .or_else(|| self.difference_of_unused_ack())
+    }
+
+    /// Returns the difference by which a node has the vote of its servers, but no quorum.
+    fn difference_of_unused_ack(&self) -> Option<Difference> {
+        let may_have_vote = |members: &Vec<usize>| self.may_have_vote(members);
+        if self.nodes.iter().any(has_uncounted_vote) {
+            Some(Difference::LateWithdrawal)
+        } else if self.withholds_ack() && !self.partitions.iter().any(may_have_vote) {
+            Some(Difference::AbsentQuorate)
+        } else {
+            None
+        }
     }
 
     /// Remembers the first difference that keeps a cluster with `wait_for_all` from serving, until it serves again.
@@ -154,17 +168,11 @@ impl World {
         {
             return Some(Difference::Newcomer);
         }
-        let may_have_vote = |members: &Vec<usize>| self.may_have_vote(members);
-        if self.has_withheld_vote()
-            || self.withholds_ack() && !self.partitions.iter().any(may_have_vote)
-        {
+        if self.has_withheld_vote() {
             return Some(Difference::AbsentQuorate);
         }
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
-        }
-        if self.nodes.iter().any(has_uncounted_vote) {
-            return Some(Difference::LateWithdrawal);
         }
         if self.lacks_newly_expected_vote() {
             return Some(Difference::EarlierReload);
