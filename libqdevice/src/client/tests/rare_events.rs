@@ -3,7 +3,7 @@
 use super::agreeing_node::{Node as AgreeingNode, agreed_on};
 use super::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, config_with_servers, init_reply, node,
-    preinit_reply, vote_info,
+    preinit_reply, running_votes, vote_info,
 };
 use crate::base::{
     Algorithm, Millis, NodeList, Quorate, Time, TlsSupport, Verbosity, Vote, VoteReason,
@@ -12,7 +12,7 @@ use crate::client::{
     Action, ClientConfig, ClusterConfig, Corosync, Event, Link, LinkFault, Node, Notice,
     StartFacts, VoteFacts, servers_text,
 };
-use crate::vote::Strategy;
+use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{InitReply, Message, NodeListKind, OptType};
 use std::collections::BTreeMap;
 
@@ -80,7 +80,7 @@ fn only_changed_token_is_reported_after_reload() {
 }
 
 #[test]
-fn last_node_keeps_vote_after_other_has_lost_quorum() {
+fn last_node_keeps_vote_after_sync_timeout() {
     for (time_alone, is_kept) in [(1_000, false), (60_000, true)] {
         let mut bench = leased(ClientConfig {
             strategy: Strategy::of(Algorithm::Lms),
@@ -117,7 +117,7 @@ fn failed_handshake_keeps_reason_of_lost_vote() {
 }
 
 #[test]
-fn needed_expected_votes_appear_only_while_vote_is_withheld() {
+fn only_withheld_vote_names_expected_votes() {
     for (members, needed) in [(&[1, 2, 3][..], None), (&[1], Some(4))] {
         let mut bench = Bench::new(ClientConfig {
             strategy: Strategy::of(Algorithm::Lms),
@@ -209,25 +209,34 @@ impl Network {
 /// The lease of the near server allows no poll any more when the reply of the distant one arrives.
 #[test]
 fn late_reply_renews_lease_of_near_server() {
-    let mut network = Network::new(config_with_servers(&["a", "b"]), &[1], &[10, 2_500]);
+    let config = ClientConfig {
+        timeout: Millis(2_000),
+        heartbeat: Millis(1_600),
+        cast_interval: Millis(1_000),
+        ..config_with_servers(&["a", "b"])
+    };
+    let mut network = Network::new(config, &[1], &[10, 600]);
     network.run(30_000);
     network.polls.clear();
-    network.run(60_000);
+    network.run(30_000);
     let gaps: Vec<u64> = network.polls.windows(2).map(|at| at[1] - at[0]).collect();
     assert!(gaps.len() > 10, "{gaps:?}");
-    assert!(gaps.iter().all(|gap| *gap <= 5_000), "{gaps:?}");
+    assert!(gaps.iter().all(|gap| *gap < 2_000), "{gaps:?}");
 }
 
 /// Only the slow heartbeat of the third server gives a lease that outlasts a poll. While it is too old, the node does not poll.
 #[test]
 fn skipped_poll_leaves_no_timer_due() {
     let config = ClientConfig {
-        timeout: Millis(13_000),
+        timeout: Millis(14_000),
+        cast_interval: Millis(1_000),
         ..config_with_servers(&["a", "b", "c"])
     };
-    let mut network = Network::new(config, &[1, 2], &[0, 0, 100]);
-    for seq in 2..200 {
-        network.run(700);
+    let mut network = Network::new(config, &[1, 2], &[0, 0, 10]);
+    let running = Event::Corosync(Corosync::Votequorum(running_votes(WaitForAll::No)));
+    network.call(|node, now, out| node.handle(now, running, out));
+    for seq in 2..100 {
+        network.run(900);
         network.receive(0, vote_info(seq, Vote::Ack, RING));
     }
     assert!(network.node.view().is_cast());

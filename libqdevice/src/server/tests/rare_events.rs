@@ -115,11 +115,28 @@ fn newest_list_without_winner_takes_no_vote() {
 }
 
 #[test]
-fn useless_vote_in_unsettled_cluster_changes_no_vote() {
+fn unsettled_quorum_report_changes_no_vote() {
     let mut bench = rings(&[1, 2], &[&[1, 2]]);
     alone(&mut bench, 1);
     let actions = bench.send(2, quorum(Some(LeaseUpdate::CannotUse)));
     assert_eq!(reply(&actions), Vote::NoChange);
+}
+
+#[test]
+fn unsettled_heuristics_change_no_vote() {
+    let mut bench = rings(&[1, 2], &[&[1, 2]]);
+    alone(&mut bench, 1);
+    let (seq, heuristics) = (Some(6), Heuristics::Pass);
+    let report = HeuristicsReport { seq, heuristics };
+    let message = Message::HeuristicsChangeReply(HeuristicsReply {
+        seq,
+        vote: Some(Vote::NoChange),
+        ring: Some(RingId::new(1, 8)),
+        heuristics,
+    });
+    let peer = PeerId(2);
+    let actions = bench.send(2, Message::HeuristicsChange(report));
+    assert_eq!(actions, [Action::Send { peer, message }]);
 }
 
 #[test]

@@ -111,7 +111,7 @@ fn departure_names_reason_of_server() {
 }
 
 #[test]
-fn journal_has_detail_of_failure_and_address_of_enrolment() {
+fn journal_has_detail_and_address() {
     let failed = Notice::TlsFailed(ClientInfo::default(), "unknown CA".into());
     assert_eq!(failed.facts().1.detail, Some("unknown CA"));
     let enrolled = Notice::Enrolled {
