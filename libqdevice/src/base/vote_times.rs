@@ -101,6 +101,11 @@ pub fn membership(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 4))
 }
 
+/// Returns three times the timeout of a node with this heartbeat. A node with a longer `sync_timeout` prevents a vote without a lease.
+pub fn longest_sync_timeout(heartbeat: Millis) -> Millis {
+    millis(times(heartbeat, 15) / 4)
+}
+
 /// Returns how long votequorum may need to count a withdrawal in a ring of several nodes.
 ///
 /// Without the token, it counts only in the next ring, which begins after `ring_time`. Includes a margin.

@@ -126,6 +126,8 @@ impl Guard {
     ///
     /// A NACK for an earlier report is confirmed at once. The server gets the later report first, and then asks again.
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
+        // After a goodbye or the end of its lease, the connection cannot tell which report a NACK is for.
+        self.grants[server].connection_lease()?;
         let confirmation = Message::VoteInfoReply(Plain { seq: Some(seq) });
         // A server counts only the confirmation of its latest vote.
         self.outbox.forget_confirmation(server);
@@ -418,7 +420,7 @@ impl Guard {
             self.is_releasing()
         } else if self.polls.is_due() {
             // corosync claims the quorum of the old ring until the node polls in the new one.
-            local.is_quorum_at_stake() && !quorum.suffice(|server| self.grants[server].waits())
+            local.is_quorum_at_stake() && !quorum.suffice(|server| self.keeps_waiting(server))
         } else if self.polls.is_withdrawn() {
             self.polls.may_be_restored()
         } else if self.is_forced(now, local) {
@@ -427,6 +429,12 @@ impl Guard {
             let may_poll = self.polls.retry_at().is_none() || self.is_releasing();
             may_poll && (local.withholds_vote() || !self.is_covered(quorum))
         }
+    }
+
+    /// Whether a server still waits after this call. One whose confirmation no longer waits for the count does not.
+    fn keeps_waiting(&self, server: usize) -> bool {
+        let is_confirming = self.outbox.unconfirmed().any(|to| to == server);
+        self.grants[server].waits() && (!is_confirming || self.polls.may_wait_for_count())
     }
 
     fn poll(&mut self, vote: Vote, now: Time, local: &Local) -> Permit {

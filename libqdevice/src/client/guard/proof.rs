@@ -10,7 +10,7 @@
 //!
 //! The algorithm `test` needs no proof, because it gives every partition the vote.
 
-use crate::base::{Millis, Quorate, Time, Vote};
+use crate::base::{Millis, Quorate, Time, Vote, vote_times};
 use crate::client::local::Local;
 use crate::vote::WaitForAll;
 
@@ -75,11 +75,16 @@ impl Proof {
 
     /// Records until when a node outside the new ring may be quorate, even if its daemon is dead.
     ///
-    /// Its ring may begin later than this one, and then waits for `sync_timeout`. The rest is a margin for clock drift.
+    /// Its ring may begin later than this one, and then waits for its own `sync_timeout`. That is at most three times its
+    /// `timeout`, or it does not announce that it waits for all. The rest is a margin for clock drift.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         let config = &local.config;
         let is_awaited = config.wait_for_all == WaitForAll::Yes && local.absent_nodes() > 0;
-        let length = config.ring_time.0.saturating_add(config.sync_timeout.0);
+        let heartbeat = local
+            .agreed
+            .map_or(config.heartbeat, |agreed| agreed.longest_heartbeat);
+        let sync_timeout = vote_times::longest_sync_timeout(heartbeat).max(config.sync_timeout);
+        let length = config.ring_time.0.saturating_add(sync_timeout.0);
         self.absent_quorum = if is_awaited {
             AbsentQuorum::Until(now.after(Millis(length.saturating_add(length / 50))))
         } else {

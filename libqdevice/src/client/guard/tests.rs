@@ -476,13 +476,19 @@ fn restored_vote_is_withdrawn_again() {
     assert_eq!(bench.poll(Wish::NoPoll), None);
 }
 
-/// The proof holds from 37 s after the ring on. The process is suspended until 60 s.
+/// The proof holds from 37 s after the ring on, even with a shorter `sync_timeout`: the absent node may have the usual one.
+/// The process is suspended until 60 s.
 #[test]
 fn late_proof_upholds_no_lease() {
-    for (renewed_at, is_kept) in [(0, false), (30_000, true)] {
+    for (renewed_at, sync_timeout, is_kept) in [
+        (0, 30_000, false),
+        (30_000, 30_000, true),
+        (20_000, 10_000, false),
+    ] {
         let mut bench = Bench::with_servers(3);
         bench.local.config.strategy = Strategy::of(Algorithm::Lms);
         bench.local.config.wait_for_all = WaitForAll::Yes;
+        bench.local.config.sync_timeout = Millis(sync_timeout);
         bench.local.set_running(running_votes(WaitForAll::Yes));
         bench.local.set_agreed(Some(Agreed {
             longest_heartbeat: HEARTBEAT,
@@ -499,4 +505,26 @@ fn late_proof_upholds_no_lease() {
         bench.notify(Quorate::Yes);
         assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
     }
+}
+
+#[test]
+fn nack_after_goodbye_is_not_confirmed() {
+    let mut bench = Bench::serving(1);
+    let _goodbye = bench.guard.say_goodbye(0, 7);
+    bench.push_nack(0);
+    assert_eq!(bench.settle(Wish::NoPoll), (Some(false), vec![]));
+}
+
+#[test]
+fn stuck_ring_withdraws_before_it_confirms() {
+    let mut bench = Bench::serving(1);
+    bench.enter(NEXT_RING, &[1]);
+    bench.at(10_000).connect(0, Known(5));
+    bench.guard.on_reply(0, Vote::Ack, NEXT_RING);
+    bench.push_nack(0);
+    assert_eq!(bench.at(19_999).settle(Wish::NoPoll), (None, vec![]));
+    assert_eq!(
+        bench.at(20_000).settle(Wish::NoPoll),
+        (Some(false), confirmed())
+    );
 }
