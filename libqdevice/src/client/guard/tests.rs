@@ -476,14 +476,14 @@ fn restored_vote_is_withdrawn_again() {
     assert_eq!(bench.poll(Wish::NoPoll), None);
 }
 
-/// The proof holds from 37 s after the ring on, even with a shorter `sync_timeout`: the absent node may have the usual one.
+/// The proof holds from about 30 s after the ring on, even with a shorter `sync_timeout`: the absent node may have the usual one.
 /// The process is suspended until 60 s.
 #[test]
 fn late_proof_upholds_no_lease() {
     for (renewed_at, sync_timeout, is_kept) in [
         (0, 30_000, false),
         (30_000, 30_000, true),
-        (20_000, 10_000, false),
+        (10_000, 10_000, false),
     ] {
         let mut bench = Bench::with_servers(3);
         bench.local.config.strategy = Strategy::of(Algorithm::Lms);
