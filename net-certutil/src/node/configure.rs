@@ -15,6 +15,7 @@ use libqdevice::certs::{
 };
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
 use libqdevice::io::corosync_conf;
+use libqdevice::report::phrases::with_port;
 use libqdevice::tls::Connector;
 use serde::Deserialize;
 use std::io;
@@ -64,17 +65,16 @@ fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
             "Nothing was changed. Run corosync-qdevice-net-certutil --check to find out more";
         Err(Failure::failed(format!("{text}. {hint}")).exiting_with(exit))
     };
+    let server = with_port(host, port);
     match probe(&target, &connector) {
         Ok(Outcome::Accepted { .. }) => Ok(()),
-        Ok(Outcome::NoTls { .. }) => {
-            failed(1, format!("The server {host}:{port} does not use TLS"))
-        }
+        Ok(Outcome::NoTls { .. }) => failed(1, format!("The server {server} does not use TLS")),
         Err(probe::Error::Unresolved(why) | probe::Error::Unreachable(why)) => {
-            failed(3, format!("Cannot connect to {host}:{port}: {why}"))
+            failed(3, format!("Cannot connect to {server}: {why}"))
         }
         Err(error) => failed(
             1,
-            format!("The server {host}:{port} does not accept this node: {error}"),
+            format!("The server {server} does not accept this node: {error}"),
         ),
     }
 }

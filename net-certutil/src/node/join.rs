@@ -81,18 +81,24 @@ fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
     identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
 }
 
-/// Fails if the node would give up the CA of several working arbiters for that of the token.
+/// Fails if the node would give up the CA of a working arbiter for that of the token.
 fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Result<(), Failure> {
     let Ok(identity) = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()) else {
         return Ok(());
     };
-    if !conf.has_several_servers() || identity.anchors.iter().any(|anchor| token.is_of(anchor)) {
+    if identity.anchors.iter().any(|anchor| token.is_of(anchor)) {
         return Ok(());
     }
     let Some(accepting) = conf.accepting_server(&identity) else {
         return Ok(());
     };
     let host = &token.host;
+    if !conf.has_several_servers() {
+        return Err(Failure::failed(format!(
+            "{host} has another CA than the arbiter {accepting}, which works. With a certificate of {host}, this node would lose \
+             its vote. Nothing was changed.\nTo change to {host} all the same, run on every node: corosync-qdevice-tool join TOKEN"
+        )));
+    }
     Err(Failure::failed(format!(
         "{host} has other keys than {accepting}, which works. With a certificate of {host}, this node would lose the other \
          arbiters and its vote. Nothing was changed.\nRun: {}",

@@ -263,7 +263,16 @@ fn replaces_certificates_of_previous_server() {
     assert_eq!(refused.exit, Some(1));
     assert!(refused.err.contains("run this first: mv "), "{refused:?}");
     assert_eq!(certificate(&node), before);
-    fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();
+    let (host, port) = (old.address.ip(), old.address.port());
+    let conf = format!(
+        "totem {{\ncluster_name: c\n}}\nquorum {{\ndevice {{\nmodel: net\nnet {{\nhost: {host}\nport: {port}\n}}\n}}\n}}\n"
+    );
+    fs::write(node.path("corosync.conf"), conf).unwrap();
+    let refused = join(&node, &token);
+    assert_eq!(refused.exit, Some(1));
+    assert!(refused.err.contains("would lose its vote"), "{refused:?}");
+    assert_eq!(certificate(&node), before);
+    drop(old);
     let replaced = join(&node, &token);
     assert_eq!(replaced.exit, Some(0), "{replaced:?}");
     assert!(
