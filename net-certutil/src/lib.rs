@@ -12,7 +12,7 @@ mod node;
 mod server;
 mod shared;
 
-pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token};
+pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token, terms_of};
 pub use node::conf_file::{NewFile, keep_copy};
 pub use server::archive::Backup;
 pub use server::backup::{Moved, secrecy_warning};
@@ -23,6 +23,7 @@ pub use server::revocation::{Revocation, Revoked};
 pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
 pub use shared::env::Env;
 pub use shared::failure::CommandError;
+pub use shared::join_link::{Rules, Terms};
 pub use shared::listing::Listing;
 pub use shared::option_values::token_values;
 pub use shared::options::{node_command, server_command};

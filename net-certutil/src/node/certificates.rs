@@ -5,6 +5,7 @@ use crate::node::join::accepted_cluster;
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
+use crate::shared::join_link::Terms;
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::certs::{
@@ -61,6 +62,11 @@ impl From<probe::Error> for ServerFault {
 /// Parses a token. `-` stands for the standard input.
 pub fn read_token(argument: &str) -> Result<JoinToken, CommandError> {
     crate::node::token_input::token_of(OsStr::new(argument)).map_err(node_error)
+}
+
+/// Asks the server of a token about its cluster. `None` if the token does not work, which the enrolment reports.
+pub fn terms_of(token: &JoinToken, cluster: Option<&str>) -> Option<Terms> {
+    joining(token, cluster).ok()?.terms().ok()
 }
 
 impl NodeCertificates {
@@ -141,6 +147,19 @@ impl NodeCertificates {
             Outcome::Accepted { .. } => Ok(()),
             Outcome::NoTls { .. } => Err(ServerFault::NoTls),
         }
+    }
+
+    /// Returns the random number of the server process at an address. It shows whether two addresses lead to one server.
+    pub fn process_of_server(&self, host: &str, port: u16, cluster: &ClusterName) -> Option<u64> {
+        let target = Target {
+            host: host.to_owned(),
+            port,
+            cluster: cluster.clone(),
+        };
+        let connector = self.identity().ok().and_then(|identity| {
+            Connector::new(identity.own.as_ref().ok(), &identity.anchors, SERVER_NAME).ok()
+        });
+        probe::process(&target, connector.as_ref()).ok()?
     }
 
     fn identity(&self) -> Result<Identity, CertError> {

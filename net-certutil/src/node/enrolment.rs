@@ -4,7 +4,7 @@ use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
+use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome};
 use libqdevice::base::{ClusterName, Millis, unhex};
 use libqdevice::certs::{
     CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME, Side,
@@ -50,9 +50,10 @@ pub(crate) struct Joining {
 }
 
 /// Statements of the server about a token.
-struct Terms {
+struct Greeting {
     cluster: String,
     is_used_up: bool,
+    terms: Terms,
 }
 
 /// Reason why an attempt to enrol failed.
@@ -122,12 +123,21 @@ impl Joining {
     /// Checks that the server would enrol this node, without using the token up.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.retry(async || {
-            let (link, _, terms) = self.begin().await?;
+            let (link, _, greeting) = self.begin().await?;
             link.close().await;
-            if terms.is_used_up {
+            if greeting.is_used_up {
                 return Err(self.refused(Some(TokenFault::UsedUp)).into());
             }
             Ok(())
+        })
+    }
+
+    /// Asks the server about the cluster of the token, without using the token up.
+    pub(crate) fn terms(&self) -> Result<Terms, Failure> {
+        self.retry(async || {
+            let (link, _, greeting) = self.begin().await?;
+            link.close().await;
+            Ok(greeting.terms)
         })
     }
 
@@ -166,29 +176,29 @@ impl Joining {
         .exiting_with(3)
     }
 
-    /// Proves the token to its server. Returns the connection, the server's CA and the terms of the token.
-    async fn begin(&self) -> Result<(Link, X509, Terms), Attempt> {
+    /// Proves the token to its server. Returns the connection, the server's CA and its statements about the token.
+    async fn begin(&self) -> Result<(Link, X509, Greeting), Attempt> {
         let mut stream = self.connect().await?;
         self.ask(&mut stream).await?;
         let (mut link, authority) = self.handshake(stream).await?;
-        let terms = self.prove(&mut link).await?;
+        let greeting = self.prove(&mut link).await?;
         if let Some(configured) = &self.configured {
-            if *configured != terms.cluster {
+            if *configured != greeting.cluster {
                 return Err(Failure::failed(format!(
                     "The token is for cluster \"{}\", but this node belongs to \"{}\" (corosync.conf). If it is new, first \
                      copy corosync.conf of its cluster to it.",
-                    terms.cluster.escape_debug(),
+                    greeting.cluster.escape_debug(),
                     configured.escape_debug()
                 ))
                 .into());
             }
         }
-        Ok((link, authority, terms))
+        Ok((link, authority, greeting))
     }
 
     /// Gets a certificate.
     async fn enrol(&self) -> Result<NewIdentity, Attempt> {
-        let (mut link, authority, Terms { cluster, .. }) = self.begin().await?;
+        let (mut link, authority, Greeting { cluster, .. }) = self.begin().await?;
         let certificate = self.request(&mut link, &cluster).await?;
         link.close().await;
         let identity = NewIdentity {
@@ -276,7 +286,7 @@ impl Joining {
     }
 
     /// Proves the token to the server, and checks that the server knows it.
-    async fn prove(&self, link: &mut Link) -> Result<Terms, Attempt> {
+    async fn prove(&self, link: &mut Link) -> Result<Greeting, Attempt> {
         let hello = Hello {
             id: self.token_key.id,
             proof: self.token.proof(link.ssl())?,
@@ -288,15 +298,17 @@ impl Joining {
                 proof,
                 cluster,
                 is_used_up,
+                terms,
             } => {
                 let is_proven = match unhex(&proof) {
                     Some(proof) => self.token_key.accepts_server(&proof, link.ssl())?,
                     None => false,
                 };
                 if is_proven {
-                    Ok(Terms {
+                    Ok(Greeting {
                         cluster,
                         is_used_up,
+                        terms,
                     })
                 } else {
                     Err(self.intercepted("it does not know the token").into())

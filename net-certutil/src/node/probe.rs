@@ -1,14 +1,14 @@
 //! Connects to the server like a node, but without joining the cluster.
 //!
-//! It never sends INIT, so it cannot affect a vote. It sends an echo request instead. If the server
+//! It never sends a valid INIT, so it cannot affect a vote. It sends an echo request instead. If the server
 //! accepts our certificate and cluster name, it replies with an error, because INIT is missing.
 //! Otherwise it closes the connection.
 
-use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::base::{ClusterName, NodeId, RingId, TlsSupport};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::os_error;
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
-use libqdevice::wire::{Echo, Message, Plain, PreInit, PreInitReply};
+use libqdevice::wire::{Echo, Init, Message, MsgType, Plain, PreInit, PreInitReply};
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -89,6 +89,34 @@ pub(crate) fn probe_without_tls(target: &Target) -> Result<TlsSupport, Error> {
     })
 }
 
+/// Returns the random number of the server process. The C program has none.
+///
+/// The server rejects an INIT without a node id, but its reply has that number.
+pub(crate) fn process(
+    target: &Target,
+    connector: Option<&Connector>,
+) -> Result<Option<u64>, Error> {
+    block_on(async {
+        let stream = connect(target).await?;
+        let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
+        let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
+        if let Some(connector) = connector.filter(|_| reply.tls != Some(TlsSupport::Unsupported)) {
+            framed = start_tls(framed, connector).await?.0;
+        }
+        let init = Init {
+            node: None,
+            supported_messages: Some(vec![MsgType::Relay.number()]),
+            ..Init::ffsplit(3, NodeId(0), RingId::new(0, 0))
+        };
+        queue(&mut framed, &Message::Init(init));
+        let reply = async { framed.next(Reading::On).await.map_err(not_qnetd) };
+        Ok(match with_timeout(reply, silent).await? {
+            Ok(Message::InitReply(reply)) => reply.run,
+            Ok(_) | Err(_) => None,
+        })
+    })
+}
+
 fn block_on<T>(steps: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let unreachable = |error: std::io::Error| Error::Unreachable(error.to_string());
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -111,6 +139,19 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
     if reply.tls == Some(TlsSupport::Unsupported) {
         return Ok(Outcome::NoTls { address });
     }
+    let (mut framed, misdated) = start_tls(framed, connector).await?;
+    with_timeout(check_accepted(&mut framed), || Error::Stalled).await?;
+    Ok(Outcome::Accepted {
+        address,
+        needs_certificate: reply.client_cert_required.is_some_and(|flag| flag != 0),
+        misdated,
+    })
+}
+
+async fn start_tls(
+    mut framed: Framed<Transport>,
+    connector: &Connector,
+) -> Result<(Framed<Transport>, Option<Misdated>), Error> {
     let start = Message::StartTls(Plain { seq: Some(2) });
     queue(&mut framed, &start);
     let sent = async { framed.send_all().await.map_err(not_qnetd) };
@@ -121,13 +162,7 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
         done.map_err(Error::Handshake)
     };
     let (transport, misdated) = with_timeout(handshake, || Error::Stalled).await?;
-    let mut framed = Framed::new(transport, MAX_MESSAGE_SIZE);
-    with_timeout(check_accepted(&mut framed), || Error::Stalled).await?;
-    Ok(Outcome::Accepted {
-        address,
-        needs_certificate: reply.client_cert_required.is_some_and(|flag| flag != 0),
-        misdated,
-    })
+    Ok((Framed::new(transport, MAX_MESSAGE_SIZE), misdated))
 }
 
 /// Connects to the first address of the server that accepts a connection.

@@ -6,6 +6,7 @@
 
 use crate::server::ca::existing_authority;
 use crate::server::joined::JoinedDir;
+use crate::server::terms;
 use crate::shared::failure::Failure;
 use crate::shared::files::Owner;
 use crate::shared::inventory::{from_nodes, must_not_be_revoked};
@@ -124,6 +125,7 @@ async fn prove(
                     proof: hex(&own),
                     cluster: token.cluster.clone(),
                     is_used_up: fault.is_some(),
+                    terms: terms::of(&token.cluster),
                 };
                 link.send(&welcome)
                     .await

@@ -15,4 +15,5 @@ mod own_address;
 pub(crate) mod renewal;
 pub(crate) mod restore;
 pub(crate) mod revocation;
+mod terms;
 pub(crate) mod tokens;

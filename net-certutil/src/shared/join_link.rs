@@ -1,6 +1,7 @@
 //! Messages between a node and the server while the node joins with a token. Each message is one
 //! line of JSON, sent over TLS.
 
+use libqdevice::base::{Algorithm, TieBreaker};
 use libqdevice::certs::TokenFault;
 use openssl::ssl::SslRef;
 use serde::de::DeserializeOwned;
@@ -28,9 +29,29 @@ pub(crate) enum Welcome {
         /// Whether only a node that repeats its request gets a certificate. Earlier releases do not send it.
         #[serde(default)]
         is_used_up: bool,
+        /// Earlier releases do not send it.
+        #[serde(default)]
+        terms: Terms,
     },
     /// The token cannot be used.
     Refused(TokenFault),
+}
+
+/// Facts about the cluster of a token that only its server knows. A node needs them before it changes anything.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Terms {
+    /// `None` unless a node of the cluster is connected.
+    pub rules: Option<Rules>,
+    /// Whether the server runs on a node of the cluster.
+    pub is_node: bool,
+}
+
+/// Settings that the server requires to be the same on all nodes of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rules {
+    pub algorithm: Algorithm,
+    pub tie_breaker: TieBreaker,
 }
 
 /// Certificate request of a node. Sent after node and server have proven that they know the token.

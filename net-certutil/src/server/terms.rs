@@ -1,0 +1,51 @@
+//! Finds out what a node must know about its cluster before it joins with a token.
+
+use crate::shared::join_link::{Rules, Terms};
+use libqdevice::base::ClusterName;
+use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::io::{corosync_conf, ipc_client};
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::ClusterList;
+use libqdevice::server::QnetdSettings;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+/// Leaves out what cannot be read, because the node can join without it.
+pub(crate) fn of(cluster: &str) -> Terms {
+    Terms {
+        rules: rules(cluster),
+        is_node: is_node_of(cluster),
+    }
+}
+
+/// Asks the daemon for the settings of the connected nodes. Finds only a daemon with the usual socket.
+fn rules(cluster: &str) -> Option<Rules> {
+    let socket = QnetdSettings::default().local_socket_file;
+    let daemon = ipc_client::connect(Path::new(&socket)).ok()?;
+    daemon.set_read_timeout(Some(TIMEOUT)).ok()?;
+    let request = QnetdJson::List(Some(ClusterName::new(cluster.as_bytes())));
+    let (line, mut reply) = (request.line(LINE_MAX).ok()?, Vec::new());
+    ipc_client::ask(daemon, &line, &mut reply, &mut io::sink()).ok()?;
+    let list: ClusterList = serde_json::from_slice(&reply).ok()?;
+    list.clusters.first().map(|cluster| Rules {
+        algorithm: cluster.algorithm,
+        tie_breaker: cluster.tie_breaker,
+    })
+}
+
+/// Whether corosync runs on this machine as a node of the cluster. A former node may still have the file.
+fn is_node_of(cluster: &str) -> bool {
+    let Ok(bytes) = corosync_conf::read(Path::new("/etc/corosync/corosync.conf")) else {
+        return false;
+    };
+    let conf = CorosyncConf::parse(&bytes);
+    conf.text("totem.cluster_name").as_deref() == Some(cluster)
+        && conf.votes().node_count() > 1
+        && Path::new("/run/corosync.pid").exists()
+}
+
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Maximum length of a request in bytes.
+const LINE_MAX: usize = 4096;
