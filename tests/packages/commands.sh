@@ -70,11 +70,10 @@ all_remove() {
 }
 
 # Gives a file a change that only a reload shows to be impossible. join must say so, and leave the file as it is.
-refuses_reload() { # FILE
-    makes_token
+refuses_reload() { # FILE ARGUMENTS
     on node1 "cp $1 /run/good; sed 's/^totem {/&\n interface {\n linknumber: 0\n knet_transport: sctp\n }/' /run/good >/run/bad; cp /run/bad $1"
     soon "corosync has that file" on node1 "cmp /run/bad $conf"
-    refuses node1 "$tool join $token" 'Cannot configure new interface'
+    refuses node1 "$tool $2" 'Cannot configure new interface'
     check "the files are as before" on node1 "cmp /run/bad $1 && cmp /run/bad $conf"
     on node1 "cp /run/good $1"
     soon "corosync has the old file" on node1 "cmp /run/good $conf"
@@ -166,7 +165,8 @@ commands_proxmox() { # ROOT
     local commands=0 token name
     say "One command on each machine: /etc/pve"
     proxmox_machines "$1" || return
-    refuses_reload /etc/pve/corosync.conf
+    makes_token
+    refuses_reload /etc/pve/corosync.conf "join $token"
     all_join --add
     check "config_version has risen once" all_files_have 'config_version: 2$'
     check "there is one section device" on node1 "test \$(grep -c 'device {' $conf) = 1"

@@ -60,9 +60,10 @@ crmsh_with_token() {
     say "crmsh 5: the nodes join with a token, and reboot"
     crmsh_cluster || return
     check "only Pacemaker is enabled" on node1 'systemctl is-enabled pacemaker && ! systemctl is-enabled corosync'
-    # corosync 3.1.9 refuses a reload with the exit code 0.
-    refuses_reload $conf
-    all_join --add
+    all_join
+    # corosync 3.1.9 refuses a reload with the exit code 0. Only the last daemon's removal reloads.
+    on node2 'systemctl stop corosync-qdevice'
+    refuses_reload $conf 'remove --yes'
     for name in node1 node2; do check "$name reboots" reboots $name; done
     tries=120 soon "both nodes have the vote" votes 2
     on node2 'systemctl stop pacemaker corosync-qdevice corosync'

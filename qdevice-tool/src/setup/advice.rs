@@ -47,9 +47,9 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
         Proposal::Remove => Wish::Remove,
     };
     let mut answers = Answers::default();
-    for arbiter in config
+    for arbiter in node
         .iter()
-        .flat_map(|it| arbiters_to_ask(it, &wish, None))
+        .flat_map(|node| arbiters_to_ask(*node, &wish, None))
     {
         answers.arbiters.insert(arbiter, Answer::Accepts);
     }

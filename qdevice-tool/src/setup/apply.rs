@@ -2,21 +2,20 @@
 
 use super::answers::cluster_name;
 use super::conf_file;
-use super::retry::retry;
+use super::load::{self, ReloadRefused};
 use super::step::{Step, Stored};
 use crate::site::{
-    CONF, COROSYNC, ConfFile, Corosync, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site,
-    Votequorum,
+    CONF, COROSYNC, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site, Votequorum,
 };
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
+use libqdevice::io::option_files::OptionFiles;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::time::Duration;
 use tool_common::change::Change;
-use tool_common::service::output_of;
+use tool_common::doctor::options_file;
 
 /// The machine on which steps are performed.
 #[derive(Debug, Clone, Copy)]
@@ -26,11 +25,6 @@ pub(super) struct Machine<'a> {
     pub(super) token: Option<&'a JoinToken>,
     pub(super) votequorum: Votequorum,
 }
-
-/// corosync has read the file, and has kept its old settings.
-#[derive(Debug, thiserror::Error)]
-#[error("corosync refuses to load corosync.conf: {0}")]
-struct ReloadRefused(String);
 
 impl Machine<'_> {
     /// Asks the programs that can tell whether a step will work. Returns a note if that stays open.
@@ -42,11 +36,9 @@ impl Machine<'_> {
             let certificates = self.site.daemon.certificates();
             certificates.check_token(token, cluster_name(self.site).as_deref())?;
         }
-        ensure!(
-            !matches!(step, Step::Enable | Step::StartDaemon | Step::RestartDaemon)
-                || !QDEVICE.is_masked(),
-            "corosync-qdevice is masked. Fix: {MASKED_FIX}"
-        );
+        if matches!(step, Step::Enable | Step::StartDaemon | Step::RestartDaemon) {
+            check_daemon_can_start()?;
+        }
         Ok(None)
     }
 
@@ -105,7 +97,15 @@ impl Machine<'_> {
             Step::Change(file, edits) => conf_file::change(*file, edits, change),
             Step::StartCorosync => COROSYNC.start(change),
             Step::RestartCorosync => COROSYNC.restart(change),
-            Step::Reload => change.step("Reload corosync", || self.reload()).map(drop),
+            Step::Load => {
+                let action = "Load the change into corosync on this node";
+                change
+                    .step(action, || load::here(self.votequorum))
+                    .map(drop)
+            }
+            Step::Reload => change
+                .step("Reload corosync", || load::everywhere(self.votequorum))
+                .map(drop),
             Step::Enable => QDEVICE.enable_beside(COROSYNC, change),
             Step::StartDaemon => QDEVICE.start(change),
             Step::RestartDaemon => QDEVICE.restart(change),
@@ -137,29 +137,23 @@ impl Machine<'_> {
         let certificates = self.site.daemon.certificates();
         Ok(certificates.enrol(token, cluster_name(self.site).as_deref())?)
     }
+}
 
-    /// Makes every corosync of this partition load its own corosync.conf, and checks that this one has done so.
-    fn reload(self) -> Result<()> {
-        // corosync puts a reload off for a moment after a node has left. It does not change its mind about a file.
-        retry(BUSY, || match output_of("corosync-cfgtool", &["-R"]) {
-            Err(error) if !error.to_string().contains("CS_ERR_INVALID_PARAM") => Err(error),
-            Ok(_) | Err(_) => Ok(()),
-        })?;
-        let corosync = retry(BUSY, || Corosync::look(self.votequorum))?;
-        let corosync = corosync
-            .ok_or_else(|| anyhow!("corosync has ended. Fix: read journalctl -u corosync"))?;
-        let conf = ConfFile::Own.read()?;
-        if corosync.has_loaded(&conf) && !corosync.has_refused_reload() {
-            return Ok(());
-        }
-        let reason = Corosync::reason_of_refusal(&conf);
-        Err(ReloadRefused(format!(
-            "{}. Fix: take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes \
-             and start it again. Then run this command again",
-            reason.as_deref().unwrap_or("its log has the reason")
-        ))
-        .into())
+/// Fails if the unit of the daemon is masked, or has options that the daemon rejects.
+fn check_daemon_can_start() -> Result<()> {
+    ensure!(
+        !QDEVICE.is_masked(),
+        "corosync-qdevice is masked. Fix: {MASKED_FIX}"
+    );
+    let options = OptionFiles::read(Path::new("/etc"), QDEVICE.0);
+    let words = [&[QDEVICE.0.into()], options.used()].concat();
+    if let Err(error) = corosync_qdevice::cli::read(words) {
+        anyhow::bail!(
+            "corosync-qdevice does not start with its options: {error}. Fix: correct them in {}",
+            options_file(QDEVICE.0)
+        );
     }
+    Ok(())
 }
 
 /// Creates an empty file that survives a crash.
@@ -182,6 +176,3 @@ fn delete(file: &str) -> io::Result<()> {
         other => other,
     }
 }
-
-/// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the device.
-pub(super) const BUSY: Duration = Duration::from_secs(40);

@@ -2,6 +2,7 @@
 //!
 //! It does not see the wish, so the same rules hold for every command.
 
+use super::plan::check_reload;
 use super::step::{Step, Stored};
 use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
 use crate::watchdog::{self, Shortfall};
@@ -176,7 +177,9 @@ impl<'a> State<'a> {
                 check_reload(self.node)?;
                 self.loaded = Some(self.file.clone());
             }
-            Step::StartCorosync | Step::RestartCorosync => self.loaded = Some(self.file.clone()),
+            Step::Load | Step::StartCorosync | Step::RestartCorosync => {
+                self.loaded = Some(self.file.clone());
+            }
             Step::Enable => self.daemon_starts = true,
             Step::Disable => self.daemon_starts = false,
             Step::StartDaemon => self.daemon_runs = true,
@@ -282,16 +285,4 @@ impl<'a> State<'a> {
         harms.extend(shortfall(&self.file, &sbd.configured).map(Harm::DistrustAfterReboot));
         harms
     }
-}
-
-/// Fails if corosync would refuse to load the file, whatever the command changes in it.
-fn check_reload(node: Node<'_>) -> Result<()> {
-    if let Some((loaded, of_file)) = node.corosync.and_then(|it| it.moved_address.as_ref()) {
-        bail!(
-            "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
-             reload until it starts again. Fix: put {loaded} back into the file. Or stop the cluster on all nodes, including \
-             corosync, and start it again. Then run this command again"
-        );
-    }
-    Ok(())
 }

@@ -13,6 +13,7 @@
 //! procedure            the four stages
 //! result               waits for the vote, or finds out which nodes are missing
 //! apply                performs a step
+//! load                 brings a changed corosync.conf into the running corosync
 //! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
 //! answers              asks the arbiters
 //! ───────────────────── pure from here down
@@ -29,6 +30,7 @@ pub(crate) mod arbiters;
 pub(crate) mod commands;
 mod conf_file;
 mod judge;
+mod load;
 mod plan;
 mod pmxcfs;
 mod procedure;

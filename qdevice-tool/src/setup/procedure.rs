@@ -1,7 +1,8 @@
 //! The procedure of every command: look, plan, judge, apply, and look again.
 
-use super::apply::{BUSY, Machine};
+use super::apply::Machine;
 use super::judge::judge;
+use super::load::BUSY;
 use super::plan::plan;
 use super::result::{self, State};
 use super::retry::retry;
@@ -113,18 +114,16 @@ impl Procedure<'_> {
     fn decide(&mut self) -> Result<(Site, Plan)> {
         loop {
             let site = self.look();
-            let plan = plan(
-                &site,
-                &self.wish,
-                &answers::ask(&site, &self.wish, self.token),
-            )?;
+            let answers = answers::ask(&site, &self.wish, self.token);
+            self.wish.note_terms(answers.terms);
+            let plan = plan(&site, &self.wish, &answers)?;
             let dangers = judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?;
-            if let (Some(danger), Goal::Configured) = (dangers.first(), &plan.goal) {
+            let mut questions = [plan.questions.clone(), dangers].concat();
+            if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
                 bail!(
                     "{danger}\nTo go on all the same, use corosync-qdevice-tool join or arbiters set, which can ask for consent"
                 );
             }
-            let mut questions = [plan.questions.clone(), dangers].concat();
             let mut notes = plan.notes.clone();
             for step in &plan.steps {
                 notes.extend(self.machine(&site).check(step)?);

@@ -9,7 +9,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
 use libqdevice::report::{
-    AwaitedFor, BackingServer, DeviceReport, QuorumView, check_take_over, judge,
+    AwaitedFor, BackingServer, DeviceReport, HealthState, QuorumView, check_take_over, judge,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -200,6 +200,11 @@ pub(super) fn report_vote(
     change: &mut Change,
 ) -> Result<()> {
     let (before, node) = (node_of(before)?, node_of(after)?);
+    // The plan misses this if it has not reached the server under both names.
+    let health = node.site.daemon.report().map(|it| judge(it, node.view()));
+    if let Some(health) = health.filter(|health| health.state == HealthState::NamedTwice) {
+        bail!("{health}");
+    }
     let (word, awaited) = match state {
         State::Voting => ("voting", &[][..]),
         State::Joining(nodes)
@@ -233,7 +238,7 @@ pub(super) fn report_vote(
         ),
         State::NeedsTakeOver(_) => format!(
             "{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet. \
-             Fix: make sure that the earlier arbiters are off, then run this command again with --take-over"
+             Fix: make sure that the arbiters that you have replaced are off, then run this command again with --take-over"
         ),
     };
     let is_quorate = node.view().is_some_and(|view| view.quorate);
@@ -337,7 +342,7 @@ pub(super) fn report_removal(
     };
     // After a reload, the other nodes announce the votes of their devices again.
     let with_device = retry(ANNOUNCEMENT_TIME, || match votequorum.view() {
-        Ok(view) if view.device_votes != 0 => Ok(()),
+        Ok(view) if view.device_votes != 0 || node.has_working_peer() => Ok(()),
         Ok(_) | Err(_) => Err(()),
     });
     if with_device.is_ok() {

@@ -48,7 +48,9 @@ pub(super) enum Step {
     Change(ConfFile, Edits),
     StartCorosync,
     RestartCorosync,
-    /// Lets every corosync of this partition load its own file.
+    /// Gives the corosync of this node the keys of the device. No other node reads its file.
+    Load,
+    /// Lets every corosync of this partition load its own file, with all edits that anyone has made there.
     Reload,
     /// Lets the daemon start whenever corosync does.
     Enable,
@@ -104,7 +106,7 @@ impl Step {
                 "A deleted file exists again."
             }
             Self::Change(..) => "corosync.conf has lost the change.",
-            Self::StartCorosync | Self::RestartCorosync | Self::Reload => {
+            Self::StartCorosync | Self::RestartCorosync | Self::Load | Self::Reload => {
                 "corosync does not run with corosync.conf."
             }
             Self::Enable => "corosync-qdevice does not start with corosync.",
@@ -126,12 +128,11 @@ impl Step {
             Self::Change(_, edits) => node.is_some_and(|node| {
                 edits.are_in(&node.conf.text) && edits.are_in(&node.conf.local)
             }),
-            Self::StartCorosync | Self::RestartCorosync | Self::Reload => {
-                node.is_some_and(|node| {
+            Self::StartCorosync | Self::RestartCorosync | Self::Load | Self::Reload => node
+                .is_some_and(|node| {
                     node.corosync
                         .is_some_and(|it| it.has_loaded(&node.conf.local))
-                })
-            }
+                }),
             Self::Enable => daemon.start == Ok(Start::Together),
             Self::StartDaemon | Self::RestartDaemon => !matches!(daemon.process, Process::Stopped),
             Self::Disable => matches!(daemon.start, Ok(Start::ByHand | Start::BothByHand)),

@@ -1,6 +1,6 @@
 //! The goal of a command, and the replies of the arbiters that it concerns.
 
-use corosync_net_certutil::Enrolment;
+use corosync_net_certutil::{Enrolment, Terms};
 use libqdevice::base::Algorithm;
 use libqdevice::certs::host_text;
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ pub(super) struct Join {
     pub(super) take_over: bool,
     /// `None` until this command has got a certificate.
     pub(super) enrolled: Option<Enrolled>,
+    /// Statements of the arbiter of the token. They outlast the token, which the certificate may use up.
+    pub(super) terms: Terms,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +53,12 @@ impl Wish {
             Self::Join(Join { take_over, .. })
             | Self::SetArbiters(SetArbiters { take_over, .. }) => *take_over,
             Self::Remove | Self::Configure(..) => false,
+        }
+    }
+
+    pub(super) const fn note_terms(&mut self, terms: Option<Terms>) {
+        if let (Self::Join(join), Some(terms)) = (self, terms) {
+            join.terms = terms;
         }
     }
 
@@ -90,11 +98,31 @@ impl fmt::Display for Address {
 pub(super) struct Answers {
     /// Reply of the arbiter of the token.
     pub(super) enrolment: Option<Enrolment>,
+    /// Statements of the arbiter of the token, if it has been asked.
+    pub(super) terms: Option<Terms>,
     pub(super) arbiters: BTreeMap<Address, Answer>,
-    /// Addresses of the hosts that the wish names, as far as they are known.
-    pub(super) addresses: BTreeMap<String, Vec<IpAddr>>,
-    /// Addresses among them that belong to this node.
-    pub(super) own_addresses: Vec<IpAddr>,
+    /// Facts about the hosts that the wish names.
+    pub(super) hosts: BTreeMap<String, Host>,
+}
+
+/// The machine behind the name of an arbiter, as far as it is known.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Host {
+    pub(super) addresses: Vec<IpAddr>,
+    /// Random number of its server process. The C program has none.
+    pub(super) process: Option<u64>,
+    /// Set if the machine is a node of this cluster. The text can follow "runs on".
+    pub(super) node: Option<String>,
+}
+
+impl Host {
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.process.is_some() && self.process == other.process
+            || self
+                .addresses
+                .iter()
+                .any(|one| other.addresses.contains(one))
+    }
 }
 
 /// Reply of an arbiter. Each text is a reason that can follow "because".
@@ -117,12 +145,6 @@ impl Answer {
 }
 
 impl Answers {
-    /// Whether a host has one of these addresses.
-    pub(super) fn is_at(&self, host: &str, addresses: &[IpAddr]) -> bool {
-        let mut of_host = self.addresses.get(host).into_iter().flatten();
-        of_host.any(|address| addresses.contains(address))
-    }
-
     pub(super) fn of(&self, arbiter: &Address) -> Answer {
         match self.arbiters.get(arbiter) {
             Some(answer) => answer.clone(),

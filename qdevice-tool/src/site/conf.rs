@@ -138,6 +138,11 @@ impl Conf {
             .with_context(|| format!("corosync-qdevice would not start with {}", self.file.path()))
     }
 
+    /// Returns the addresses and host names of all links, each with its node.
+    pub(crate) fn links(&self) -> Vec<(NodeId, String)> {
+        libqdevice::client::node_addresses(&cmap_with(&self.text, &self.addresses))
+    }
+
     /// Formats nodes for a sentence.
     pub(crate) fn phrase(&self, nodes: &[NodeId]) -> String {
         words::nodes(&self.names, nodes)

@@ -91,12 +91,10 @@ impl Corosync {
             .collect()
     }
 
-    /// Whether corosync has loaded the keys of this file that the commands change.
-    pub(crate) fn has_loaded(&self, conf: &CorosyncConf) -> bool {
-        let wanted = keys_of(conf);
-        CHANGED_KEYS
-            .iter()
-            .all(|key| self.loaded.get(*key) == wanted.get(*key))
+    /// Whether a reload has failed at the syntax of the file. votequorum then ignores cmap until the next reload.
+    pub(crate) fn is_stuck_in_reload(&self) -> bool {
+        self.key("config.totemconfig_reload_in_progress") == Some("1")
+            && self.key("config.reload_in_progress") != Some("1")
     }
 
     /// Whether corosync has refused its last reload. Since 3.1.9, `corosync-cfgtool -R` succeeds all the same.
@@ -165,7 +163,7 @@ fn end_of(path: &str) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the keys of a file as `corosync-cmapctl` would print them.
-fn keys_of(conf: &CorosyncConf) -> Keys {
+pub(super) fn keys_of(conf: &CorosyncConf) -> Keys {
     let mut keys = Keys::new();
     for key in conf.keys() {
         let value = match key.number() {
@@ -215,17 +213,6 @@ fn link_addresses(keys: &Keys) -> BTreeMap<(&str, &str), &str> {
     }
     addresses
 }
-
-const CHANGED_KEYS: [&str; 8] = [
-    "quorum.two_node",
-    "quorum.expected_votes",
-    "quorum.device.model",
-    "quorum.device.votes",
-    "quorum.device.net.host",
-    "quorum.device.net.more_hosts",
-    "quorum.device.net.port",
-    "quorum.device.net.force_ip_version",
-];
 
 const CS_OK: &str = "1";
 

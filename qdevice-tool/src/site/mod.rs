@@ -6,6 +6,7 @@
 //! ```text
 //! conf       corosync.conf as the daemon parses it, and the file that Proxmox VE shares
 //! corosync   votequorum with the other nodes, and the keys that corosync has loaded
+//! unloaded   the keys in which the file differs from those
 //! daemon     corosync-qdevice: its report, its files, and when it starts
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
@@ -19,6 +20,7 @@ mod daemon;
 mod fencing;
 mod names;
 mod sbd;
+mod unloaded;
 mod votequorum;
 
 pub(crate) use conf::{
@@ -29,9 +31,12 @@ pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, is_own_address, resolve};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
+pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
 use libqdevice::base::NodeId;
+use libqdevice::client::{ClientConfig, server_names};
+use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
 use std::path::Path;
 use tool_common::answer::Failed;
@@ -141,6 +146,28 @@ impl<'a> Node<'a> {
             let has_device = view.is_device_registered(node) && !awaited.contains(&node);
             node != view.node && view.is_member(node) && !has_device
         })
+    }
+
+    /// Whether the daemon of another node in this partition polls votequorum.
+    pub(crate) fn has_working_peer(self) -> bool {
+        let alive = self.select(|view, node| view.is_member(node) && view.is_device_alive(node));
+        self.peers().iter().any(|peer| alive.contains(peer))
+    }
+
+    /// Returns the settings of the device in the file, but with the arbiters that corosync has loaded.
+    ///
+    /// Other arbiters in the file are only a wish, of an interrupted command or of an editor.
+    pub(crate) fn present_device(self) -> anyhow::Result<ClientConfig> {
+        let mut text = self.conf.text.clone();
+        let loaded = |name| self.corosync?.key(&format!("quorum.device.net.{name}"));
+        if let Some(host) = loaded("host") {
+            let hosts = [Some(host), loaded("more_hosts")].into_iter().flatten();
+            let hosts: Vec<String> = hosts.flat_map(server_names).map(str::to_owned).collect();
+            let port = loaded("port").and_then(|port| port.parse().ok());
+            text.set_arbiters(&hosts, Some(port.unwrap_or(5403)));
+        }
+        let text = CorosyncConf::parse(&text.bytes());
+        self.conf.config(&text, &self.site.daemon.settings)
     }
 
     fn select(self, is_wanted: impl Fn(&QuorumView, NodeId) -> bool) -> Vec<NodeId> {

@@ -26,19 +26,16 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     }
     let edits = Edits(vec![Edit::SetArbiters(wish.hosts.clone(), wish.port)]);
     let new = plan.change(node, edits)?;
-    let (before, after) = (config(node, &node.conf.text)?, config(node, &new)?);
+    let (before, after) = (node.present_device()?, config(node, &new)?);
     check_new_arbiters(&before, &after, answers)?;
-    if new.bytes() != node.conf.text.bytes() {
+    if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
-        check_different_machines(&wish.hosts, answers)?;
-        if let [host] = &wish.hosts[..] {
-            plan.check_place(host, answers);
-        }
+        plan.check_list(node, &wish.hosts, answers)?;
         plan.questions.extend(dangers(node, wish.hosts.len())?);
     }
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
-        plan.reload(node, &new);
+        plan.load(node, &new)?;
         plan.run_daemon(node, &after);
     }
     Ok(plan)
@@ -68,18 +65,7 @@ fn check_new_arbiters(
     Ok(())
 }
 
-/// Fails if two names lead to one server. It counts once, so the vote would need more of the other arbiters.
-fn check_different_machines(hosts: &[String], answers: &Answers) -> Result<()> {
-    for (one, addresses) in &answers.addresses {
-        let mut others = hosts.iter().filter(|other| *other != one);
-        if let Some(other) = others.find(|other| answers.is_at(other, addresses)) {
-            bail!("{one} and {other} are the same machine. Fix: name each arbiter only once");
-        }
-    }
-    Ok(())
-}
-
-/// Returns the questions about a list that makes the cluster weaker, and about a change that the nodes cannot make together.
+/// Returns the questions about a change that the nodes cannot make together.
 fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
     let mut questions = Vec::new();
     // A daemon that does not run has no vote to lose, and keeps its agreement in a file.
@@ -105,12 +91,6 @@ fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
                     .to_owned(),
             );
         }
-    }
-    if count == 2 {
-        questions.push(
-            "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
-                .to_owned(),
-        );
     }
     Ok(questions)
 }

@@ -1,28 +1,44 @@
 //! Plans `--configure` of the certificate program, which changes the file and leaves reload and start to the administrator.
 
-use super::config;
-use super::join::end_two_node;
+use super::join::{end_two_node, odd_nodes};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::Answers;
-use crate::site::{CONF, Site};
-use anyhow::{Context as _, Result};
+use crate::site::{CLUSTER_SECTIONS, CONF, Site, arbiters_of};
+use anyhow::{Context as _, Result, ensure};
 
 pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) -> Result<Plan> {
     let node = site
         .node()?
         .with_context(|| format!("There is no {CONF}"))?;
     let mut plan = Plan::new(Goal::Configured);
-    if node.conf.nodes.len() > 1 && !node.conf.has_working_device() {
+    let count = node.conf.nodes.len();
+    ensure!(
+        count == 1 || count % 2 == 0 || node.conf.text.has_device(),
+        "{} Fix: to choose, run corosync-qdevice-tool join TOKEN --algorithm ALGORITHM on every node",
+        odd_nodes(count)
+    );
+    if count > 1 && !node.conf.has_working_device() {
         plan.hold_vote_back(node);
     }
     let mut edits = vec![Edit::SetDevice(hosts.to_vec(), port)];
     edits.extend(end_two_node(node));
     plan.change(node, Edits(edits))?;
-    if let Ok(old) = config(node, &node.conf.text) {
+    if let Ok(old) = node.present_device() {
         plan.change_port(&old, port, answers)?;
     }
-    // The certificate program has no way to ask.
+    // The certificate program has no way to ask. It refuses at any other question, but the old port is closed.
     plan.notes.append(&mut plan.questions);
+    if count > 1 && arbiters_of(&node.conf.text) != hosts {
+        plan.check_list(node, hosts, answers)?;
+    }
+    let edits = node.corosync.filter(|_| !node.is_new_machine());
+    let edits = edits.map(|it| it.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS));
+    if let Some(edits @ [_, ..]) = edits.as_deref() {
+        plan.notes.push(format!(
+            "The reload will also load earlier edits of {}.",
+            edits.join(", ")
+        ));
+    }
     let can_reload = node.corosync.is_some_and(|corosync| {
         corosync.excluding_keys().is_empty() && !corosync.has_other_name(&node.conf.text)
     });

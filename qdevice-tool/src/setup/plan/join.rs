@@ -1,12 +1,13 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
-use super::{addresses, check_cluster_name, config};
+use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE};
+use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
+use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::{BackingServer, DeviceReport};
 use tool_common::service::Start;
@@ -31,16 +32,18 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             "This cluster has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the \
              line that it prints"
         ),
-        (None, true) => check_certificates(node)?,
+        (None, true) => check_own_arbiters(node, answers)?,
         (Some(arbiter), false) => {
             plan.enrol(arbiter, wish, answers);
-            plan.check_place(&arbiter.host, answers);
             edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
         }
         (Some(arbiter), true) => {
             plan.enrol(arbiter, wish, answers);
             edits.extend(plan.replace_arbiters(node, arbiter, wish, answers)?);
         }
+    }
+    if let (Some(arbiter), false) = (&wish.arbiter, edits.is_empty()) {
+        plan.check_arbiter(node, arbiter, wish, answers)?;
     }
     edits.extend(end_two_node(node));
 
@@ -52,10 +55,18 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     if !node.conf.has_working_device() {
         check_new_device(node, &new)?;
     }
+    let config = config(node, &new)?;
+    check_same_rules(&config, wish)?;
+    if let Ok(present) = node.present_device() {
+        // Another CA separates the new server from the old one anyway.
+        if !changes_ca(wish, answers) {
+            plan.change_port(&present, config.port, answers)?;
+        }
+    }
     match node.corosync {
         None => plan.steps.push(Step::StartCorosync),
         Some(_) if node.is_new_machine() => plan.steps.push(Step::RestartCorosync),
-        Some(_) => plan.reload(node, &new),
+        Some(_) => plan.load(node, &new)?,
     }
     match site.daemon.start.clone()? {
         Start::Together => {}
@@ -64,7 +75,6 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             "corosync does not start at boot, so corosync-qdevice does not either. Start both together.".to_owned(),
         ),
     }
-    let config = config(node, &new)?;
     if changes_ca(wish, answers) && site.daemon.process.answers() {
         plan.steps.push(Step::RestartDaemon);
     } else {
@@ -124,18 +134,55 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
         return Ok(present);
     }
     let count = node.conf.nodes.len();
-    match wish.algorithm {
+    let of_others = wish.terms.rules.map(|rules| rules.algorithm);
+    match wish.algorithm.or(of_others) {
         Some(algorithm) => Ok(algorithm),
         None if count % 2 == 0 => Ok(Algorithm::FfSplit),
         None => bail!(
-            "A cluster of {count} nodes survives the loss of one without an arbiter. With the algorithm ffsplit, it would do \
-             so only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter \
-             is down. Fix: if you want that, add --algorithm lms on every node"
+            "{} Fix: if you want that, add --algorithm lms on every node",
+            odd_nodes(count)
         ),
     }
 }
 
-fn check_certificates(node: Node<'_>) -> Result<()> {
+/// Explains the price of each algorithm for an odd number of nodes.
+pub(super) fn odd_nodes(count: usize) -> String {
+    format!(
+        "A cluster of {count} nodes survives the loss of one without an arbiter. With the algorithm ffsplit, it would do so \
+         only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter is down."
+    )
+}
+
+/// Fails if the arbiter would reject the daemon, because the connected nodes decide by other rules.
+fn check_same_rules(config: &ClientConfig, wish: &Join) -> Result<()> {
+    let Some(rules) = wish.terms.rules else {
+        return Ok(());
+    };
+    let (own, other) = (config.strategy.algorithm(), rules.algorithm);
+    ensure!(
+        own == other,
+        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. For another algorithm, run \
+         corosync-qdevice-tool remove on every node first",
+        other.word(),
+        own.word(),
+        if wish.algorithm.is_some() {
+            "leave out --algorithm"
+        } else {
+            COPY_DEVICE
+        }
+    );
+    ensure!(
+        config.tie_breaker == rules.tie_breaker,
+        "The other nodes use another tie_breaker than this node would. Fix: {COPY_DEVICE}"
+    );
+    Ok(())
+}
+
+const COPY_DEVICE: &str =
+    "copy the section quorum of corosync.conf from one of them, then run this command again";
+
+/// Fails if this node cannot use the arbiters in its file.
+fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     let config = config(node, &node.conf.text)?;
     ensure!(
         config.tls != TlsSupport::Required || node.site.daemon.has_certificates,
@@ -143,6 +190,19 @@ fn check_certificates(node: Node<'_>) -> Result<()> {
          prints",
         shell_word(&config.cluster_name.to_string())
     );
+    // Arbiters that corosync has loaded may be down. The command does not make that worse.
+    if node.runs_with(&config) {
+        return Ok(());
+    }
+    let listed = addresses(&config);
+    let with_fault = |one| Some((one, answers.of(one).fault()?.to_owned()));
+    let faults: Vec<_> = listed.iter().filter_map(with_fault).collect();
+    if let (Some((arbiter, fault)), true) = (faults.first(), faults.len() * 2 >= listed.len()) {
+        bail!(
+            "{arbiter} cannot be an arbiter of this node, because {fault}. Fix: run corosync-qnetd-tool doctor there, or \
+             correct the arbiters in corosync.conf"
+        );
+    }
     Ok(())
 }
 
@@ -155,6 +215,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let Some(corosync) = node.corosync else {
         return Ok(());
     };
+    check_edits(node, VOTE_SECTIONS)?;
     // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
     let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
     let absent = node.absent();
@@ -204,6 +265,22 @@ impl Plan {
         });
     }
 
+    /// Guards the arbiter of the token before it enters the file.
+    fn check_arbiter(
+        &mut self,
+        node: Node<'_>,
+        arbiter: &Address,
+        wish: &Join,
+        answers: &Answers,
+    ) -> Result<()> {
+        let host = &arbiter.host;
+        // Only the server knows that, if the token has an address that corosync does not use.
+        if wish.terms.is_node && answers.hosts.get(host).is_none_or(|it| it.node.is_none()) {
+            self.questions.push(on_node(host, "a node of this cluster"));
+        }
+        self.check_list(node, std::slice::from_ref(host), answers)
+    }
+
     /// Puts the arbiter of the token in place of those in the file.
     ///
     /// They stay if one of them accepts this node: a token names only one arbiter, and possibly by another name.
@@ -236,7 +313,6 @@ impl Plan {
         }
         // The other nodes may be working well with these arbiters.
         if !changes_ca(wish, answers) {
-            self.change_port(&old, arbiter.port, answers)?;
             let faults = present.iter().zip(&replies).filter_map(|(one, reply)| {
                 Some(format!(
                     "This node cannot use {}, because {}. ",

@@ -9,7 +9,7 @@ mod remove;
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};
-use crate::site::{ConfFile, Node, SHARED_CONF, Site};
+use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
@@ -24,30 +24,47 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
     }
 }
 
-/// Returns the arbiters whose answers the plan depends on. `config` has the present device.
+/// Returns the arbiters whose answers the plan depends on.
 pub(super) fn arbiters_to_ask(
-    config: &ClientConfig,
+    node: Node<'_>,
     wish: &Wish,
     enrolment: Option<Enrolment>,
 ) -> Vec<Address> {
-    let present = addresses(config);
-    match wish {
+    let (Ok(loaded), Ok(of_file)) = (node.present_device(), config(node, &node.conf.text)) else {
+        return Vec::new();
+    };
+    let (present, listed) = (addresses(&loaded), addresses(&of_file));
+    let (mut asked, port) = match wish {
         Wish::Join(wish) => match &wish.arbiter {
-            Some(arbiter) if !present.contains(arbiter) => present,
-            Some(_) if present.len() > 1 && enrolment == Some(Enrolment::OtherAuthority) => present,
-            Some(_) | None => Vec::new(),
+            Some(arbiter) if !listed.contains(arbiter) => (listed, arbiter.port),
+            Some(_) if listed.len() > 1 && enrolment == Some(Enrolment::OtherAuthority) => {
+                (listed, of_file.port)
+            }
+            None if !node.runs_with(&of_file) => (listed, of_file.port),
+            Some(_) | None => (Vec::new(), of_file.port),
         },
         Wish::SetArbiters(wish) => {
-            let port = wish.port.unwrap_or(config.port);
+            let port = wish.port.unwrap_or(of_file.port);
             let hosts = wish.hosts.iter().map(|host| Address::new(host, port));
-            let mut asked: Vec<Address> = hosts.filter(|one| !present.contains(one)).collect();
-            if port != config.port {
-                asked.extend(present);
-            }
-            asked
+            (hosts.filter(|one| !present.contains(one)).collect(), port)
         }
-        Wish::Configure(_, port) if *port != config.port => present,
-        Wish::Configure(..) | Wish::Remove => Vec::new(),
+        Wish::Configure(_, port) => (Vec::new(), *port),
+        Wish::Remove => return Vec::new(),
+    };
+    if port != loaded.port || of_file.port != loaded.port {
+        asked.extend(present);
+    }
+    asked.sort();
+    asked.dedup();
+    asked
+}
+
+impl Node<'_> {
+    /// Whether corosync has loaded a device with these arbiters, or does not run.
+    fn runs_with(self, config: &ClientConfig) -> bool {
+        let present = self.present_device();
+        self.corosync.is_none_or(Corosync::has_device)
+            && present.is_ok_and(|present| addresses(&present) == addresses(config))
     }
 }
 
@@ -71,6 +88,35 @@ fn check_cluster_name(node: Node<'_>) -> Result<()> {
          Then run this command again",
         node.conf.file.path()
     );
+    Ok(())
+}
+
+/// Fails if the file has edits that corosync has not loaded. A plan would depend on them, and might load them.
+fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
+    let Some(corosync) = node.corosync.filter(|_| !node.is_new_machine()) else {
+        return Ok(());
+    };
+    check_reload(node)?;
+    let edits = corosync.unloaded_edits(&node.conf.text, sections);
+    ensure!(
+        edits.is_empty(),
+        "{} has edits that corosync has not loaded: {}. Fix: undo them. Or finish them first: give every node the same file, \
+         and run corosync-cfgtool -R. Then run this command again",
+        node.conf.file.path(),
+        edits.join(", ")
+    );
+    Ok(())
+}
+
+/// Fails if corosync would refuse to load the file, whatever the command changes in it.
+pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
+    if let Some((loaded, of_file)) = node.corosync.and_then(|it| it.moved_address.as_ref()) {
+        bail!(
+            "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
+             reload until it starts again. Fix: put {loaded} back into the file. Or stop the cluster on all nodes, including \
+             corosync, and start it again. Then run this command again"
+        );
+    }
     Ok(())
 }
 
@@ -103,14 +149,37 @@ impl Plan {
         Ok(new)
     }
 
-    /// Lets a running corosync load the file, unless it has done so already.
-    fn reload(&mut self, node: Node<'_>, new: &CorosyncConf) {
+    /// Lets a running corosync take the device from the file, unless it has done so already.
+    fn load(&mut self, node: Node<'_>, new: &CorosyncConf) -> Result<()> {
+        let Some(corosync) = node.corosync else {
+            return Ok(());
+        };
+        // Proxmox VE gives all nodes the same file, and reloads it on all of them anyway.
+        if node.conf.file != ConfFile::Own {
+            return self.reload(node, new);
+        }
+        if !corosync.has_loaded(new) {
+            check_edits(node, VOTE_SECTIONS)?;
+            ensure!(
+                !corosync.is_stuck_in_reload(),
+                "corosync takes no change, because its last reload has failed. Fix: give every node the same corosync.conf, \
+                 and run corosync-cfgtool -R. Then run this command again"
+            );
+            self.steps.push(Step::Load);
+        }
+        Ok(())
+    }
+
+    /// Lets every running corosync load its file, unless this one has done so already.
+    fn reload(&mut self, node: Node<'_>, new: &CorosyncConf) -> Result<()> {
         if node
             .corosync
             .is_some_and(|it| !it.has_loaded(new) || it.has_refused_reload())
         {
+            check_edits(node, CLUSTER_SECTIONS)?;
             self.steps.push(Step::Reload);
         }
+        Ok(())
     }
 
     /// Starts the daemon, or restarts it if it uses other arbiters than `config` names.
@@ -124,14 +193,26 @@ impl Plan {
         }
     }
 
-    /// Asks before this node becomes the only arbiter of its own cluster.
-    fn check_place(&mut self, host: &str, answers: &Answers) {
-        if answers.is_at(host, &answers.own_addresses) {
-            self.questions.push(format!(
-                "The arbiter {host} runs on this node. If the node fails, its vote and that of the arbiter are lost together, \
-                 so the other nodes may stop. Use a machine outside the cluster."
-            ));
+    /// Guards a new list of arbiters: each must be a server of its own, outside the cluster.
+    fn check_list(&mut self, node: Node<'_>, names: &[String], answers: &Answers) -> Result<()> {
+        let known = |name| Some((name, answers.hosts.get(name)?));
+        let hosts: Vec<_> = names.iter().filter_map(known).collect();
+        for (count, (name, host)) in hosts.iter().enumerate() {
+            // One server counts once, so the vote would need more of the other arbiters.
+            if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
+                bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
+            }
+            if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
+                self.questions.push(on_node(name, place));
+            }
         }
+        if names.len() == 2 {
+            self.questions.push(
+                "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// Guards a change of the port: fails while an arbiter answers on the old one, and asks whether that stays closed.
@@ -157,4 +238,12 @@ impl Plan {
         ));
         Ok(())
     }
+}
+
+/// Returns the question about an arbiter that runs on a node of its own cluster.
+fn on_node(arbiter: &str, place: &str) -> String {
+    format!(
+        "The arbiter {arbiter} runs on {place}. If the node fails, its vote and that of the arbiter are lost together, so the \
+         other nodes may stop. Use a machine outside the cluster."
+    )
 }

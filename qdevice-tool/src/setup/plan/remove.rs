@@ -1,8 +1,9 @@
 //! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not finished.
 
-use super::check_cluster_name;
+use super::join::end_two_node;
+use super::{check_cluster_name, check_edits};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
-use crate::site::{ConfFile, Corosync, Daemon, Node, Process, Site, TWO_NODE};
+use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, Node, Process, Site, TWO_NODE};
 use anyhow::{Result, ensure};
 use libqdevice::client::QdeviceSettings;
 use tool_common::service::Start;
@@ -14,24 +15,32 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.delete_files(&site.daemon);
         return Ok(plan);
     };
+    check_cluster_name(node)?;
+    // The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
+    check_edits(node, CLUSTER_SECTIONS)?;
     check_all_nodes_up(node)?;
     let two_node = two_node_reason(node);
     plan.questions.push(consequence(node, two_node));
 
-    let peers = node.peers();
-    let is_alive = |peer: &_| node.view().is_some_and(|view| view.is_device_alive(*peer));
-    if node.conf.text.lets_minority_win() && peers.iter().any(is_alive) {
+    if node.conf.text.lets_minority_win() && node.has_working_peer() {
         plan.leave_daemon_off(node)?;
         // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
-        plan.goal = Goal::DaemonOff(peers);
+        plan.goal = Goal::DaemonOff(node.peers());
         return Ok(plan);
     }
+    // Nodes learn the votes of the device from each other, and only a reload makes all of them forget those votes.
+    let reloads = node.conf.file != ConfFile::Own || !node.has_working_peer();
+    let runs_with_file = |it: &Corosync| it.has_device() && it.has_loaded(&node.conf.local);
     // Even a refused reload deletes the missing keys from cmap, and the daemon could not start again. So the old file goes first.
-    if node
-        .corosync
-        .is_some_and(|corosync| corosync.has_device() && corosync.has_loaded(&node.conf.local))
-    {
+    if reloads && node.corosync.is_some_and(runs_with_file) {
         plan.steps.push(Step::Reload);
+    }
+    if reloads && node.conf.file == ConfFile::Own && !node.peers().is_empty() {
+        plan.questions.push(
+            "This reloads corosync.conf on every node. A node on which you have not run this command must have no unfinished \
+             edit there."
+                .to_owned(),
+        );
     }
     // A single node needs the vote until corosync no longer expects it.
     let is_single = node.conf.nodes.len() == 1;
@@ -42,8 +51,20 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     if two_node.is_some() && node.conf.text.has_device() {
         edits.push(Edit::SetTwoNode);
     }
+    // A template may have put the key back. It must not take effect without a reason.
+    let lacks_two_node = |it: &Corosync| it.key(TWO_NODE) != Some("1");
+    if two_node.is_none()
+        && node.conf.text.is_set(TWO_NODE)
+        && node.corosync.is_some_and(lacks_two_node)
+    {
+        edits.extend(end_two_node(node));
+    }
     let new = plan.change(node, Edits(edits))?;
-    plan.reload(node, &new);
+    if reloads {
+        plan.reload(node, &new)?;
+    } else {
+        plan.load(node, &new)?;
+    }
     if is_single {
         plan.stop_daemon(&site.daemon)?;
     }
@@ -54,7 +75,9 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
 fn uses_device(node: Node<'_>) -> bool {
     node.conf.text.has_device()
         || node.conf.local.has_device()
-        || node.corosync.is_some_and(Corosync::has_device)
+        || node
+            .corosync
+            .is_some_and(|it| it.has_rest_of_device(&node.conf.text))
 }
 
 /// Fails while a node is down. It would keep the device, and could be quorate with it beside the others.
@@ -64,7 +87,6 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
         "All nodes must be up to remove the quorum device. Fix: run systemctl start corosync, then this command again. If \
          corosync does not start, run corosync-qdevice-tool doctor"
     );
-    check_cluster_name(node)?;
     let absent = node.absent();
     let way_out = if node.site.daemon.is_joining {
         "To go on while a node is off, run corosync-qdevice-tool join --take-over"

@@ -5,7 +5,7 @@ use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
-use crate::setup::wish::{Join, Wish};
+use crate::setup::wish::{Join, SetArbiters, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::CorosyncConf;
@@ -166,6 +166,35 @@ fn configure_has_the_guards_of_join() {
     whole(&mut world, 0, &configure).unwrap();
     assert!(world.nodes[0].is_joining);
     assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
+}
+
+#[test]
+fn configure_chooses_no_algorithm_for_three_nodes() {
+    let configure = |host: &str| Wish::Configure(vec![host.to_owned()], 5403);
+    let refusal = whole(&mut cluster(3, "", None), 0, &configure("a")).unwrap_err();
+    assert!(refusal.contains("--algorithm"), "{refusal}");
+    whole(&mut cluster(4, "", None), 0, &configure("a")).unwrap();
+    whole(&mut joined(3, Algorithm::Lms), 0, &configure("copy")).unwrap();
+}
+
+/// The checks compare with the arbiters that corosync has loaded.
+#[test]
+fn edited_arbiters_are_checked_too() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let set = Wish::SetArbiters(SetArbiters {
+        hosts: vec!["other".to_owned()],
+        port: None,
+        take_over: false,
+    });
+    for (host, port, wish, reason) in [
+        ("other", None, &set, "another CA"),
+        ("other", None, &Wish::Join(Join::default()), "another CA"),
+        ("a", Some(7), &Wish::Join(Join::default()), "still answers"),
+    ] {
+        world.nodes[0].file.set_arbiters(&[host.to_owned()], port);
+        let refusal = whole(&mut world, 0, wish).unwrap_err();
+        assert!(refusal.contains(reason), "{refusal}");
+    }
 }
 
 #[test]

@@ -239,6 +239,7 @@ impl World {
                 node.file = edits.apply(&node.file).unwrap();
             }
             Step::StartCorosync | Step::RestartCorosync => node.boot(),
+            Step::Load => node.reload(),
             Step::Reload => self.nodes.iter_mut().for_each(Machine::reload),
             Step::Enable => node.is_enabled = true,
             Step::Disable => node.is_enabled = false,
@@ -358,11 +359,7 @@ impl World {
                 Some(_) => Enrolment::OtherAuthority,
             });
         }
-        let conf = site.node().unwrap().unwrap().conf;
-        let Ok(config) = conf.config(&conf.text, &site.daemon.settings) else {
-            return answers;
-        };
-        for arbiter in arbiters_to_ask(&config, wish, answers.enrolment) {
+        for arbiter in arbiters_to_ask(site.node().unwrap().unwrap(), wish, answers.enrolment) {
             let answer = match self.arbiters.get(&*arbiter.host) {
                 None => Answer::Unreachable("it is off".to_owned()),
                 Some(ca) if own == Some(*ca) => Answer::Accepts,

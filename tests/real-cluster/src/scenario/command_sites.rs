@@ -82,11 +82,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             stopped_cluster,
         ),
         scenario(
-            "site-shared-machine",
-            "join asks about an arbiter on the node itself, and arbiters set refuses two names of one server",
-            shared_machine,
-        ),
-        scenario(
             "site-host-names",
             "udpu with host names and without nodeid; both nodes join and remove",
             host_names,
@@ -100,7 +95,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 }
 
 /// Starts a cluster with these lines in section `quorum`. `play` gets the arguments of `join`.
-fn with_nodes(
+pub(super) fn with_nodes(
     stage: &Stage<'_>,
     count: u32,
     quorum: &str,
@@ -113,16 +108,16 @@ fn with_nodes(
     })
 }
 
-fn both_join(cluster: &Cluster, join: &str) -> Result<()> {
+pub(super) fn both_join(cluster: &Cluster, join: &str) -> Result<()> {
     expect_waiting(&on_node(cluster, 1, join)?, &[2])?;
     expect_state(&on_node(cluster, 2, join)?, "voting")
 }
 
-fn type_on(cluster: &Cluster, id: u32, command: &str) -> Result<String> {
+pub(super) fn type_on(cluster: &Cluster, id: u32, command: &str) -> Result<String> {
     run_tool(cluster, cluster.node(id)?.host(), command)
 }
 
-fn conf_of(cluster: &Cluster, id: u32) -> Result<String> {
+pub(super) fn conf_of(cluster: &Cluster, id: u32) -> Result<String> {
     cluster.node(id)?.host().read(PLACE)
 }
 
@@ -370,19 +365,6 @@ fn stopped_cluster(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-fn shared_machine(stage: &Stage<'_>) -> Result<Outcome> {
-    with_nodes(stage, 2, "", |cluster, join| {
-        let node = cluster.node(1)?.host();
-        shell(cluster, node, "ip address add 10.77.0.201/24 dev eth0")?;
-        let own = quick_token(cluster, node, CLUSTER, "10.77.0.201")?;
-        expect_refusal(cluster, 1, &format!("join {own}"), "runs on this node")?;
-        both_join(cluster, join)?;
-        node.set_names(&format!("{QNETD} arbiter\n"))?;
-        let twice = format!("arbiters set arbiter {QNETD} --yes");
-        expect_refusal(cluster, 1, &twice, "are the same machine")
-    })
-}
-
 fn host_names(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         let node = |name| format!(" node {{\n  ring0_addr: {name}\n }}\n");
@@ -425,14 +407,15 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
         };
         refuses(join, ("10.77.0.2\n", "10.77.0.22\n"), "put 10.77.0.2 back")?;
         ensure!(!cluster.node(1)?.host().outside(NODE_DB)?.exists());
-        // Only the reload shows this one.
+        both_join(cluster, join)?;
+        on_node(cluster, 2, "remove --yes")?;
+        // Only the reload of the last node shows this one.
         let transport = (
             " transport: knet\n",
             " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
         );
-        refuses(join, transport, "Cannot configure new interface")?;
-        both_join(cluster, join)?;
         refuses("remove --yes", transport, "Cannot configure new interface")?;
+        expect_state(&on_node(cluster, 2, join)?, "voting")?;
         cluster.wait_for_all_votes()?;
         split(cluster, &[1], &[2], &[1])
     })

@@ -164,7 +164,7 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
         reboot_majority(cluster, &[1, 2])?;
         heal(cluster)?;
         expect_waiting(&on_node(cluster, 1, &join)?, &[2])?;
-        split_before_reload(cluster, 2, &[1, 3])?;
+        split_before(cluster, "corosync-cmapctl", "-s", 2, &[1, 3])?;
         expect_waiting(&on_node(cluster, 2, &join)?, &[1, 3])?;
         heal(cluster)?;
         expect_state(&on_node(cluster, 2, &join)?, "voting")?;
@@ -177,7 +177,7 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.cut(&[Place::Node(3)], &places(&[1, 2]))?;
         reboot_majority(cluster, &[3])?;
         heal(cluster)?;
-        split_before_reload(cluster, 3, &[1, 2])?;
+        split_before(cluster, "corosync-cfgtool", "-R", 3, &[1, 2])?;
         on_node(cluster, 3, "remove --yes")?;
         heal(cluster)?;
         on_node(cluster, 1, "remove --yes")?;
@@ -191,6 +191,8 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
 
 /// Reboots nodes 1 and 2 while node 3 is cut off, and waits until exactly these nodes are quorate.
 pub(super) fn reboot_majority(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
+    // Otherwise node 1 could learn the votes of the device from node 2.
+    run_tool(cluster, cluster.node(2)?.host(), STOP)?;
     reboot(cluster, 1)?;
     reboot(cluster, 2)?;
     expect_partitions(cluster, &[1, 2], &[3], quorate)
@@ -388,23 +390,29 @@ pub(super) fn expect_partitions(
     check_overlaps(cluster, TOLERANCE)
 }
 
-/// Lets a node lose the others when its next command is about to reload corosync.
-fn split_before_reload(cluster: &Cluster, id: u32, others: &[u32]) -> Result<()> {
+/// Lets a node lose the others when its next command is about to run this program with this option.
+fn split_before(
+    cluster: &Cluster,
+    program: &str,
+    option: &str,
+    id: u32,
+    others: &[u32],
+) -> Result<()> {
     let addresses: Vec<String> = others
         .iter()
         .map(|other| address_of(NodeId(*other)).to_string())
         .collect();
     let others = addresses.join(",");
     let wrapper = format!(
-        "#!/bin/sh\nrm /run/bin/corosync-cfgtool\niptables -w -A INPUT -s {others} -j DROP\niptables -w -A OUTPUT -d {others} -j DROP\n\
-         sleep 4\nexec corosync-cfgtool \"$@\"\n"
+        "#!/bin/sh\nif [ \"$1\" = {option} ]; then\nrm /run/bin/{program}\niptables -w -A INPUT -s {others} -j DROP\n\
+         iptables -w -A OUTPUT -d {others} -j DROP\nsleep 4\nfi\nPATH=${{PATH#/run/bin:}} exec {program} \"$@\"\n"
     );
     let host = cluster.node(id)?.host();
     host.write("/var/lib/corosync/wrapper", &wrapper)?;
     shell(
         cluster,
         host,
-        "install /var/lib/corosync/wrapper /run/bin/corosync-cfgtool",
+        &format!("install /var/lib/corosync/wrapper /run/bin/{program}"),
     )
     .map(drop)
 }

@@ -11,6 +11,7 @@ mod beside_sbd;
 mod changed_arbiters;
 mod claims;
 mod command_guards;
+mod command_mistakes;
 mod command_sites;
 mod commands;
 mod cures;
@@ -129,6 +130,7 @@ pub fn all() -> Vec<Scenario> {
         arbiter_routes::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),
+        command_mistakes::scenarios(),
         command_sites::scenarios(),
         beside_sbd::scenarios(),
         first_vote::scenarios(),

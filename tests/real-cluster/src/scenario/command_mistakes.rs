@@ -1,0 +1,235 @@
+//! Runs the commands after mistakes that one node cannot see in its own file: edits elsewhere, and wrong arbiters.
+
+use super::administrator::{edit, run_tool, shell};
+use super::command_sites::{both_join, conf_of, type_on, with_nodes};
+use super::commands::{
+    expect_refusal, expect_state, expect_waiting, heal, on_node, quick_token, reboot, split,
+};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::addresses;
+use crate::cluster::Cluster;
+use crate::conf::{CLUSTER, PLACE, QNETD};
+use crate::keys::NODE_DB;
+use anyhow::{Result, ensure};
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).by_name_only();
+    vec![
+        scenario(
+            "mistake-other-file",
+            "node 2 has edits that are not loaded, also two_node; no command on node 1 loads them",
+            other_file as fn(&Stage<'_>) -> Result<Outcome>,
+        ),
+        scenario(
+            "mistake-own-file",
+            "the file of the node has edits that are not loaded; the commands name them, and work after the reload",
+            own_file,
+        ),
+        scenario(
+            "mistake-on-node",
+            "the arbiter runs on node 2; join asks on both nodes, for each address",
+            arbiter_on_node,
+        ),
+        scenario(
+            "mistake-named-twice",
+            "arbiters set and --configure refuse one server under two names or addresses",
+            named_twice,
+        ),
+        scenario(
+            "mistake-algorithm",
+            "node 1 joins with lms; node 2 refuses ffsplit before any change, and takes lms without the option",
+            other_algorithm,
+        ),
+        scenario(
+            "mistake-options",
+            "the daemon has invalid options; join and arbiters set refuse before any change",
+            invalid_options,
+        ),
+        scenario(
+            "mistake-reboot-in-removal",
+            "node 1 of three reboots between the removals, and learns the votes of the device again; the last one ends them",
+            reboot_in_removal,
+        ),
+    ]
+}
+
+/// Expects a refusal that leaves the file and the certificates of a node as they are.
+fn expect_no_change(cluster: &Cluster, id: u32, arguments: &str, reason: &str) -> Result<()> {
+    let state = || -> Result<_> {
+        let database = cluster.node(id)?.host().outside(NODE_DB)?;
+        Ok((conf_of(cluster, id)?, database.exists()))
+    };
+    let before = state()?;
+    expect_refusal(cluster, id, arguments, reason)?;
+    ensure!(state()? == before, "{arguments} has changed node {id}");
+    Ok(())
+}
+
+/// Gives the arbiter the name `arbiter` on all nodes.
+fn name_arbiter(cluster: &Cluster) -> Result<()> {
+    for id in cluster.ids() {
+        let host = cluster.node(id)?.host();
+        host.set_names(&format!("{QNETD} arbiter\n"))?;
+    }
+    Ok(())
+}
+
+fn with_two_votes(text: String) -> String {
+    text.replace("name: n2\n", "name: n2\n  quorum_votes: 2\n")
+}
+
+fn other_file(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, join| {
+        name_arbiter(cluster)?;
+        let write = |text: &str| cluster.node(2)?.host().write(PLACE, text);
+        let loaded = || type_on(cluster, 2, "corosync-cmapctl quorum. nodelist.");
+        let beside = |edited: &str, command: &str| -> Result<()> {
+            let (file, before) = (conf_of(cluster, 2)?, loaded()?);
+            write(edited)?;
+            expect_waiting(&on_node(cluster, 1, command)?, &[2])?;
+            ensure!(loaded()? == before, "{command} has reloaded node 2");
+            write(&file)
+        };
+        let original = conf_of(cluster, 2)?;
+        beside(&with_two_votes(original.clone()), join)?;
+        expect_state(&on_node(cluster, 2, join)?, "voting")?;
+        beside(&original, "arbiters set arbiter")?;
+        split(cluster, &[1], &[2], &[1])?;
+        heal(cluster)?;
+        beside(&original, "remove --yes")?;
+        write(&original)?;
+        expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")?;
+        split(cluster, &[1], &[2], &[])
+    })
+}
+
+fn own_file(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        name_arbiter(cluster)?;
+        let refuses = |command: &str, change: fn(String) -> String, key: &str| -> Result<()> {
+            let file = conf_of(cluster, 1)?;
+            edit(cluster, 1, change)?;
+            expect_no_change(cluster, 1, &format!("{command} --yes"), key)?;
+            cluster.node(1)?.host().write(PLACE, &file)
+        };
+        let third = |text: String| {
+            let node = "nodelist {\n node {\n  ring0_addr: 10.77.0.3\n  nodeid: 3\n }\n";
+            text.replace("nodelist {\n", node)
+        };
+        let on = |text: String| text.replace("tls: required", "tls: on");
+        refuses(
+            &format!("{join} --algorithm lms"),
+            with_two_votes,
+            "quorum_votes",
+        )?;
+        both_join(cluster, join)?;
+        let set = "arbiters set arbiter";
+        refuses(set, third, "nodelist.node.2.nodeid")?;
+        refuses("remove", third, "nodelist.node.2.nodeid")?;
+        refuses(set, on, "quorum.device.net.tls")?;
+        // A reload that fails at the syntax keeps votequorum from following cmap.
+        let file = conf_of(cluster, 1)?;
+        edit(cluster, 1, |text| text + "}\n")?;
+        type_on(cluster, 1, "corosync-cfgtool -R || true")?;
+        cluster.node(1)?.host().write(PLACE, &file)?;
+        expect_no_change(cluster, 1, set, "its last reload has failed")?;
+        for id in cluster.ids() {
+            edit(cluster, id, on)?;
+        }
+        type_on(cluster, 1, "corosync-cfgtool -R")?;
+        both_join(cluster, set)
+    })
+}
+
+fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, _| {
+        let second = cluster.node(2)?.host();
+        shell(cluster, second, "ip address add 10.77.0.202/24 dev eth0")?;
+        let token = quick_token(cluster, second, CLUSTER, "10.77.0.202")?;
+        for (id, address, place) in [
+            (1, "10.77.0.2", "n2"),
+            (1, "10.77.0.202", "a node of this cluster"),
+            (2, "10.77.0.202", "this node"),
+            (2, "127.0.0.1", "this node"),
+        ] {
+            let join = format!("join {}", token.replace("10.77.0.202", address));
+            expect_no_change(cluster, id, &join, &format!("runs on {place}."))?;
+        }
+        Ok(())
+    })
+}
+
+fn named_twice(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        name_arbiter(cluster)?;
+        let (second, file) = (addresses(2)[1].to_string(), conf_of(cluster, 1)?);
+        let add = format!("ip address add {second}/24 dev eth0");
+        run_tool(cluster, cluster.qnetd_host(), &add)?;
+        for other in ["arbiter", &second, &format!("::ffff:{QNETD}")] {
+            let set = format!("arbiters set {QNETD} {other} --yes");
+            expect_no_change(cluster, 1, &set, "are the same machine")?;
+            let configure =
+                format!("! corosync-qdevice-net-certutil --configure {QNETD} {other} 2>&1");
+            let refusal = type_on(cluster, 1, &configure)?;
+            ensure!(refusal.contains("are the same machine"), "{refusal}");
+            ensure!(
+                conf_of(cluster, 1)? == file,
+                "--configure has changed the file"
+            );
+        }
+        Ok(())
+    })
+}
+
+fn other_algorithm(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, join| {
+        expect_waiting(
+            &on_node(cluster, 1, &format!("{join} --algorithm lms"))?,
+            &[2],
+        )?;
+        let other = format!("{join} --algorithm ffsplit");
+        expect_no_change(cluster, 2, &other, "The other nodes use the algorithm lms")?;
+        expect_state(&on_node(cluster, 2, join)?, "voting")?;
+        ensure!(
+            conf_of(cluster, 1)? == conf_of(cluster, 2)?,
+            "the files differ"
+        );
+        Ok(())
+    })
+}
+
+fn invalid_options(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        name_arbiter(cluster)?;
+        type_on(cluster, 1, "mount -t tmpfs none /etc/default")?;
+        let set_options = |options: &str| {
+            let line = format!("COROSYNC_QDEVICE_OPTIONS=\"{options}\"");
+            type_on(
+                cluster,
+                1,
+                &format!("echo '{line}' >/etc/default/corosync-qdevice"),
+            )
+        };
+        set_options("-x")?;
+        expect_no_change(cluster, 1, join, "does not start with")?;
+        set_options("-d")?;
+        both_join(cluster, join)?;
+        set_options("-S net_adaptive_heartbeat=of")?;
+        expect_no_change(cluster, 1, "arbiters set arbiter", "does not start with")
+    })
+}
+
+fn reboot_in_removal(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 3, "", |cluster, join| {
+        for id in cluster.ids() {
+            on_node(cluster, id, &format!("{join} --algorithm ffsplit"))?;
+        }
+        on_node(cluster, 1, "remove --yes")?;
+        reboot(cluster, 1)?;
+        heal(cluster)?;
+        on_node(cluster, 2, "remove --yes")?;
+        expect_state(&on_node(cluster, 3, "remove --yes")?, "removed")?;
+        split(cluster, &[1, 2], &[3], &[1, 2])
+    })
+}
