@@ -4,6 +4,7 @@ mod advice;
 mod cases;
 mod faults;
 mod trials;
+mod votes;
 mod world;
 
 use super::judge::judge;

@@ -1,5 +1,6 @@
-//! A model of a cluster on which plans run. It has its own arithmetic of votequorum and sbd, so that it can refute the judge.
+//! A model of a cluster on which plans run. It shares no rule with the judge, so that it can refute it.
 
+use super::votes::{Voter, Votes, keys};
 use crate::fixture;
 use crate::setup::plan::arbiters_to_ask;
 use crate::setup::step::{Step, Stored};
@@ -8,7 +9,7 @@ use crate::site::{
     Conf, Corosync, Daemon, Fencing, Process, Sbd, Site, TWO_NODE, Watchdog, arbiters_of,
 };
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::{Algorithm, NodeId, NodeState};
+use libqdevice::base::{NodeId, NodeState};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::{AwaitedFor, AwaitedNode, ConnectionState, QuorumView};
@@ -67,14 +68,8 @@ impl Machine {
 
     /// Starts the programs from the files. corosync stays down if it rejects its file.
     pub(super) fn boot(&mut self) {
-        let (expected, device) = (
-            number(&self.file, "expected_votes"),
-            device_votes(&self.file),
-        );
-        let has_conflict =
-            self.file.is_set(TWO_NODE) || expected.is_some_and(|expected| expected < device + 2);
         self.switch_off();
-        if self.file.has_device() && has_conflict {
+        if keys(&self.file).conflict().is_some() {
             return;
         }
         self.loaded = Some(self.file.clone());
@@ -118,55 +113,6 @@ impl Machine {
     }
 }
 
-fn number(conf: &CorosyncConf, key: &str) -> Option<usize> {
-    conf.text(&format!("quorum.{key}"))?.parse().ok()
-}
-
-fn device_votes(conf: &CorosyncConf) -> usize {
-    if !conf.has_device() {
-        return 0;
-    }
-    number(conf, "device.votes").unwrap_or(conf.votes().node_count() - 1)
-}
-
-/// The rules that each node has loaded. `None` for a node that is down.
-#[derive(Debug)]
-pub(super) struct Votequorum(Vec<Option<Voter>>);
-
-#[derive(Debug, Clone, Copy)]
-struct Voter {
-    device: usize,
-    expected: usize,
-    has_two_node: bool,
-    is_lms: bool,
-    can_vote: bool,
-}
-
-impl Votequorum {
-    /// Returns the votes of the device, and the votes that a partition needs.
-    fn rules(&self, members: &[usize]) -> (usize, usize) {
-        let voters = members.iter().filter_map(|node| self.0[*node]);
-        let device = voters.clone().map(|voter| voter.device).max().unwrap_or(0);
-        let expected = voters.map(|voter| voter.expected).max().unwrap_or(0);
-        (device, expected.max(members.len() + device) / 2 + 1)
-    }
-
-    /// Whether a node of a partition is quorate, if the arbiter chooses that partition or not.
-    pub(super) fn is_quorate(&self, node: usize, members: &[usize], is_chosen: bool) -> bool {
-        let Some(voter) = self.0[node] else {
-            return false;
-        };
-        let (device, quorum) = self.rules(members);
-        let may_win = voter.is_lms || members.len() * 2 >= self.0.len();
-        let cast = if is_chosen && may_win && voter.can_vote {
-            device
-        } else {
-            0
-        };
-        voter.has_two_node || members.len() + cast >= quorum
-    }
-}
-
 impl World {
     /// Returns the indexes of the nodes that are up.
     pub(super) fn up(&self) -> Vec<usize> {
@@ -186,27 +132,14 @@ impl World {
         !node.is_joining && self.reaches_arbiter(node)
     }
 
-    pub(super) fn votequorum(&self) -> Votequorum {
+    pub(super) fn votequorum(&self) -> Votes {
         let voter = |(index, node): (usize, &Machine)| {
-            let conf = node.loaded.as_ref()?;
-            let device = device_votes(conf);
-            let expected = match (number(conf, "expected_votes"), number(conf, "device.votes")) {
-                (Some(expected), _) => expected,
-                (None, Some(_)) => self.nodes.len(),
-                (None, None) => self.nodes.len() + device,
-            };
-            Some(Voter {
-                device,
-                expected,
-                has_two_node: conf.is_set(TWO_NODE),
-                is_lms: conf.algorithm() == Algorithm::Lms,
-                can_vote: self.can_vote(index),
-            })
+            Some(Voter::new(node.loaded.as_ref()?, self.can_vote(index)))
         };
-        Votequorum(self.nodes.iter().enumerate().map(voter).collect())
+        Votes(self.nodes.iter().enumerate().map(voter).collect())
     }
 
-    /// See [`Votequorum::is_quorate`].
+    /// See [`Votes::is_quorate`].
     pub(super) fn is_quorate(&self, node: usize, members: &[usize], is_chosen: bool) -> bool {
         self.votequorum().is_quorate(node, members, is_chosen)
     }
@@ -312,20 +245,12 @@ impl World {
             }
         };
         let voters: Vec<_> = self.nodes.iter().enumerate().map(voter).collect();
-        let (device, quorum) = self.votequorum().rules(&self.up());
-        let has_two_node = self.nodes[index]
-            .loaded
-            .as_ref()
-            .is_some_and(|it| it.is_set(TWO_NODE));
+        let (quorate, info) = self.votequorum().state(index, &self.up(), true).unwrap();
         QuorumView {
             node: id(index),
-            quorate: self.is_quorate(index, &self.up(), true),
-            quorum: if has_two_node {
-                1
-            } else {
-                quorum.try_into().unwrap()
-            },
-            device_votes: device.try_into().unwrap(),
+            quorate,
+            quorum: info.quorum,
+            device_votes: info.device_votes,
             ..QuorumView::example(&voters)
         }
     }
