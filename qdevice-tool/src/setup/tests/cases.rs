@@ -8,7 +8,7 @@ use crate::setup::step::Step;
 use crate::setup::wish::{Join, SetArbiters, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::ConnectionState;
 
 fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
@@ -21,6 +21,14 @@ fn joined(nodes: usize, algorithm: Algorithm) -> World {
         whole(&mut world, node, &join("a", algorithm)).unwrap();
     }
     world
+}
+
+fn set(host: &str) -> Wish {
+    Wish::SetArbiters(SetArbiters {
+        hosts: vec![host.to_owned()],
+        port: None,
+        take_over: false,
+    })
 }
 
 /// Returns three nodes without quorum: the first has joined with lms, and the third is down.
@@ -49,7 +57,10 @@ fn half_joined_cluster_can_finish_without_a_node() {
     });
     assert_eq!(whole(&mut world, 0, &take_over).unwrap().steps, []);
     whole(&mut world, 1, &join("a", Algorithm::Lms)).unwrap();
-    let asked = whole(&mut world, 0, &take_over).unwrap().questions;
+    let run = whole(&mut world, 0, &take_over).unwrap();
+    // The daemon reads the marker only when it starts.
+    assert_eq!(run.steps, [Step::ReleaseVote, Step::RestartDaemon]);
+    let asked = run.questions;
     assert!(asked.contains("n3 must be switched off"), "{asked}");
     assert!(world.is_quorate(0, &[0, 1], true) && world.is_quorate(1, &[0, 1], true));
 }
@@ -169,7 +180,7 @@ fn configure_has_the_guards_of_join() {
 }
 
 #[test]
-fn configure_chooses_no_algorithm_for_three_nodes() {
+fn configure_refuses_three_nodes() {
     let configure = |host: &str| Wish::Configure(vec![host.to_owned()], 5403);
     let refusal = whole(&mut cluster(3, "", None), 0, &configure("a")).unwrap_err();
     assert!(refusal.contains("--algorithm"), "{refusal}");
@@ -181,11 +192,7 @@ fn configure_chooses_no_algorithm_for_three_nodes() {
 #[test]
 fn edited_arbiters_are_checked_too() {
     let mut world = joined(2, Algorithm::FfSplit);
-    let set = Wish::SetArbiters(SetArbiters {
-        hosts: vec!["other".to_owned()],
-        port: None,
-        take_over: false,
-    });
+    let set = set("other");
     for (host, port, wish, reason) in [
         ("other", None, &set, "another CA"),
         ("other", None, &Wish::Join(Join::default()), "another CA"),
@@ -223,4 +230,64 @@ fn join_refuses_while_corosync_is_masked() {
     site.is_corosync_masked = true;
     let refusal = plan(&site, &wish, &answers).err().unwrap().to_string();
     assert!(refusal.starts_with("corosync is masked"), "{refusal}");
+}
+
+#[test]
+fn stop_asks_only_if_the_quorum_needs_the_vote() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let asked = |world: &World| judge(&world.site(0), &[Step::StopDaemon]).unwrap().concat();
+    assert_eq!(asked(&world), "");
+    world.nodes[1].switch_off();
+    assert!(asked(&world).contains("no quorum until"));
+}
+
+#[test]
+fn disable_asks_only_if_a_reboot_needs_the_vote() {
+    for (expected, asks) in [(3, false), (4, true)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        for node in &mut world.nodes {
+            node.file
+                .apply(&Remedy::Set("quorum.expected_votes", expected.to_string()));
+            node.boot();
+        }
+        let asked = judge(&world.site(0), &[Step::Disable]).unwrap().concat();
+        assert_eq!(asked.contains("no quorum after a reboot"), asks);
+        world.nodes[0].is_enabled = false;
+        world.nodes[0].boot();
+        assert_eq!(world.is_quorate(0, &[0, 1], true), !asks);
+    }
+}
+
+/// A template has added the device on node 1 only.
+#[test]
+fn arbiters_set_holds_a_first_vote_back() {
+    let mut world = cluster(2, "two_node: 1\n", None);
+    let template = joined(2, Algorithm::FfSplit).nodes.remove(0);
+    (world.nodes[0].file, world.nodes[0].ca) = (template.file, template.ca);
+    whole(&mut world, 0, &set("copy")).unwrap();
+    assert!(world.nodes[0].daemon.is_some() && !world.can_vote(0));
+}
+
+/// A template has given node 2 its old file back.
+#[test]
+fn no_command_loads_two_node_from_a_template() {
+    let old = conf(2, "two_node: 1\n");
+    for (node, wish) in [(0, set("copy")), (0, Wish::Remove), (1, Wish::Remove)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[1].file = old.clone();
+        run(&mut world, node, &wish, usize::MAX, &mut |world, _| {
+            assert!(!world.nodes[1].loaded.as_ref().unwrap().is_set(TWO_NODE));
+        })
+        .unwrap();
+    }
+}
+
+#[test]
+fn commands_refuse_an_unloaded_node() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].file = joined(4, Algorithm::FfSplit).nodes.remove(0).file;
+    for wish in [set("copy"), Wish::Remove] {
+        let refusal = whole(&mut world, 0, &wish).unwrap_err();
+        assert!(refusal.contains("nodelist.node.2.nodeid"), "{refusal}");
+    }
 }

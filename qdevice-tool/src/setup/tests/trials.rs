@@ -136,7 +136,20 @@ impl Trial {
             }
             return Ok(Run::default());
         }
-        let mut known = faults(&before);
+        let known = self.known_faults(node);
+        self.try_damaged_plans(node, wish, &known);
+        let history = &self.history;
+        let run = run(&mut self.world, node, wish, limit, &mut |world, asked| {
+            check(world, &known, asked, history);
+        });
+        self.may_get_two_node_back &= !self.world.nodes.iter().any(|node| node.has_voted);
+        run
+    }
+
+    /// Returns the faults for which a command on this node is not to blame.
+    fn known_faults(&self, node: usize) -> Faults {
+        let before = &self.world;
+        let mut known = faults(before);
         if before.nodes[node].loaded.is_none() {
             // Any start of this node would have these effects.
             let at_start = known.iter().map(|(fault, _)| (*fault, When::Now));
@@ -152,13 +165,7 @@ impl Trial {
                 [When::Now, When::AfterReboot].map(|when| (Fault::SplitBrainWithVote, when)),
             );
         }
-        self.try_damaged_plans(node, wish, &known);
-        let history = &self.history;
-        let run = run(&mut self.world, node, wish, limit, &mut |world, asked| {
-            check(world, &known, asked, history);
-        });
-        self.may_get_two_node_back &= !self.world.nodes.iter().any(|node| node.has_voted);
-        run
+        known
     }
 
     /// Checks the judge alone: it must find the harm of plans that the planner would not make.
@@ -401,4 +408,24 @@ fn removal_minds_a_daemon_that_is_only_stopped() {
     trial.run_on(&[0, 1, 0], &Wish::Remove);
     assert_eq!(trial.finish(&Wish::Remove), None);
     trial.check_goal(&Wish::Remove);
+}
+
+/// Node 2 has `two_node`, and node 1 begins to cast the vote.
+#[test]
+fn only_consent_at_remove_excuses_two_node() {
+    for (has_fence_devices, is_from_start, is_excused) in [
+        (true, false, true),
+        (false, false, false),
+        (true, true, false),
+    ] {
+        let mut trial = Trial::thorough(cluster(2, "two_node: 1\n", None));
+        trial.run_on(&[0], &join("a", Algorithm::FfSplit));
+        trial.world.has_fence_devices = has_fence_devices;
+        trial.may_get_two_node_back = is_from_start;
+        let known = trial.known_faults(0);
+        trial.world.take(0, &Step::ReleaseVote);
+        let found = faults(&trial.world);
+        assert!(found.contains(&(Fault::SplitBrainWithVote, When::Now)));
+        assert_eq!(found.is_subset(&known), is_excused);
+    }
 }
