@@ -3,7 +3,7 @@
 use super::Parts;
 use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
-use crate::server::cluster::{Request, lists_option};
+use crate::server::cluster::{Request, lists_option, lists_relay};
 use crate::server::clusters::ClusterId;
 use crate::server::refusal::Fault;
 use crate::server::turn::Turn;
@@ -165,7 +165,13 @@ impl Parts {
             }
         }
         if let (Err(refusal), Some(client)) = (result, self.client(id)) {
-            turn.tell(Notice::Refused(client, refusal));
+            // A tool asks in this way for the number of this process.
+            let is_test = request.node.is_none() && lists_relay(request);
+            turn.tell(if is_test {
+                Notice::Tested(client)
+            } else {
+                Notice::Refused(client, refusal)
+            });
         }
         let reply = admission::init_reply(request, result, turn.config);
         turn.send(id, Message::InitReply(reply));
