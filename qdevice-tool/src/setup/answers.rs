@@ -81,10 +81,12 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
             of_link.any(|one| addresses.contains(&one))
         };
         let mut others = links.iter().filter(|(_, link)| has_address(link));
+        let process_at = |address: &IpAddr| {
+            let port = port.filter(|_| names.len() > 1 || addresses.len() > 1)?;
+            certificates.process_of_server(&address.to_string(), port, &cluster)
+        };
         let host = Host {
-            process: port
-                .filter(|_| names.len() > 1)
-                .and_then(|port| certificates.process_of_server(name, port, &cluster)),
+            processes: addresses.iter().filter_map(process_at).collect(),
             node: if addresses.iter().copied().any(leads_to_this_machine) {
                 Some("this node".to_owned())
             } else {

@@ -22,9 +22,12 @@ pub(super) struct ReloadRefused(String);
 /// Gives the corosync of this node the keys of the device that its file has.
 pub(super) fn here(votequorum: Votequorum) -> Result<()> {
     let conf = ConfFile::Own.read()?;
-    for key in look(votequorum)?.keys_to_load(&conf) {
-        retry(BUSY, || copy_key(&conf, &key))?;
-    }
+    // Each attempt looks again, because another node may have reloaded this one.
+    retry(BUSY, || {
+        let keys = look(votequorum)?.keys_to_load(&conf);
+        keys.iter()
+            .try_for_each(|key| copy_key(&conf, key).map(drop))
+    })?;
     let missing = look(votequorum)?.keys_to_load(&conf);
     ensure!(
         missing.is_empty(),

@@ -79,6 +79,9 @@ impl Procedure<'_> {
             }
             state = Some(now);
         }
+        if plan.goal == Goal::Removed && plan.steps.contains(&Step::Load) {
+            self.reload_if_last()?;
+        }
         let after = self.look_again(&plan.steps)?;
         match (&state, &plan.goal) {
             (Some(state), _) => result::report_vote(&before, &after, state, self.change),
@@ -155,6 +158,17 @@ impl Procedure<'_> {
             site => Err(Box::new(site)),
         };
         retry(BUSY, look).unwrap_or_else(|site| *site)
+    }
+
+    /// Makes the reload that the plan has left to another node, if all of them have removed the device at the same time.
+    ///
+    /// The node that finishes last sees no daemon. So a reload follows the last change of a file.
+    fn reload_if_last(&mut self) -> Result<()> {
+        let site = self.look();
+        if site.node()?.is_some_and(|node| !node.has_working_peer()) {
+            self.machine(&site).apply(&[Step::Reload], self.change)?;
+        }
+        Ok(())
     }
 
     /// Copies the arbiters of this node to the shared file of Proxmox VE, which becomes writable with the quorum.

@@ -3,7 +3,7 @@
 use corosync_net_certutil::{Enrolment, Terms};
 use libqdevice::base::Algorithm;
 use libqdevice::certs::host_text;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -109,15 +109,15 @@ pub(super) struct Answers {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Host {
     pub(super) addresses: Vec<IpAddr>,
-    /// Random number of its server process. The C program has none.
-    pub(super) process: Option<u64>,
+    /// Random numbers of the server processes at these addresses. The C program has none.
+    pub(super) processes: BTreeSet<u64>,
     /// Set if the machine is a node of this cluster. The text can follow "runs on".
     pub(super) node: Option<String>,
 }
 
 impl Host {
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.process.is_some() && self.process == other.process
+        !self.processes.is_disjoint(&other.processes)
             || self
                 .addresses
                 .iter()

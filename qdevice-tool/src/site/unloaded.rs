@@ -39,13 +39,12 @@ impl Corosync {
     /// Returns the keys of these sections that someone has edited in the file, but not loaded.
     ///
     /// Leaves out what a command may have written before an interruption, because the next command finishes that.
+    /// Also leaves out `two_node`, which crmsh writes without a reload. Each command decides about that key itself.
     pub(crate) fn unloaded_edits(&self, conf: &CorosyncConf, sections: &[&str]) -> Vec<String> {
         let changes_device =
             conf.has_device() != self.has_device() || self.has_rest_of_device(conf);
         let is_of_command = |key: &str| {
-            changes_device && concerns_device(key)
-                || ARBITER_KEYS.contains(&key)
-                || key == TWO_NODE && !conf.is_set(key)
+            changes_device && concerns_device(key) || ARBITER_KEYS.contains(&key) || key == TWO_NODE
         };
         let mut keys = self.differences(conf);
         keys.retain(|key| sections.iter().any(|one| key.starts_with(one)) && !is_of_command(key));
@@ -155,7 +154,7 @@ mod tests {
             ),
             (DEVICE_LINES, "", ""),
             ("votes: 3", "votes: 2", "quorum.expected_votes"),
-            ("device {", "two_node: 1\ndevice {", "quorum.two_node"),
+            ("device {", "two_node: 1\ndevice {", ""),
             ("host: h", "host: h\ntls: off", "quorum.device.net.tls"),
             ("token: 3000\n", "", "totem.token"),
             (

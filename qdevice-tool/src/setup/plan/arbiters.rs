@@ -20,6 +20,11 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
         "/etc/pve is read-only, because corosync does not run. Fix: run systemctl start corosync"
     );
     check_cluster_name(node)?;
+    ensure!(
+        node.conf.has_working_device(),
+        "{} has two_node beside the quorum device. Fix: run corosync-qdevice-tool join, then this command again",
+        node.conf.file.path()
+    );
     let mut plan = Plan::new(Goal::Stopped);
     if node.corosync.is_some() {
         plan.hold_vote_back(node);
@@ -66,7 +71,7 @@ fn check_new_arbiters(
 }
 
 /// Returns the questions about a change that the nodes cannot make together.
-fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
+pub(super) fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
     let mut questions = Vec::new();
     // A daemon that does not run has no vote to lose, and keeps its agreement in a file.
     if let Some(report) = node.site.daemon.report() {

@@ -1,5 +1,6 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
+use super::arbiters::dangers;
 use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
@@ -61,6 +62,11 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // Another CA separates the new server from the old one anyway.
         if !changes_ca(wish, answers) {
             plan.change_port(&present, config.port, answers)?;
+        }
+        // An editor has named other arbiters, so this is the change of `arbiters set`.
+        let hosts = addresses(&config);
+        if wish.arbiter.is_none() && addresses(&present) != hosts {
+            plan.questions.extend(dangers(node, hosts.len())?);
         }
     }
     match node.corosync {

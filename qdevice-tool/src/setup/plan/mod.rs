@@ -198,6 +198,11 @@ impl Plan {
         let known = |name| Some((name, answers.hosts.get(name)?));
         let hosts: Vec<_> = names.iter().filter_map(known).collect();
         for (count, (name, host)) in hosts.iter().enumerate() {
+            ensure!(
+                host.processes.len() < 2,
+                "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
+                 server a name of its own"
+            );
             // One server counts once, so the vote would need more of the other arbiters.
             if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
                 bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");

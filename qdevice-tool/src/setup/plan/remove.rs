@@ -12,6 +12,11 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     let mut plan = Plan::new(Goal::Removed);
     let Some(node) = site.node()?.filter(|node| uses_device(*node)) else {
         plan.stop_daemon(&site.daemon)?;
+        if let Some(node) = site.node()?.filter(|node| has_stale_votes(*node)) {
+            check_edits(node, CLUSTER_SECTIONS)?;
+            plan.questions.push(RELOADS.to_owned());
+            plan.steps.push(Step::Reload);
+        }
         plan.delete_files(&site.daemon);
         return Ok(plan);
     };
@@ -36,11 +41,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.steps.push(Step::Reload);
     }
     if reloads && node.conf.file == ConfFile::Own && !node.peers().is_empty() {
-        plan.questions.push(
-            "This reloads corosync.conf on every node. A node on which you have not run this command must have no unfinished \
-             edit there."
-                .to_owned(),
-        );
+        plan.questions.push(RELOADS.to_owned());
     }
     // A single node needs the vote until corosync no longer expects it.
     let is_single = node.conf.nodes.len() == 1;
@@ -70,6 +71,17 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     }
     plan.delete_files(&site.daemon);
     Ok(plan)
+}
+
+const RELOADS: &str = "This reloads corosync.conf on every node. A node on which you have not run this command must have no \
+                       unfinished edit there.";
+
+/// Whether votequorum still expects the votes of a device that no node has registered. It has learnt them from another node.
+fn has_stale_votes(node: Node<'_>) -> bool {
+    let is_stale = |it: &Corosync| it.view.device_votes != 0 && it.has_loaded(&node.conf.local);
+    node.corosync.is_some_and(is_stale)
+        && node.absent().is_empty()
+        && node.peers_without_device() == node.peers()
 }
 
 fn uses_device(node: Node<'_>) -> bool {
@@ -160,7 +172,9 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
              nodes first, and they get two_node."
         ),
         (2, ..) => format!("{need_each_other} the other stops."),
-        _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
+        _ => "Without the arbiter, only a partition with more than half of the votes can go on. Until the last node has \
+             finished this command, the failure of one node can stop the others."
+            .to_owned(),
     }
 }
 

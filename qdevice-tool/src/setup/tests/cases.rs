@@ -5,7 +5,7 @@ use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
-use crate::setup::wish::{Join, SetArbiters, Wish};
+use crate::setup::wish::{Answers, Host, Join, SetArbiters, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
@@ -289,5 +289,58 @@ fn commands_refuse_an_unloaded_node() {
     for wish in [set("copy"), Wish::Remove] {
         let refusal = whole(&mut world, 0, &wish).unwrap_err();
         assert!(refusal.contains("nodelist.node.2.nodeid"), "{refusal}");
+    }
+}
+
+/// crmsh writes the key without a reload.
+#[test]
+fn join_ends_an_unloaded_two_node() {
+    let key = Remedy::Set(TWO_NODE, "1".to_owned());
+    let mut world = cluster(2, "", None);
+    for node in [0, 1] {
+        world.nodes[node].file.apply(&key);
+        whole(&mut world, node, &join("a", Algorithm::FfSplit)).unwrap();
+    }
+    world.nodes[0].file.apply(&key);
+    let refusal = whole(&mut world, 0, &set("copy")).unwrap_err();
+    assert!(refusal.contains("two_node beside"), "{refusal}");
+    whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    whole(&mut world, 0, &set("copy")).unwrap();
+    assert!(world.can_vote(0) && !world.nodes[0].file.is_set(TWO_NODE));
+}
+
+#[test]
+fn repeated_remove_ends_stale_votes() {
+    let world = cluster(3, "", None);
+    for (votes, steps) in [(0, &[][..]), (1, &[Step::Reload])] {
+        let mut site = world.site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        corosync.view.device_votes = votes;
+        let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+        assert_eq!(plan.steps, steps);
+    }
+}
+
+/// The nodes of the model have no agreement, like those with a C arbiter.
+#[test]
+fn join_asks_about_edited_arbiters() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
+    let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+}
+
+#[test]
+fn one_name_must_lead_to_one_server() {
+    let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+    let site = world.site(0);
+    for (processes, is_refused) in [(&[7][..], false), (&[7, 8], true)] {
+        let mut answers = world.answers(0, &site, &wish);
+        let host = Host {
+            processes: processes.iter().copied().collect(),
+            ..Host::default()
+        };
+        answers.hosts.insert("copy".to_owned(), host);
+        assert_eq!(plan(&site, &wish, &answers).is_err(), is_refused);
     }
 }

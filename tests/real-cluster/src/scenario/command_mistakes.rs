@@ -50,6 +50,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node 1 of three reboots between the removals, and learns the votes of the device again; the last one ends them",
             reboot_in_removal,
         ),
+        scenario(
+            "mistake-removal-at-once",
+            "three nodes remove the device at the same time, each while the other daemons run; none expects its vote afterwards",
+            removal_at_once,
+        ),
     ]
 }
 
@@ -178,6 +183,15 @@ fn named_twice(stage: &Stage<'_>) -> Result<Outcome> {
                 "--configure has changed the file"
             );
         }
+        let log = run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "cat /var/log/corosync/corosync-qnetd.out",
+        )?;
+        ensure!(
+            !log.contains(" error "),
+            "the server takes a test for a failure: {log}"
+        );
         Ok(())
     })
 }
@@ -230,6 +244,36 @@ fn reboot_in_removal(stage: &Stage<'_>) -> Result<Outcome> {
         heal(cluster)?;
         on_node(cluster, 2, "remove --yes")?;
         expect_state(&on_node(cluster, 3, "remove --yes")?, "removed")?;
+        split(cluster, &[1, 2], &[3], &[1, 2])
+    })
+}
+
+fn removal_at_once(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 3, "", |cluster, join| {
+        for id in cluster.ids() {
+            on_node(cluster, id, &format!("{join} --algorithm ffsplit"))?;
+        }
+        // Each command has made its plan when it disables the daemon. There it waits for its turn.
+        let hold = r"sed -i '2i [ $1 != disable ] || { touch /run/planned; until [ -e /run/turn ]; do sleep 0.1; done; }' \
+            /run/bin/systemctl; (corosync-qdevice-tool remove --yes; echo $? >/run/ended) >/dev/null 2>&1 </dev/null &";
+        let wait =
+            |file| format!("timeout 60 sh -c 'until [ -e /run/{file} ]; do sleep 0.1; done'");
+        for id in cluster.ids() {
+            type_on(cluster, id, hold)?;
+            type_on(cluster, id, &wait("planned"))?;
+        }
+        for id in cluster.ids() {
+            let finish = format!(
+                "touch /run/turn && {} && grep -x 0 /run/ended",
+                wait("ended")
+            );
+            type_on(cluster, id, &finish)?;
+            if id == 1 {
+                // Node 1 learns the votes of the device again.
+                reboot(cluster, 1)?;
+                heal(cluster)?;
+            }
+        }
         split(cluster, &[1, 2], &[3], &[1, 2])
     })
 }
