@@ -18,25 +18,25 @@ impl WinnerLists {
     ///
     /// `active` is the partition that was chosen last. It may have had no use for the vote then, and serve with it now.
     pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
-        let is_serving = |(_, member): (NodeId, &Member)| {
-            member.quorate == Some(Quorate::Yes) && member.membership.ids() == active
-        };
         if let Finding::Partition { nodes, .. } = finding {
             self.set_winners(nodes, view);
-        } else if view.members().any(is_serving) {
+        } else if view.members().any(|(_, member)| serves_in(member, active)) {
             self.set_winners(active, view);
         }
         self.copy_reported_lists(view);
     }
 
     fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
-        let connected = || view.members().filter(|(node, _)| nodes.contains(node));
+        let connected: Vec<_> = view
+            .members()
+            .filter(|(node, _)| nodes.contains(node))
+            .collect();
         // A partition that gets the vote for lack of a better one does not serve.
-        if connected().all(|(_, member)| member.cannot_use_vote) {
+        if connected.iter().all(|(_, member)| member.cannot_use_vote) {
             return;
         }
         self.0.retain(|(node, _)| nodes.contains(node));
-        for (node, _) in connected() {
+        for (node, _) in connected {
             if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
                 self.0.insert(at, (node, Vec::new()));
             }
@@ -79,12 +79,12 @@ impl WinnerLists {
         choose: impl for<'a> Fn(&'a [Partition<'v>]) -> Choice<'a, 'v>,
     ) -> Option<(Partition<'v>, VoteReason)> {
         let (preferred, reason) = choose(all)?;
-        let may_compete = |partition: &Partition<'v>| !self.has_rival(partition, all, view);
-        let winner = if may_compete(preferred) && can_use_vote(preferred, view) {
+        let may_compete = !self.has_rival(preferred, all, view);
+        let winner = if may_compete && can_use_vote(preferred, view) {
             preferred.clone()
         } else {
             let mut competing = all.to_vec();
-            competing.retain(may_compete);
+            competing.retain(|partition| !self.has_rival(partition, all, view));
             let mut usable = competing.clone();
             usable.retain(|partition| can_use_vote(partition, view));
             let (winner, _) = choose(&usable).or_else(|| choose(&competing))?;
@@ -97,7 +97,7 @@ impl WinnerLists {
         );
         let reason = if winner == *preferred {
             reason
-        } else if may_compete(preferred) {
+        } else if may_compete {
             VoteReason::Usable
         } else {
             VoteReason::NodeList
@@ -129,21 +129,24 @@ fn is_rival<'a>(
     view: View<'_>,
 ) -> bool {
     let list = list.into_iter();
-    let differs = |own: &BTreeSet<NodeId>| {
-        !own.iter().eq(list.clone()) && list.clone().any(|node| own.contains(node))
-    };
+    let outside = list.clone().filter(|node| !partition.ids.contains(node));
     // A node that is disconnected, or has not reported its list, may have any list.
-    let may_have_list = |node: NodeId| {
-        view.member(node).is_none_or(|member| {
+    let users_outside = outside.filter(|node| {
+        view.member(**node).is_none_or(|member| {
             member.config.is_empty() || member.config.ids().iter().eq(list.clone())
         })
-    };
-    let users_outside = list
-        .clone()
-        .filter(|node| !partition.ids.contains(node) && may_have_list(**node))
-        .count();
-    let has_majority_outside = users_outside * 2 > list.clone().count();
-    has_majority_outside && members(partition, view).all(|member| differs(member.config.ids()))
+    });
+    let has_majority_outside = users_outside.count() * 2 > list.clone().count();
+    has_majority_outside
+        && members(partition, view).all(|member| {
+            let own = member.config.ids();
+            !own.iter().eq(list.clone()) && list.clone().any(|node| own.contains(node))
+        })
+}
+
+/// Whether a node is quorate in a ring of just these nodes.
+fn serves_in(member: &Member, nodes: &BTreeSet<NodeId>) -> bool {
+    member.quorate == Some(Quorate::Yes) && member.membership.ids() == nodes
 }
 
 /// Whether a partition consists of just the nodes in the lists of its members.

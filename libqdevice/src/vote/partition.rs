@@ -27,12 +27,14 @@ impl Partition<'_> {
     /// Returns the sum of the heuristics results of all connected members. A pass counts 2, no
     /// result 1, a failure 0.
     pub fn score(&self, view: View<'_>) -> usize {
-        let worth = |id: &NodeId| match view.member(*id).map(|member| member.heuristics) {
-            Some(Heuristics::Pass) => Self::PASS,
-            Some(Heuristics::Undefined) => 1,
-            Some(Heuristics::Fail) | None => 0,
-        };
-        self.connected.iter().map(worth).sum()
+        let members = self.connected.iter().filter_map(|id| view.member(*id));
+        members
+            .map(|member| match member.heuristics {
+                Heuristics::Pass => Self::PASS,
+                Heuristics::Undefined => 1,
+                Heuristics::Fail => 0,
+            })
+            .sum()
     }
 }
 
@@ -40,17 +42,22 @@ impl Partition<'_> {
 ///
 /// `None` if a node has not sent its configuration, or if nodes with the newest version differ.
 pub fn configuration(view: View<'_>) -> Option<Configuration<'_>> {
-    let members = || view.members().map(|(_, member)| member);
-    if let Some(nodes) = common_nodes(members()) {
+    let members = view.members().map(|(_, member)| member);
+    if let Some(nodes) = common_nodes(members.clone()) {
         return Some(Configuration {
             nodes,
             is_common: true,
         });
     }
-    let newest = members().map(|member| member.config_version).max()??;
-    let has_newest = |member: &&Member| member.config_version == Some(newest);
-    let nodes = common_nodes(members().filter(has_newest))?;
-    if members().any(|member| member.config.is_empty()) {
+    let newest = members
+        .clone()
+        .map(|member| member.config_version)
+        .max()??;
+    let with_newest = members
+        .clone()
+        .filter(|member| member.config_version == Some(newest));
+    let nodes = common_nodes(with_newest)?;
+    if members.clone().any(|member| member.config.is_empty()) {
         return None;
     }
     Some(Configuration {

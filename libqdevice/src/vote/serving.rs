@@ -53,7 +53,7 @@ impl<'s> Serving<'s> {
         rank: impl Fn(&[&'a Partition<'v>]) -> Choice<'a, 'v>,
     ) -> Choice<'a, 'v> {
         let (best, reason) = rank(partitions)?;
-        let highest = partitions.iter().map(|one| self.standing(one)).max()?;
+        let highest = partitions.iter().map(|part| self.standing(part)).max()?;
         if self.standing(best) == highest {
             return Some((best, reason));
         }

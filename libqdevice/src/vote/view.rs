@@ -100,7 +100,7 @@ impl<'a> View<'a> {
     }
 
     /// Returns the connected nodes, ordered by id.
-    pub fn members(self) -> impl Iterator<Item = (NodeId, &'a Member)> {
+    pub fn members(self) -> impl Iterator<Item = (NodeId, &'a Member)> + Clone {
         self.stored.iter().filter_map(move |(&id, stored)| {
             let member = if id == self.subject {
                 self.reported?

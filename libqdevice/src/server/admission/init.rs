@@ -76,20 +76,23 @@ pub(in crate::server) fn check_init<'a>(
     Ok((name, candidate))
 }
 
+fn wire_size(bytes: impl TryInto<u32>) -> u32 {
+    bytes.try_into().unwrap_or(u32::MAX)
+}
+
 /// Returns the reply to an INIT. It has the capabilities of the server, even if the client is rejected.
 pub(in crate::server) fn init_reply(
     request: &Init,
     result: Result<(), Refusal>,
     config: &ServerConfig,
 ) -> InitReply {
-    let size = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
     let mut reply = InitReply {
         seq: request.seq,
         error: Some(result.map_or_else(|refusal| refusal.code().number(), |()| 0)),
         supported_messages: None,
         supported_options: None,
-        max_request_size: Some(size(config.settings.max_client_receive_size)),
-        max_reply_size: Some(size(config.settings.max_client_send_size)),
+        max_request_size: Some(wire_size(config.settings.max_client_receive_size)),
+        max_reply_size: Some(wire_size(config.settings.max_client_send_size)),
         supported_algorithms: Some(Algorithm::ALL.map(algorithm_number).to_vec()),
         server_id: server_id_for(request, config),
         run: None,

@@ -66,8 +66,8 @@ pub(super) fn check_spelling(
     if is_exact || !config.client_cert_required {
         return Ok(());
     }
-    let is_connected = |own: &Vec<u8>| clusters.named(&ClusterName::new(own.clone())).is_some();
-    if identity.names.iter().any(is_connected) {
+    let mut names = identity.names.iter().cloned().map(ClusterName::new);
+    if names.any(|name| clusters.named(&name).is_some()) {
         return Err(Cause::WrongCertificate.into());
     }
     Ok(())

@@ -98,8 +98,9 @@ impl ServerHistory {
     ) {
         if self.depth > 0 {
             self.sequence += 1;
-            let (sequence, now) = (self.sequence, self.now);
-            history.decisions.add(self.depth, sequence, now, entry);
+            history
+                .decisions
+                .add(self.depth, self.sequence, self.now, entry);
         }
     }
 

@@ -277,7 +277,8 @@ fn finding_text(finding: &Finding, names: &NodeNames) -> String {
         Finding::Unsettled => "membership is not yet stable".to_owned(),
         Finding::Nobody => "no partition gets the vote".to_owned(),
         Finding::Partition { nodes, reason } => {
-            let (nodes, why) = (names.list(nodes), reason.log_text());
+            let nodes = names.list(nodes);
+            let why = reason.log_text();
             format!("partition {nodes} gets the vote ({why})")
         }
     }

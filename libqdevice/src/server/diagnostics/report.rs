@@ -144,13 +144,9 @@ impl Server {
 
     /// Returns a one-line summary for the service manager.
     pub fn summary(&self) -> String {
-        let plural = |count| if count == 1 { "" } else { "s" };
-        let (clusters, clients) = (self.parts.clusters.len(), self.parts.connections.len());
-        format!(
-            "{clusters} cluster{}, {clients} client{}",
-            plural(clusters),
-            plural(clients)
-        )
+        let clusters = counted(self.parts.clusters.len(), "cluster");
+        let clients = counted(self.parts.connections.len(), "client");
+        format!("{clusters}, {clients}")
     }
 
     fn count_all_clients(&self) -> Clients {
@@ -208,7 +204,8 @@ impl Server {
         let summary = cluster.summary();
         let member = summary.members.get(&id)?;
         let connection = self.parts.connections.get(session.peer())?;
-        let (contact, shown) = (connection.contact(), session.shown());
+        let contact = connection.contact();
+        let shown = session.shown();
         let configured = member.config.list().0.iter().map(|node| ConfiguredNode {
             id: node.id,
             data_center: node.data_center,
@@ -257,6 +254,12 @@ fn count_admitted<'a>(sessions: impl Iterator<Item = &'a Session>) -> Clients {
 
 fn count(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
+}
+
+/// Returns a text such as "1 client" or "2 clients".
+fn counted(number: usize, noun: &str) -> String {
+    let plural = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{plural}")
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ pub fn status_text(report: &ServerReport, verbosity: Verbosity) -> String {
         if let Some(max) = report.clients.maximum {
             lines.push(format!("Maximum allowed clients:\t{max}\n"));
         }
-        let (send, receive) = (report.max_send_bytes, report.max_receive_bytes);
+        let send = report.max_send_bytes;
+        let receive = report.max_receive_bytes;
         lines.push(format!(
             "Maximum send/receive size:\t{send}/{receive} bytes\n"
         ));
@@ -118,27 +119,30 @@ fn write_cluster(
 fn write_node(out: &mut Vec<u8>, node: &NodeReport, verbosity: Verbosity) -> io::Result<()> {
     let verbose = verbosity.is_verbose();
     writeln!(out, "    Node ID {}:", node.id)?;
-    let mut add = |label: &str, value: &dyn Display| writeln!(out, "        {label}{value}");
-    add("Client address:\t\t", &node.address)?;
+    write_field(out, "Client address:\t\t", &node.address)?;
     if verbose {
-        add("HB interval:\t\t", &format_args!("{}ms", node.heartbeat_ms))?;
+        write_field(
+            out,
+            "HB interval:\t\t",
+            &format_args!("{}ms", node.heartbeat_ms),
+        )?;
     }
     if let Some(version) = node.about.configuration_version {
-        add("Configuration version:\t", &version)?;
+        write_field(out, "Configuration version:\t", &version)?;
     }
     if !node.configured.is_empty() {
         let configured = node
             .configured
             .iter()
             .map(|node| (node.id, node.data_center));
-        add("Configured node list:\t", &ids(configured))?;
+        write_field(out, "Configured node list:\t", &ids(configured))?;
     }
     if verbose {
-        add("Ring ID:\t\t", &node.ring)?;
+        write_field(out, "Ring ID:\t\t", &node.ring)?;
     }
     if !node.membership.is_empty() {
         let membership = node.membership.iter().map(|id| (*id, 0));
-        add("Membership node list:\t", &ids(membership))?;
+        write_field(out, "Membership node list:\t", &ids(membership))?;
     }
     let heuristics = node.heuristics;
     if verbose {
@@ -146,19 +150,23 @@ fn write_node(out: &mut Vec<u8>, node: &NodeReport, verbosity: Verbosity) -> io:
         let membership = heuristics.membership.as_str();
         let regular = heuristics.regular.as_str();
         let all = format!("{latest} (membership: {membership}, regular: {regular})");
-        add("Heuristics:\t\t", &all)?;
-        add("TLS active:\t\t", &tls_active(node.protection))?;
+        write_field(out, "Heuristics:\t\t", &all)?;
+        write_field(out, "TLS active:\t\t", &tls_active(node.protection))?;
     } else if heuristics.latest != Heuristics::Undefined {
-        add("Heuristics:\t\t", &heuristics.latest.as_str())?;
+        write_field(out, "Heuristics:\t\t", &heuristics.latest.as_str())?;
     }
     match (node.vote, node.ruling) {
         (Some(vote), Some(ruling)) => {
             let votes = format!("{} ({})", vote.as_str(), ruling.as_str());
-            add("Vote:\t\t\t", &votes)
+            write_field(out, "Vote:\t\t\t", &votes)
         }
-        (Some(vote), None) => add("Vote:\t\t\t", &vote.as_str()),
+        (Some(vote), None) => write_field(out, "Vote:\t\t\t", &vote.as_str()),
         (None, _) => Ok(()),
     }
+}
+
+fn write_field(out: &mut Vec<u8>, label: &str, value: &dyn Display) -> io::Result<()> {
+    writeln!(out, "        {label}{value}")
 }
 
 const fn tls_active(protection: Protection) -> &'static str {
@@ -171,11 +179,11 @@ const fn tls_active(protection: Protection) -> &'static str {
 
 /// Node ids in list order, with their data centres in parentheses.
 fn ids(nodes: impl Iterator<Item = (NodeId, u32)>) -> String {
-    let id = |(id, data_center)| match data_center {
+    let texts = nodes.map(|(id, data_center)| match data_center {
         0 => format!("{id}"),
         _ => format!("{id} ({data_center})"),
-    };
-    nodes.map(id).collect::<Vec<_>>().join(", ")
+    });
+    texts.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -182,19 +182,18 @@ impl Parts {
 
     fn admit(&mut self, id: PeerId, request: &Init, turn: &mut Turn<'_>) -> Result<(), Refusal> {
         let (name, candidate) = admission::check_init(id, request, &mut self.connections, turn)?;
-        let (node, protection) = (candidate.node, candidate.protection);
         let cluster = self
             .clusters
             .admit(&name, &candidate, &mut self.guards, turn)?;
         if let Some(connection) = self.connections.get_mut(id) {
-            connection.on_admitted(cluster, node);
+            connection.on_admitted(cluster, candidate.node);
         }
         if turn.config.waits_for_lost_nodes() && lists_option(request, OptType::Lease) {
             self.connections.on_lease(id);
         }
         if let Some(client) = self.client(id) {
             self.admission
-                .warn_if_unprotected(&name, client, protection, turn);
+                .warn_if_unprotected(&name, client, candidate.protection, turn);
         }
         Ok(())
     }

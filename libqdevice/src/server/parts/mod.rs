@@ -44,15 +44,12 @@ impl Parts {
                 self.disconnect(peer, Cause::SendFailed(fault), turn);
             }
             Event::DisconnectRequested { cluster, node } => {
-                if let Some(peer) = self
-                    .clusters
-                    .named(&cluster)
-                    .and_then(|it| it.peer_of(node))
-                {
+                let cluster = self.clusters.named(&cluster);
+                if let Some(peer) = cluster.and_then(|cluster| cluster.peer_of(node)) {
                     self.disconnect(peer, Cause::Asked, turn);
                 }
             }
-            Event::TakeOver(cluster) => self.take_over(cluster, turn),
+            Event::TakeOver(cluster) => self.on_take_over(cluster, turn),
             Event::Gone { peer } => self.on_closed_by_client(peer, turn),
             Event::Lost { peer } => self.on_connection_end(peer, ConnectionEnd::Broken, turn),
             Event::Shutdown => self.shut_down(turn),
@@ -133,11 +130,11 @@ impl Parts {
         }
     }
 
-    /// Arbitrates a cluster although some of its nodes may still use another server.
+    /// Handles an administrator's word that the earlier server of a cluster no longer runs.
     ///
     /// If the nodes have agreed on other arbiters, they decide. Otherwise the server disconnects them, because they report
     /// everything again when they reconnect.
-    fn take_over(&mut self, name: ClusterName, turn: &mut Turn<'_>) {
+    fn on_take_over(&mut self, name: ClusterName, turn: &mut Turn<'_>) {
         if let Some(cluster) = self.clusters.named(&name) {
             if cluster.relay().ask_for_take_over(turn) {
                 return;

@@ -118,8 +118,9 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
         }),
         Ordering::Equal => {
             let connected = &partition.connected;
-            let was_active = |id: &&NodeId| rules.active.is_some_and(|nodes| nodes.contains(id));
-            let active = connected.iter().find(was_active);
+            let active = rules
+                .active
+                .and_then(|active| connected.iter().find(|id| active.contains(id)));
             Some(Rank::Half(Half {
                 score: partition.score(view),
                 connected: connected.len(),

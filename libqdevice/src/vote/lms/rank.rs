@@ -17,6 +17,21 @@ struct Rank {
     connected: usize,
 }
 
+impl Rank {
+    fn of(
+        partition: &Partition<'_>,
+        all: &[Partition<'_>],
+        view: View<'_>,
+        history: History<'_>,
+    ) -> Self {
+        Self {
+            eligible: !history.excludes(partition, all),
+            score: partition.score(view),
+            connected: partition.connected.len(),
+        }
+    }
+}
+
 /// Earlier decisions about the connected nodes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct History<'a> {
@@ -29,12 +44,14 @@ pub(super) struct History<'a> {
 impl History<'_> {
     /// Whether the partition has only newly connected nodes while another partition has the vote.
     pub(super) fn excludes(self, partition: &Partition<'_>, all: &[Partition<'_>]) -> bool {
-        let any_of = |partition: &Partition<'_>, nodes: &BTreeSet<NodeId>| {
-            partition.connected.iter().any(|id| nodes.contains(id))
-        };
-        let is_newcomer = !any_of(partition, self.established);
-        is_newcomer && all.iter().any(|other| any_of(other, self.active))
+        let is_newcomer = !has_any_of(partition, self.established);
+        is_newcomer && all.iter().any(|other| has_any_of(other, self.active))
     }
+}
+
+/// Whether one of `nodes` is a connected member of the partition.
+fn has_any_of(partition: &Partition<'_>, nodes: &BTreeSet<NodeId>) -> bool {
+    partition.connected.iter().any(|id| nodes.contains(id))
 }
 
 /// Chooses a partition. Neither its size nor the tie-breaker lets it displace one that serves.
@@ -47,16 +64,17 @@ pub(super) fn choose<'a, 'v>(
     tie_breaker: TieBreaker,
     serving: Serving<'_>,
 ) -> Choice<'a, 'v> {
-    let rank = |partition: &Partition<'v>| Rank {
-        eligible: !history.excludes(partition, partitions),
-        score: partition.score(view),
-        connected: partition.connected.len(),
-    };
     let all: Vec<&Partition<'v>> = partitions.iter().collect();
     serving.choose(
         &all,
         |_| false,
-        |competing| highest_ranked(competing, rank, tie_breaker),
+        |competing| {
+            highest_ranked(
+                competing,
+                |partition| Rank::of(partition, partitions, view, history),
+                tie_breaker,
+            )
+        },
     )
 }
 
@@ -84,12 +102,11 @@ fn highest_ranked<'a, 'v>(
 /// Chooses the partition with the node that the tie-breaker names. If no partition has that node, chooses the one
 /// with the lowest connected node.
 fn break_tie<'a, 'v>(tied: &[&'a Partition<'v>], tie_breaker: TieBreaker) -> Choice<'a, 'v> {
-    let lowest = || {
-        tied.iter()
-            .min_by_key(|partition| partition.connected.first())
-    };
+    let lowest = tied
+        .iter()
+        .min_by_key(|partition| partition.connected.first());
     let named = match tie_breaker {
-        TieBreaker::Lowest => lowest(),
+        TieBreaker::Lowest => lowest,
         TieBreaker::Highest => tied
             .iter()
             .max_by_key(|partition| partition.connected.last()),
@@ -99,7 +116,7 @@ fn break_tie<'a, 'v>(tied: &[&'a Partition<'v>], tie_breaker: TieBreaker) -> Cho
     };
     match named {
         Some(&partition) => Some((partition, VoteReason::TieBreaker)),
-        None => lowest().map(|&partition| (partition, VoteReason::LowestConnected)),
+        None => lowest.map(|&partition| (partition, VoteReason::LowestConnected)),
     }
 }
 
