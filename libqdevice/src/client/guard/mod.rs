@@ -442,7 +442,7 @@ impl Guard {
         self.polls.record(now, vote);
         for grant in &mut self.grants {
             grant.set_covers_poll(false);
-            if forms_without_vote && !grant.is_held() {
+            if forms_without_vote && grant.waits() && !grant.is_held() {
                 // This server may not hear that the ring is quorate, and then has no reason to wait for the node.
                 grant.stop_relying();
             }

@@ -528,3 +528,18 @@ fn stuck_ring_withdraws_before_it_confirms() {
         (Some(false), confirmed())
     );
 }
+
+/// The ring has formed before the first report, which therefore tells the server of its quorum.
+#[test]
+fn forming_ring_waits_after_late_first_report() {
+    let mut bench = Bench::with_servers(1);
+    bench.guard.on_closed(0);
+    bench.guard.give_up(0);
+    bench.connect(0, Known(5));
+    bench.enter(OTHER_RING, &[1, 2]);
+    assert_eq!(bench.poll(Wish::Withdraw), Some(false));
+    bench.notify(Quorate::Yes);
+    bench.guard.on_report_answered(0);
+    bench.enter(NEXT_RING, &[1]);
+    assert_eq!(bench.poll(Wish::NoPoll), None);
+}
