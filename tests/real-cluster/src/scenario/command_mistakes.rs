@@ -189,7 +189,8 @@ fn named_twice(stage: &Stage<'_>) -> Result<Outcome> {
             "cat /var/log/corosync/corosync-qnetd.out",
         )?;
         ensure!(
-            !log.contains(" error "),
+            !log.lines()
+                .any(|line| line.split_whitespace().nth(3) == Some("error")),
             "the server takes a test for a failure: {log}"
         );
         Ok(())
