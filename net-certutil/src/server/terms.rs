@@ -5,7 +5,7 @@ use libqdevice::base::ClusterName;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::{corosync_conf, ipc_client};
 use libqdevice::ipc::QnetdJson;
-use libqdevice::report::ClusterList;
+use libqdevice::report::{ClusterList, ClusterReport};
 use libqdevice::server::QnetdSettings;
 use std::io;
 use std::path::Path;
@@ -13,14 +13,20 @@ use std::time::Duration;
 
 /// Leaves out what cannot be read, because the node can join without it.
 pub(crate) fn of(cluster: &str) -> Terms {
+    let report = report(cluster);
+    let nodes = report.iter().flat_map(|report| &report.nodes);
     Terms {
-        rules: rules(cluster),
+        rules: report.as_ref().map(|report| Rules {
+            algorithm: report.algorithm,
+            tie_breaker: report.tie_breaker,
+        }),
+        connected: nodes.map(|node| node.id).collect(),
         is_node: is_node_of(cluster),
     }
 }
 
-/// Asks the daemon for the settings of the connected nodes. Finds only a daemon with the usual socket.
-fn rules(cluster: &str) -> Option<Rules> {
+/// Asks the daemon about the connected nodes. Finds only a daemon with the usual socket.
+fn report(cluster: &str) -> Option<ClusterReport> {
     let socket = QnetdSettings::default().local_socket_file;
     let daemon = ipc_client::connect(Path::new(&socket)).ok()?;
     daemon.set_read_timeout(Some(TIMEOUT)).ok()?;
@@ -28,10 +34,7 @@ fn rules(cluster: &str) -> Option<Rules> {
     let (line, mut reply) = (request.line(LINE_MAX).ok()?, Vec::new());
     ipc_client::ask(daemon, &line, &mut reply, &mut io::sink()).ok()?;
     let list: ClusterList = serde_json::from_slice(&reply).ok()?;
-    list.clusters.first().map(|cluster| Rules {
-        algorithm: cluster.algorithm,
-        tie_breaker: cluster.tie_breaker,
-    })
+    list.clusters.into_iter().next()
 }
 
 /// Whether corosync runs on this machine as a node of the cluster. A former node may still have the file.

@@ -1,7 +1,7 @@
 //! Messages between a node and the server while the node joins with a token. Each message is one
 //! line of JSON, sent over TLS.
 
-use libqdevice::base::{Algorithm, TieBreaker};
+use libqdevice::base::{Algorithm, NodeId, TieBreaker};
 use libqdevice::certs::TokenFault;
 use openssl::ssl::SslRef;
 use serde::de::DeserializeOwned;
@@ -38,11 +38,13 @@ pub(crate) enum Welcome {
 }
 
 /// Facts about the cluster of a token that only its server knows. A node needs them before it changes anything.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {
     /// `None` unless a node of the cluster is connected.
     pub rules: Option<Rules>,
+    /// Nodes that are connected under the name of the cluster.
+    pub connected: Vec<NodeId>,
     /// Whether the server runs on a node of the cluster.
     pub is_node: bool,
 }

@@ -118,7 +118,7 @@ impl Procedure<'_> {
         loop {
             let site = self.look();
             let answers = answers::ask(&site, &self.wish, self.token);
-            self.wish.note_terms(answers.terms);
+            self.wish.note_terms(answers.terms.clone());
             let plan = plan(&site, &self.wish, &answers)?;
             let dangers = judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?;
             let mut questions = [plan.questions.clone(), dangers].concat();

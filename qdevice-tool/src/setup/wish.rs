@@ -56,7 +56,7 @@ impl Wish {
         }
     }
 
-    pub(super) const fn note_terms(&mut self, terms: Option<Terms>) {
+    pub(super) fn note_terms(&mut self, terms: Option<Terms>) {
         if let (Self::Join(join), Some(terms)) = (self, terms) {
             join.terms = terms;
         }

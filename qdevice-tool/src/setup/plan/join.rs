@@ -4,7 +4,7 @@ use super::arbiters::dangers;
 use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS};
+use crate::site::{ConfFile, MASKED_FIX, Node, Process, Site, TWO_NODE, VOTE_SECTIONS};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
@@ -22,6 +22,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         "corosync is masked. Fix: {MASKED_FIX}"
     );
     let mut plan = Plan::new(Goal::Running);
+    check_own_id(node, wish)?;
     let algorithm = choose_algorithm(node, wish)?;
     if !node.is_new_machine() {
         check_cluster_name(node)?;
@@ -149,6 +150,21 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
             odd_nodes(count)
         ),
     }
+}
+
+/// Fails if a copy of this cluster uses the arbiter. This node would take the place of one of its nodes at the next reconnect.
+fn check_own_id(node: Node<'_>, wish: &Join) -> Result<()> {
+    let is_new =
+        !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
+    let is_taken = node
+        .view()
+        .is_some_and(|view| wish.terms.connected.contains(&view.node));
+    ensure!(
+        !is_new || !is_taken,
+        "Another machine is connected to the arbiter with the cluster_name and the nodeid of this node. Both clusters would \
+         lose their vote. Fix: give this cluster a name of its own. If this node has just crashed, try again in a minute"
+    );
+    Ok(())
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.

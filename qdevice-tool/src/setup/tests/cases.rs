@@ -7,7 +7,7 @@ use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::wish::{Answers, Host, Join, SetArbiters, Wish};
 use crate::site::{Process, TWO_NODE};
-use libqdevice::base::Algorithm;
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::ConnectionState;
 
@@ -342,5 +342,17 @@ fn one_name_must_lead_to_one_server() {
         };
         answers.hosts.insert("copy".to_owned(), host);
         assert_eq!(plan(&site, &wish, &answers).is_err(), is_refused);
+    }
+}
+
+#[test]
+fn join_refuses_an_id_that_is_connected() {
+    for (id, is_refused) in [(1, true), (2, false)] {
+        let Wish::Join(mut wish) = join("a", Algorithm::FfSplit) else {
+            unreachable!()
+        };
+        wish.terms.connected.push(NodeId(id));
+        let run = whole(&mut cluster(2, "", None), 0, &Wish::Join(wish));
+        assert_eq!(run.is_err(), is_refused, "{run:?}");
     }
 }
