@@ -5,6 +5,7 @@
 
 mod checker;
 mod drive;
+pub mod guards;
 mod small;
 mod under_way;
 mod world;

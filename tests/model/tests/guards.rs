@@ -1,0 +1,87 @@
+//! The guards of node and server keep the rules under any policy.
+//!
+//! `GUARD_WALKS` sets the number of walks for each cluster, and `GUARD_INSERTIONS` the depth of the searches.
+
+use model::guards::{Setup, Story, Voting, walk};
+use model::search;
+
+fn number(variable: &str, default: usize) -> usize {
+    std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
+}
+
+fn check_walks(nodes: usize, servers: usize, voting: Voting) {
+    let setup = Setup {
+        nodes,
+        servers,
+        voting,
+    };
+    let walks = number("GUARD_WALKS", 1_200 / nodes / servers);
+    let tally = walk(setup, 0..walks as u64).unwrap_or_else(|how| panic!("{how}"));
+    println!("{setup:?}, {walks} walks: {tally:?}");
+    // With `wait_for_all`, a partition that has lost the quorum cannot use the vote until all nodes have met.
+    let walks_per_move = if voting == Voting::LmsWaitingForAll {
+        300
+    } else {
+        20
+    };
+    assert!(tally.casts >= walks / 5, "{tally:?}");
+    assert!(tally.moves >= walks / walks_per_move, "{tally:?}");
+}
+
+#[test]
+fn random_policy_is_safe_with_two_nodes() {
+    check_walks(2, 1, Voting::FfSplit);
+}
+
+#[test]
+fn random_policy_is_safe_with_two_nodes_and_three_servers() {
+    check_walks(2, 3, Voting::FfSplit);
+}
+
+#[test]
+fn random_policy_is_safe_with_four_nodes() {
+    check_walks(4, 1, Voting::FfSplit);
+}
+
+#[test]
+fn random_policy_is_safe_with_four_nodes_and_three_servers() {
+    check_walks(4, 3, Voting::FfSplit);
+}
+
+#[test]
+fn random_policy_is_safe_with_lms() {
+    check_walks(4, 1, Voting::Lms);
+}
+
+#[test]
+fn random_policy_is_safe_with_wait_for_all() {
+    check_walks(2, 1, Voting::LmsWaitingForAll);
+}
+
+fn check_story(story: fn(Setup, usize) -> Story) {
+    let insertions = number("GUARD_INSERTIONS", 2);
+    // Three servers have about three times as many steps.
+    for (servers, insertions) in [(1, insertions), (3, insertions.saturating_sub(1))] {
+        let setup = Setup {
+            nodes: 2,
+            servers,
+            voting: Voting::FfSplit,
+        };
+        let search = search(&story(setup, insertions), usize::MAX);
+        println!(
+            "{setup:?}, {insertions} insertions: {} states",
+            search.states
+        );
+        assert_eq!(search.counterexample, None, "{setup:?}");
+    }
+}
+
+#[test]
+fn any_steps_in_handover_by_confirmation_are_safe() {
+    check_story(Story::with_confirmation);
+}
+
+#[test]
+fn any_steps_in_handover_by_expiry_are_safe() {
+    check_story(Story::with_expiry);
+}
