@@ -29,32 +29,32 @@ fn check_walks(nodes: usize, servers: usize, voting: Voting) {
 }
 
 #[test]
-fn random_policy_is_safe_with_two_nodes() {
+fn walk_is_safe_with_two_nodes() {
     check_walks(2, 1, Voting::FfSplit);
 }
 
 #[test]
-fn random_policy_is_safe_with_two_nodes_and_three_servers() {
+fn walk_is_safe_with_two_nodes_three_servers() {
     check_walks(2, 3, Voting::FfSplit);
 }
 
 #[test]
-fn random_policy_is_safe_with_four_nodes() {
+fn walk_is_safe_with_four_nodes() {
     check_walks(4, 1, Voting::FfSplit);
 }
 
 #[test]
-fn random_policy_is_safe_with_four_nodes_and_three_servers() {
+fn walk_is_safe_with_four_nodes_three_servers() {
     check_walks(4, 3, Voting::FfSplit);
 }
 
 #[test]
-fn random_policy_is_safe_with_lms() {
+fn walk_is_safe_with_lms() {
     check_walks(4, 1, Voting::Lms);
 }
 
 #[test]
-fn random_policy_is_safe_with_wait_for_all() {
+fn walk_is_safe_with_wait_for_all() {
     check_walks(2, 1, Voting::LmsWaitingForAll);
 }
 
@@ -77,11 +77,11 @@ fn check_story(story: fn(Setup, usize) -> Story) {
 }
 
 #[test]
-fn any_steps_in_handover_by_confirmation_are_safe() {
+fn handover_by_confirmation_is_safe() {
     check_story(Story::with_confirmation);
 }
 
 #[test]
-fn any_steps_in_handover_by_expiry_are_safe() {
+fn handover_by_expiry_is_safe() {
     check_story(Story::with_expiry);
 }

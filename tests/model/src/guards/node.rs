@@ -29,6 +29,8 @@ pub(super) struct Node {
     is_vote_cast: bool,
     /// Whether votequorum has accepted no poll since the daemon was killed, or since it was too busy for one.
     pub(super) is_unattended: bool,
+    /// For each server, whether it has sent its last ACK soon after a crash, and for a ring that had already ended.
+    pub(super) has_stale_grant: Vec<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -92,6 +94,7 @@ impl Node {
             claims_quorum: false,
             is_vote_cast: false,
             is_unattended: false,
+            has_stale_grant: vec![false; setup.servers],
         }
     }
 

@@ -23,6 +23,9 @@ pub enum Exception {
     WaitWithoutGrant,
     /// The node has confirmed a NACK for its previous ring at once. Only the policy of a server asks it again.
     OldNack,
+    /// A crashed server has granted the vote for a ring that had ended, while a former member serves with a grant from before
+    /// the crash. The node takes that ACK as a promise, and waits in its next ring.
+    StaleGrantAfterCrash,
 }
 
 /// Whether all members are still in the ring of this node.
@@ -91,8 +94,11 @@ fn exception_for_claim(nodes: &[Node], node: &Node) -> Option<Exception> {
         Some(Exception::LostToken)
     } else if !votequorum.awaits_poll() {
         (!votequorum.flags().cast).then_some(Exception::LateNotification)
-    } else if !node.expects_to_be_asked() || node.holds_unconfirmed_grants() {
+    } else if !node.expects_to_be_asked() {
         None
+    } else if node.holds_unconfirmed_grants() {
+        let is_stale = node.has_stale_grant.contains(&true);
+        is_stale.then_some(Exception::StaleGrantAfterCrash)
     } else if node.holds_grants() {
         Some(Exception::OldNack)
     } else {

@@ -21,6 +21,8 @@ pub(super) struct Server {
     guard: Option<Guard>,
     members: Members,
     contacts: BTreeMap<NodeId, Contact>,
+    /// Time of the last crash.
+    crashed_at: Option<Time>,
 }
 
 fn name() -> ClusterName {
@@ -35,14 +37,23 @@ impl Server {
             guard: None,
             members: Members::new(),
             contacts: BTreeMap::new(),
+            crashed_at: None,
         }
     }
 
-    /// Creates the next process. After a crash, nothing is saved.
-    pub(super) fn restored(now: Time, saved: Option<Saved>) -> Self {
-        let mut server = Self::new();
-        server.store.restore(now, IDENTITY, saved);
-        server
+    /// Starts the next process. After a crash, nothing is saved.
+    pub(super) fn replace(&mut self, now: Time, saved: Option<Saved>) {
+        *self = Self {
+            crashed_at: saved.as_ref().map_or(Some(now), |_| self.crashed_at),
+            ..Self::new()
+        };
+        self.store.restore(now, IDENTITY, saved);
+    }
+
+    /// Whether nodes may still have grants from before a crash.
+    pub(super) fn is_recovering(&self, now: Time) -> bool {
+        let length = vote_times::after_restart(HEARTBEAT);
+        self.crashed_at.is_some_and(|at| now < at.after(length))
     }
 
     pub(super) fn save(&self, now: Time) -> Saved {

@@ -26,7 +26,7 @@ pub enum Voting {
     FfSplit,
     /// The device has one vote less than all nodes.
     Lms,
-    /// The same with `wait_for_all`, so a vote can outlast its lease.
+    /// `lms` with `wait_for_all`, where a vote can outlast its lease.
     LmsWaitingForAll,
 }
 

@@ -12,7 +12,7 @@ use std::ops::Range;
 /// Number of choices in one walk. Most of them are several steps.
 const CHOICES: usize = 100;
 
-/// What the walks have reached.
+/// Counts of what the walks have reached.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
     /// Number of steps.

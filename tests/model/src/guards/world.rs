@@ -5,7 +5,7 @@ use super::node::{Node, StandingWish};
 use super::oracle::{self, Exception};
 use super::server::Server;
 use super::step::{LinkStep, NodeStep, ServerStep, Setup, Step, node_id};
-use libqdevice::base::{Millis, RingId, Time};
+use libqdevice::base::{Millis, NodeId, RingId, Time, Vote};
 use libqdevice::vote::guard::{Access, Farewell};
 use std::collections::BTreeSet;
 use votequorum::{Votequorum, ring};
@@ -152,10 +152,10 @@ impl World {
             ServerStep::Ack => self.act(server, |access| access.ack()),
             ServerStep::Cancel => self.act(server, |access| access.cancel()),
             ServerStep::Expire => self.act(server, |access| access.expire()),
-            ServerStep::Crash => self.servers[server] = Server::restored(self.now, None),
+            ServerStep::Crash => self.servers[server].replace(self.now, None),
             ServerStep::Restart => {
                 let saved = self.servers[server].save(self.now);
-                self.servers[server] = Server::restored(self.now, Some(saved));
+                self.servers[server].replace(self.now, Some(saved));
             }
         }
     }
@@ -196,7 +196,21 @@ impl World {
     fn act(&mut self, server: usize, policy: impl FnOnce(&mut Access<'_>)) {
         for ballot in self.servers[server].act(self.now, policy) {
             let push = ToNode::Push(ballot.vote(), ballot.ring(), ballot.seq());
-            self.nodes[ballot.to().0 as usize - 1].links[server].send_to_node(push);
+            let is_stale = self.servers[server].is_recovering(self.now)
+                && self.has_reported_ring_ended(server, ballot.to());
+            let node = &mut self.nodes[ballot.to().0 as usize - 1];
+            if ballot.vote() == Vote::Ack {
+                node.has_stale_grant[server] = is_stale;
+            }
+            node.links[server].send_to_node(push);
         }
+    }
+
+    /// Whether a member has left the ring that a node has reported to a server.
+    fn has_reported_ring_ended(&self, server: usize, node: NodeId) -> bool {
+        self.servers[server].ring_of(node).is_some_and(|reported| {
+            let mut members = reported.nodes.iter();
+            members.any(|id| self.nodes[id.0 as usize - 1].votequorum.ring() != reported.ring)
+        })
     }
 }
