@@ -17,6 +17,7 @@ pub use node::conf_file::{NewFile, keep_copy};
 pub use server::archive::Backup;
 pub use server::backup::{Moved, secrecy_warning};
 pub use server::certificates::ServerCertificates;
+pub use server::check::check_moved;
 pub use server::merge::Merged;
 pub use server::restore::Restored;
 pub use server::revocation::{Revocation, Revoked};

@@ -19,6 +19,13 @@ pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
         return context.tool.failed(&fault(Source::at(&socket), votequorum));
     };
     let (names, risks) = (situation.names(), diagnosis.verdict.risks);
+    // The diagnosis may know a better fix than the report of the daemon.
+    if let Some(health) = &mut forecast.health {
+        let mut findings = diagnosis.findings.iter();
+        if let Some(same) = findings.find(|one| one.text == health.finding.text) {
+            health.finding = same.clone();
+        }
+    }
     forecast.findings = diagnosis.findings;
     forecast.findings.retain(doctor::is_risk);
     forecast.sentences = [sentences(&names, &forecast), risks.clone()].concat();

@@ -68,7 +68,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Heuristics(table) => reports::heuristics(context, table.layout()),
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),
-        Command::Metrics(options) => reports::metrics(context, options),
+        Command::Metrics(options) => reports::metrics(context, votequorum, options),
         Command::Wait { seconds } => wait::run(votequorum, Duration::from_secs(seconds), format),
         Command::Join(options) => setup::commands::join(context, votequorum, &options),
         Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),

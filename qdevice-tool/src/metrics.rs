@@ -1,5 +1,6 @@
 //! Formats the reports of the daemon as metrics.
 
+use crate::doctor::Verdict;
 use libqdevice::base::{Heuristics, Vote};
 use libqdevice::report::{
     ConnectionState, DeviceReport, HealthState, HeuristicsRun, Moment, judge,
@@ -11,6 +12,7 @@ use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 pub(crate) struct Reports {
     pub(crate) status: DeviceReport,
     pub(crate) run: HeuristicsRun,
+    pub(crate) verdict: Verdict,
 }
 
 /// Formats the metrics of a node.
@@ -27,6 +29,13 @@ pub(crate) fn page(node: &Reports) -> String {
     );
     for state in HealthState::ALL {
         family.add(&[("state", &state.word())], u8::from(state == health));
+    }
+    let mut survives = page.gauge(
+        "corosync_qdevice_survives_failure",
+        "Whether the cluster survives any single failure, and a reboot of this node; absent if that is unknown.",
+    );
+    if let Some(known) = node.verdict.survives {
+        survives.add(&[], u8::from(known));
     }
     link(&mut page, status);
     servers(&mut page, status);

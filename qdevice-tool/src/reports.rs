@@ -1,7 +1,7 @@
 //! The commands that ask the daemon for a report and print it.
 
 use crate::site::Votequorum;
-use crate::{explain, metrics, table};
+use crate::{doctor, explain, metrics, table};
 use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{DeviceReport, judge};
 use tool_common::answer::{Failed, Source, TextRequest};
@@ -56,14 +56,15 @@ pub(crate) fn watch(context: &Context) -> Exit {
     watch.run(context.format)
 }
 
-pub(crate) fn metrics(context: &Context, options: MetricsOptions) -> Exit {
+pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: MetricsOptions) -> Exit {
     let metrics = Metrics {
         context,
         up: "corosync_qdevice_up",
-        read: |daemon| {
+        read: |daemon: Source<'_>| {
             Ok(metrics::page(&metrics::Reports {
                 status: status(daemon)?,
                 run: daemon.read(&QdeviceJson::Heuristics.line())?,
+                verdict: doctor::verdict_without_connecting(daemon.socket(), votequorum),
             }))
         },
     };

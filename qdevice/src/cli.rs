@@ -88,6 +88,15 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
     })))
 }
 
+/// Checks that the daemon runs with a command line. `args` starts with the name of the program.
+pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
+    match read(args) {
+        Ok(Invocation::Run(_)) => Ok(()),
+        Ok(_) => Err("it only shows its help or its version".to_owned()),
+        Err(fault) => Err(fault.to_string()),
+    }
+}
+
 /// Returns the options for the parser, `--help`, the completions and the manual page.
 pub fn command() -> Command {
     program(

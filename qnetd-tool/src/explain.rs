@@ -404,4 +404,25 @@ mod tests {
             "{text}"
         );
     }
+
+    #[test]
+    fn decision_before_a_removal_keeps_its_own_numbers() {
+        let mut report = crate::fixture::list().clusters.remove(0);
+        let input = serde_json::json!({"node": 1, "ring": {"node": 1, "seq": 44}, "membership": [1, 2],
+            "configured": 4, "heuristics": "undefined", "keep_active_partition": false});
+        let inputs: [Input; 1] = [serde_json::from_value(input).unwrap()];
+        let line = |report: &ClusterReport| partitions(&report.names(), report, &inputs).concat();
+        assert!(line(&report).contains("2 of 4 configured nodes"));
+        report.nodes.pop();
+        for node in &mut report.nodes {
+            node.configured.pop();
+        }
+        assert!(line(&report).contains("2 of 4 then configured nodes"));
+        let finding = Finding::Partition {
+            nodes: [NodeId(1), NodeId(4)].into_iter().collect(),
+            reason: VoteReason::TieBreaker,
+        };
+        let text = words::finding(&report.names(), &finding);
+        assert!(text.starts_with("partition east1, node 4 gets"), "{text}");
+    }
 }

@@ -1,7 +1,9 @@
 //! Formats the reports of the daemon as metrics.
 
-use libqdevice::base::{Algorithm, Vote};
+use crate::doctor::{Verdict, has_vote};
+use libqdevice::base::Vote;
 use libqdevice::report::{ClusterList, ClusterReport, NodeReport, ServerReport};
+use tool_common::address::is_own_address;
 use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 
 /// Reports of the server.
@@ -95,18 +97,23 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
             ended.add_of(cluster, &[("reason", reason)], number);
         }
     }
+    let verdicts: Vec<_> = clusters
+        .iter()
+        .map(|one| (one, Verdict::of(one, is_own_address)))
+        .collect();
     let mut holders = page.gauge(
         "corosync_qnetd_cluster_vote_holders",
         "Nodes of the cluster that have the vote; 0 while they do not count this server.",
     );
-    for cluster in clusters {
-        let holding = cluster.nodes.iter().filter(|node| has_vote(cluster, node));
-        let counted = if cluster.awaits_nodes {
-            0
-        } else {
-            holding.count()
-        };
-        holders.add_of(cluster, &[], counted);
+    for (cluster, verdict) in &verdicts {
+        holders.add_of(cluster, &[], verdict.holders);
+    }
+    let mut survives = page.gauge(
+        "corosync_qnetd_cluster_survives_node_failure",
+        "Whether the cluster stays quorate if any one node fails. Assumes one vote for each node.",
+    );
+    for (cluster, verdict) in &verdicts {
+        survives.add_of(cluster, &[], u8::from(verdict.survives_node_failure));
     }
     let mut configured = page.gauge(
         "corosync_qnetd_cluster_configured_nodes",
@@ -177,13 +184,6 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     for (cluster, node) in all() {
         let ago = Seconds::between(node.last_heard_at_ms, list.heading.at_ms);
         heard.add_of(cluster, &[("node_id", &node.id)], ago);
-    }
-}
-
-fn has_vote(cluster: &ClusterReport, node: &NodeReport) -> bool {
-    match cluster.algorithm {
-        Algorithm::Test => node.ruling == Some(Vote::Ack),
-        Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => node.may_cast,
     }
 }
 

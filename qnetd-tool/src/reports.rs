@@ -106,7 +106,7 @@ pub(crate) fn metrics(context: &Context, options: MetricsOptions) -> Exit {
     let metrics = Metrics {
         context,
         up: "corosync_qnetd_up",
-        read: |daemon| {
+        read: |daemon: Source<'_>| {
             Ok(metrics::page(&metrics::Reports {
                 status: daemon.ask(&QnetdJson::Status)?,
                 list: daemon.ask(&QnetdJson::List(None))?,

@@ -1,62 +1,51 @@
 //! The command `status`: the verdict about all clusters, then the clusters or the nodes of one.
 
-use crate::doctor::{self, DAEMON};
+use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
 use libqdevice::io::clock;
-use libqdevice::ipc::QnetdJson;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{ClusterList, ClusterReport, Heading, NodeReport, ServerReport};
+use libqdevice::report::{ClusterReport, Heading, NodeReport};
 use serde::Serialize;
 use std::cmp::Reverse;
-use tool_common::answer::{Failed, Source};
+use tool_common::answer::Failed;
 use tool_common::cli::{Context, Format};
-use tool_common::doctor::{describe, without_report};
+use tool_common::doctor::{describe, is_stopped, without_report};
 use tool_common::screen::Screen;
 use tool_common::table::{table, table_unless_empty};
 use tool_common::tool::{Exit, print, print_json};
-use tool_common::words;
+use tool_common::{address, words};
 
-pub(crate) fn run(context: &Context, cluster: Option<ClusterName>) -> Exit {
-    let socket = doctor::daemon_socket(&context.socket);
-    let reports = read(Source::at(&socket), cluster.clone());
-    let heading = clock::heading("qnetd-summary");
-    let summary = match &reports {
-        Ok((server, list)) => {
-            let mut summary = Summary::of(heading, server, &list.clusters);
-            summary
-                .findings
-                .extend(doctor::worst_risk(Source::at(&socket)));
-            summary
-        }
-        Err(fault) => Summary {
-            heading,
-            listen: None,
-            findings: vec![without_report(DAEMON, fault)],
-            clusters: Vec::new(),
-        },
-    };
-    let printed = match (context.format, &cluster) {
+pub(crate) fn run(context: &Context, cluster: Option<&ClusterName>) -> Exit {
+    let mut diagnosis = doctor::diagnose(&context.socket);
+    let is_wanted = |name| cluster.is_none_or(|wanted| *wanted == name);
+    diagnosis
+        .clusters
+        .retain(|one| is_wanted(one.report.cluster_name()));
+    let summary = Summary::of(clock::heading("qnetd-summary"), &diagnosis);
+    let printed = match (context.format, cluster) {
         (Format::Json, _) => print_json(&summary),
-        (Format::Text, Some(name)) if reports.is_ok() && summary.clusters.is_empty() => {
+        (Format::Text, Some(name)) if diagnosis.server.is_ok() && summary.clusters.is_empty() => {
             print(&format!("No node of cluster \"{name}\" is connected.\n"))
         }
         (Format::Text, _) => print(&summary.text(Screen::of_stdout())),
     };
-    if printed == Exit::Done && reports.is_err() {
+    if printed == Exit::Done && diagnosis.server.is_err() {
         Exit::Unreachable
     } else {
         printed
     }
 }
 
-fn read(
-    daemon: Source<'_>,
-    cluster: Option<ClusterName>,
-) -> Result<(ServerReport, ClusterList), Failed> {
-    Ok((
-        daemon.ask(&QnetdJson::Status)?,
-        daemon.ask(&QnetdJson::List(cluster))?,
-    ))
+/// Says why the daemon has sent no report. `risk` may be the reason why it cannot start, or must not.
+fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
+    let silence = without_report(DAEMON, fault);
+    match risk {
+        Some(cause) if is_stopped(fault) && cause.code != silence.code => {
+            let remedy = Some("follow the next fix".to_owned());
+            vec![Finding { remedy, ..silence }, cause.clone()]
+        }
+        Some(_) | None => vec![silence],
+    }
 }
 
 /// Output of `status --json`.
@@ -78,35 +67,31 @@ struct Cluster<'a> {
     algorithm: Algorithm,
     /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say it.
     quorate: Option<bool>,
+    /// Whether a node has the vote of this server, and counts it.
+    has_vote: bool,
     /// Whether the cluster stays quorate if any one node fails. Assumes one vote for each node.
     survives_node_failure: bool,
     connected: Vec<NodeId>,
     missing: Vec<NodeId>,
     #[serde(skip)]
     report: &'a ClusterReport,
+    #[serde(skip)]
+    problem: Option<&'a Finding>,
 }
 
 impl<'a> Cluster<'a> {
-    fn of(report: &'a ClusterReport) -> Self {
-        let missing = words::missing(report);
-        let all = report.nodes.len() + missing.len();
-        let serving = report
-            .nodes
-            .iter()
-            .filter(|node| node.may_cast && node.quorate != Some(false))
-            .count();
-        let needed = match report.algorithm {
-            Algorithm::FfSplit => all.div_ceil(2),
-            Algorithm::Lms | Algorithm::TwoNodeLms | Algorithm::Test => 1,
-        };
+    fn of(diagnosis: &'a ClusterDiagnosis) -> Self {
+        let (report, verdict) = (&diagnosis.report, &diagnosis.verdict);
         Self {
             name: &report.name,
             algorithm: report.algorithm,
-            quorate: report.nodes.iter().map(|node| node.quorate).max().flatten(),
-            survives_node_failure: serving > needed,
+            quorate: verdict.quorate,
+            has_vote: verdict.holders > 0,
+            survives_node_failure: verdict.survives_node_failure,
             connected: report.nodes.iter().map(|node| node.id).collect(),
-            missing,
+            missing: words::missing(report),
             report,
+            problem: diagnosis.problems.first(),
         }
     }
 
@@ -132,7 +117,8 @@ impl<'a> Cluster<'a> {
         if self.survives_node_failure {
             format!("Cluster \"{name}\" {state} and survives the failure of any one node.")
         } else {
-            format!("Cluster \"{name}\" {state}, but the failure of one more node can STOP it.")
+            let more = if self.missing.is_empty() { "" } else { " more" };
+            format!("Cluster \"{name}\" {state}, but the failure of one{more} node can STOP it.")
         }
     }
 
@@ -201,8 +187,8 @@ fn vote(node: &NodeReport) -> &'static str {
 }
 
 impl<'a> Summary<'a> {
-    fn of(heading: Heading, server: &'a ServerReport, reports: &'a [ClusterReport]) -> Self {
-        let mut clusters: Vec<Cluster<'a>> = reports.iter().map(Cluster::of).collect();
+    fn of(heading: Heading, diagnosis: &'a Diagnosis) -> Self {
+        let mut clusters: Vec<Cluster<'a>> = diagnosis.clusters.iter().map(Cluster::of).collect();
         clusters.sort_by_key(|cluster| {
             (
                 Reverse(cluster.severity()),
@@ -210,12 +196,19 @@ impl<'a> Summary<'a> {
                 cluster.name,
             )
         });
-        let most_urgent =
-            |cluster: &Cluster<'_>| doctor::problems(cluster.report).into_iter().next();
+        let findings = if let Err(fault) = &diagnosis.server {
+            silence(fault, diagnosis.worst_risk())
+        } else {
+            let of_clusters = clusters.iter().filter_map(|cluster| cluster.problem);
+            let mut findings: Vec<Finding> =
+                of_clusters.chain(diagnosis.worst_risk()).cloned().collect();
+            findings.sort_by_key(|finding| Reverse(finding.severity));
+            findings
+        };
         Self {
             heading,
-            listen: Some(&server.listen),
-            findings: clusters.iter().filter_map(most_urgent).collect(),
+            listen: diagnosis.server.as_ref().ok().map(|it| &*it.listen),
+            findings,
             clusters,
         }
     }
@@ -227,7 +220,7 @@ impl<'a> Summary<'a> {
             return problems;
         };
         if self.findings.len() > MAX_FINDINGS {
-            problems += "More clusters have problems: corosync-qnetd-tool doctor lists all.\n";
+            problems += "There are more problems: corosync-qnetd-tool doctor lists all.\n";
         }
         let severity = self
             .clusters
@@ -241,7 +234,7 @@ impl<'a> Summary<'a> {
             screen.tint(severity, &self.verdict()) + "\n",
             problems,
             screen.paint(&details),
-            format!("This arbiter listens on {listen}.\n"),
+            format!("This arbiter listens on {}.\n", address::shown(listen)),
         ];
         let filled: Vec<String> = sections
             .into_iter()
@@ -299,8 +292,15 @@ mod tests {
     use crate::fixture;
 
     fn text(clusters: &[ClusterReport]) -> String {
-        let server = fixture::server();
-        Summary::of(server.heading.clone(), &server, clusters).text(Screen::PLAIN)
+        let diagnosis = Diagnosis {
+            server: Ok(fixture::server()),
+            findings: Vec::new(),
+            clusters: clusters
+                .iter()
+                .map(|one| ClusterDiagnosis::of(one.clone(), |_| false))
+                .collect(),
+        };
+        Summary::of(fixture::server().heading, &diagnosis).text(Screen::PLAIN)
     }
 
     #[test]
@@ -314,6 +314,19 @@ mod tests {
         assert!(half.contains("east3, east4  refused"), "{half}");
         clusters[0].algorithm = Algorithm::Lms;
         assert!(text(&clusters[..1]).contains("is quorate and survives"));
+    }
+
+    #[test]
+    fn cause_of_a_stopped_daemon_replaces_its_start() {
+        let stopped = Failed::Connect(std::io::ErrorKind::NotFound.into());
+        let cause = Finding::error(libqdevice::report::Code::NotEnabled, "Masked", "unmask");
+        let fixes = |risk| -> Vec<String> {
+            let findings = silence(&stopped, Some(risk)).into_iter();
+            findings.filter_map(|one| one.remedy).collect()
+        };
+        assert_eq!(fixes(&cause), ["follow the next fix", "unmask"]);
+        let itself = without_report(DAEMON, &stopped);
+        assert_eq!(fixes(&itself), ["run systemctl start corosync-qnetd"]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use libqdevice::base::{Algorithm, NodeNames, Vote, VoteReason};
 use libqdevice::report::{ClusterList, ClusterReport, Decision, History, NodeReport, ServerReport};
 use libqdevice::vote::Finding;
+use tool_common::address;
 use tool_common::table::{WIDE, certificates, pairs, result, table};
 use tool_common::words;
 
@@ -15,7 +16,7 @@ pub(crate) fn arbiter(report: &ServerReport, width: u16) -> String {
         "not required"
     };
     let mut rows = vec![
-        ("Address", report.listen.clone()),
+        ("Address", address::shown(&report.listen)),
         ("Version", report.heading.version.clone()),
         (
             "Up for",
@@ -69,7 +70,7 @@ pub(crate) fn clusters(list: &ClusterList, width: u16) -> String {
             let (vote, heard) = (vote(cluster, node), words::ago(node.last_heard_at_ms, now));
             let (id, address) = (
                 words::cell(node.id, node.name.as_ref()),
-                words::address(&node.address).to_owned(),
+                address::shown(&node.address),
             );
             rows.push(if is_wide {
                 vec![

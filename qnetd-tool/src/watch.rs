@@ -2,6 +2,7 @@
 
 use crate::table;
 use libqdevice::report::{ClusterList, ServerReport};
+use tool_common::address;
 
 /// Returns a summary line of the server and the table of its clusters.
 pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> String {
@@ -12,7 +13,7 @@ pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> St
     };
     format!(
         "{}  {} clusters, {} clients{unverified}\n\n{}",
-        status.listen,
+        address::shown(&status.listen),
         status.clusters,
         clients.connected,
         table::clusters(list, width)

@@ -154,6 +154,16 @@ pub(crate) fn read(
     Ok(Invocation::Serve(Box::new(cli)))
 }
 
+/// Checks that the daemon serves with a command line. `args` starts with the name of the program.
+pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
+    match read(args, &mut Vec::new()) {
+        Ok(Invocation::Serve(_)) => Ok(()),
+        Ok(_) => Err("it only shows its help or its version".to_owned()),
+        Err(CliError::Option(fault)) => Err(fault.to_string()),
+        Err(CliError::Value(reason)) => Err(reason),
+    }
+}
+
 /// Whether `/etc/default` has `-s req`, and the unit has started the daemon without any `-s` because of `/etc/sysconfig`.
 ///
 /// crmsh creates that file without asking. The C unit of Debian does not read it.

@@ -47,5 +47,5 @@ mod quota;
 mod run;
 mod state;
 
-pub use cli::{Cli, command};
+pub use cli::{Cli, check_options, command};
 pub use run::main;

@@ -271,8 +271,6 @@ proposed_commands() {
     solved server "$server" 'Cannot connect to corosync-qnetd'
     on server 'systemctl stop corosync-qnetd'
     solved node1 "$node" 'Cannot connect to the server' server
-    on server 'systemctl stop corosync-qnetd'
-    solved node1 'corosync-qdevice-net-certutil --check' 'Cannot connect to the server' server
 
     on node1 'systemctl stop corosync'
     solved node1 "$node" 'corosync does not answer'

@@ -2,6 +2,7 @@
 
 use super::{Event, EventKind};
 use crate::base::{NodeId, Vote};
+use crate::report::phrases::with_port;
 use std::fmt;
 
 impl fmt::Display for Event {
@@ -82,7 +83,7 @@ impl fmt::Display for Event {
                 write!(f, " was rejected: {text}")
             }
             EventKind::ServerConnected { host, port } => {
-                write!(f, "Connected to server {host}:{port}")
+                write!(f, "Connected to server {}", with_port(host, *port))
             }
             EventKind::ServerDisconnected => write!(f, "Disconnected from the server: {text}"),
             EventKind::ServerUnavailable => write!(f, "The server is unavailable: {text}"),

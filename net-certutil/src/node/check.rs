@@ -1,3 +1,5 @@
+//! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the TLS handshake.
+
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
@@ -45,7 +47,7 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
         findings.error(
             Code::ConfSyntax,
             format!("{}, {fault}", file.display()),
-            "corosync-cfgtool -R (first correct this line on every node)",
+            DOCTOR,
         );
     }
     let Some(identity) = identity else { return };
@@ -72,6 +74,9 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
     findings.append_at_most(of_own, worst);
     findings.append_at_most(of_connections, Severity::Error);
 }
+
+/// Fix for all that is not a certificate. Only the doctor knows whether a server may be started, or a file be loaded.
+const DOCTOR: &str = "corosync-qdevice-tool doctor";
 
 /// Whether the servers demand a certificate of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,7 +153,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
             Code::TlsOff,
             "corosync.conf has tls: off: the daemon does not use these certificates, and anybody on \
              the network path can change votes",
-            "corosync-cfgtool -R (first set \"tls: required\" in corosync.conf on every node)",
+            DOCTOR,
         ),
         Some(_) | None => {}
     }
@@ -160,7 +165,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
                 "corosync.conf has the invalid port \"{}\"",
                 port.escape_debug()
             ),
-            "corosync-cfgtool -R (first correct the port in corosync.conf)",
+            DOCTOR,
         );
         return Demand::Certificate;
     };
@@ -279,13 +284,11 @@ fn report(
         }
         Ok(Outcome::NoTls { address }) => {
             let text = format!("The server at {} does not use TLS", shown(address));
-            let remedy = "systemctl restart corosync-qnetd (on the server; first add -s req to \
-                          COROSYNC_QNETD_OPTIONS)";
             let is_required = conf.tls.as_deref().map(str::to_lowercase);
             if is_required.as_deref() == Some("required") {
-                findings.error(Code::TlsOff, text, remedy);
+                findings.error(Code::TlsOff, text, DOCTOR);
             } else {
-                findings.warning(Code::TlsOff, text, remedy);
+                findings.warning(Code::TlsOff, text, DOCTOR);
             }
         }
         Err(error) => report_error(target, conf, error, findings),
@@ -309,27 +312,27 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
         probe::Error::Unresolved(why) => findings.error(
             Code::NameUnresolved,
             format!("Cannot resolve the server name {shown}: {why}"),
-            format!("getent ahosts {}", shell_word(host)),
+            DOCTOR,
         ),
         probe::Error::Unreachable(why) => findings.error(
             Code::ServerUnreachable,
             format!("Cannot connect to the server {shown}: {why}"),
-            "systemctl start corosync-qnetd (on the server; its firewall must allow the port)",
+            DOCTOR,
         ),
         probe::Error::NotQnetd(why) => findings.error(
             Code::NotQnetd,
             format!("The program at {shown} is not corosync-qnetd: {why}"),
-            "corosync-qnetd-tool status (on the server; it shows the port)",
+            DOCTOR,
         ),
         probe::Error::Stalled => findings.error(
             Code::TlsStalls,
             format!("Cannot establish TLS with {shown}: {error}"),
-            "ip link set DEVICE mtu MTU (here and on the server, with the MTU of the path; or let its routers clamp the MSS of TCP)",
+            DOCTOR,
         ),
         probe::Error::Handshake(fault) => findings.error(
             code(&fault, Code::TlsFailed),
             format!("Cannot establish TLS with {shown}: {}", fault.text()),
-            remedy(&fault, "corosync-qnetd-certutil --check (on the server)"),
+            remedy(&fault, DOCTOR),
         ),
         // The server gives no reason if the certificate is for another cluster.
         probe::Error::Refused(fault) => findings.error(

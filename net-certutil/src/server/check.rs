@@ -1,4 +1,5 @@
 use crate::server::ca::AUTHORITY_FILE;
+use crate::server::database_dir;
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
 };
@@ -19,6 +20,9 @@ use std::path::Path;
 /// Checks the database, the server's certificates and those that it has signed.
 pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
     let dir = env.database(Side::Server);
+    if let Some(text) = check_moved(&dir) {
+        return findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
+    }
     let Some(identity) = load_identity(&dir, SERVER_NICKNAME, Side::Server, now, findings) else {
         return;
     };
@@ -26,6 +30,18 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
     check_own(&dir, &identity, now, findings);
     check_deny_list(&dir, findings);
     check_clusters(&dir, &identity, now, findings);
+}
+
+/// Finds a server whose keys have moved to another machine. Returns a sentence that says so.
+pub fn check_moved(database: &Path) -> Option<String> {
+    let moved = database_dir::spare(database, "moved");
+    if Database::files(database).is_some() || Database::files(&moved).is_none() {
+        return None;
+    }
+    Some(format!(
+        "This arbiter has moved to another machine: its keys are in {}",
+        moved.display()
+    ))
 }
 
 fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut Findings) {

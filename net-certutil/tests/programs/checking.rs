@@ -156,7 +156,7 @@ fn checks_each_of_several_servers() {
     let parts = [
         "ok       The server at 127.0.0.1:5403 has a certificate",
         "ERROR    Cannot resolve the server name nowhere.invalid:5403",
-        "getent ahosts nowhere.invalid\n",
+        "Run: corosync-qdevice-tool doctor\n",
         "ok       The server at 127.0.0.3:5403 has a certificate",
     ];
     assert_output(&result, 2, &parts);
@@ -413,7 +413,7 @@ fn reports_each_problem_with_its_fix() {
         2,
         &[
             "ERROR    Cannot connect to the server 127.0.0.1:5403: ",
-            "Run: systemctl start corosync-qnetd",
+            "Run: corosync-qdevice-tool doctor",
         ],
     );
     let off = CONF.replace("tls: required", "tls: off");

@@ -58,7 +58,7 @@ pub(crate) fn check(
                     Code::HeuristicsSlow,
                     format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
                     edit.remedy(&match edit {
-                        Edit::EachNode => format!(
+                        Edit::EachNode | Edit::BeforeStart => format!(
                             "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
                         ),
                         // Proxmox cannot read a value with a blank.

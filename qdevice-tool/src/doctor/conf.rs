@@ -1,3 +1,4 @@
+use crate::site::CONF;
 use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, START_DEVICE};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::Code;
@@ -10,6 +11,8 @@ pub(crate) enum Edit {
     EachNode,
     /// Proxmox keeps one file for all nodes, and makes corosync load it.
     Proxmox,
+    /// corosync does not run here, so it cannot load the change. On Proxmox, the shared file is then read-only.
+    BeforeStart,
 }
 
 impl Edit {
@@ -20,13 +23,16 @@ impl Edit {
                 format!("{change} in corosync.conf on every node, then run corosync-cfgtool -R")
             }
             Self::Proxmox => format!("{change} in the file that all nodes share:\n{PROXMOX}"),
+            Self::BeforeStart => format!(
+                "{change} in {CONF} on every node, then run systemctl start corosync. Then run corosync-cfgtool -R"
+            ),
         }
     }
 
     /// Returns the instruction for a change that `corosync-qdevice` reads only when it starts.
     pub(crate) fn remedy_for_device(self, change: &str) -> String {
         let separator = match self {
-            Self::EachNode => ". ",
+            Self::EachNode | Self::BeforeStart => ". ",
             Self::Proxmox => "\n",
         };
         format!("{}{separator}{RESTART_DEVICE}", self.remedy(change))
@@ -35,7 +41,7 @@ impl Edit {
     /// Returns the instruction for a change that corosync reads only when it starts.
     fn remedy_with_restart(self, change: &str) -> String {
         match self {
-            Self::EachNode => format!(
+            Self::EachNode | Self::BeforeStart => format!(
                 "stop the cluster on all nodes, including corosync. Then {change} in corosync.conf on every node, and start it \
                  again. {START_DEVICE}"
             ),

@@ -1,6 +1,5 @@
 //! Fills the [`Situation`]. Together with `reach`, this is all of the diagnosis that touches the machine.
 
-use super::conf::Edit;
 use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach};
 use crate::site::{
@@ -8,7 +7,7 @@ use crate::site::{
     corosync_log, has_changed_since, is_own_address, is_pacemaker_stopped, resolve,
 };
 use libqdevice::base::NodeId;
-use libqdevice::client::{ClientConfig, QdeviceSettings, node_addresses};
+use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::io::os_error::Plain;
@@ -63,7 +62,7 @@ impl Situation {
             || self.addresses(&config),
             certificate_program,
             &self.site.daemon.settings.net_nss_db_dir,
-            self.machine.edit,
+            self.edit(),
         );
         self.store(addresses);
         self.network.tests = tests;
@@ -71,11 +70,8 @@ impl Situation {
 
     fn addresses(&self, config: &ClientConfig) -> Addresses {
         let servers = config.each_server().into_iter().map(|one| one.host);
-        let nodes = self
-            .cmap()
-            .into_iter()
-            .flat_map(|cmap| node_addresses(&cmap));
-        resolve(servers.chain(nodes.map(|(_, name)| name)).collect())
+        let nodes = self.node_hosts().into_iter().map(|(_, name)| name);
+        resolve(servers.chain(nodes).collect())
     }
 
     fn store(&mut self, addresses: Addresses) {
@@ -103,11 +99,7 @@ fn machine(site: &Site, file: Option<&CorosyncConf>) -> Machine {
     let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");
     Machine {
         is_root: rustix::process::geteuid().is_root(),
-        edit: if Path::new(SHARED_CONF).exists() {
-            Edit::Proxmox
-        } else {
-            Edit::EachNode
-        },
+        is_proxmox: Path::new(SHARED_CONF).exists(),
         corosync_test: match file {
             Some(file) => corosync_conf::test(&file.bytes()),
             None => TestResult::Unknown("there is no file".to_owned()),
@@ -145,15 +137,20 @@ fn last_versions(situation: &Situation) -> BTreeMap<NodeId, u64> {
     situation.absent().into_iter().filter_map(version).collect()
 }
 
+/// Finds options with which the unit cannot start the daemon.
+fn check_options() -> Option<Finding> {
+    doctor::check_options(DAEMON, corosync_qdevice::cli::check_options)
+}
+
 fn test_files(situation: &Situation) -> Vec<Finding> {
-    let (settings, edit) = (&situation.site.daemon.settings, situation.machine.edit);
+    let (settings, edit) = (&situation.site.daemon.settings, situation.edit());
     let mut findings = Vec::new();
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();
         findings.extend(commands::check(&config, settings, last_run, edit));
-        findings.extend(doctor::check_settings::<QdeviceSettings>(DAEMON));
+        findings.extend(check_options());
         findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
-        if edit == Edit::Proxmox {
+        if situation.machine.is_proxmox {
             findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));
         }
     }

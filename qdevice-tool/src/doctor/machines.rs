@@ -2,7 +2,7 @@
 
 use super::situation::Situation;
 use libqdevice::base::NodeId;
-use libqdevice::client::{ClientConfig, node_addresses};
+use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use std::collections::BTreeMap;
@@ -43,12 +43,12 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
     findings
 }
 
-/// Returns the arbiters that have an address of a node. Of the other nodes, only the addresses in corosync.conf are known.
+/// Returns the arbiters that have an address of a node. Of the other nodes, only the names and addresses in corosync.conf are known.
 pub(super) fn arbiters_on_nodes(situation: &Situation) -> BTreeMap<String, NodeId> {
-    let (Some(cmap), Some(Ok(config))) = (situation.cmap(), situation.config()) else {
+    let Some(Ok(config)) = situation.config() else {
         return BTreeMap::new();
     };
-    let nodes = node_addresses(&cmap);
+    let nodes = situation.node_hosts();
     let node_at = |address: &IpAddr| {
         let mut listed = nodes.iter();
         match listed.find(|(_, name)| addresses(situation, name).contains(address)) {

@@ -1,6 +1,7 @@
 //! The diagnosis: one function from the site to the findings and the verdict.
 //!
-//! `doctor` shows all findings, `status` the verdict and the worst finding, and `forecast` the rows behind the verdict.
+//! `doctor` shows all findings, `status` the verdict and the worst finding, `forecast` the rows behind the verdict, and
+//! `metrics` the verdict alone.
 //!
 //! ```text
 //! look          fills the situation: the site, and further facts
@@ -49,7 +50,6 @@ pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, forecast, is_risk};
 
 use crate::site::{CONF, Unknown, Votequorum};
-use conf::Edit;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
@@ -101,6 +101,15 @@ pub(crate) fn diagnose_quickly(
     }
     let diagnosis = diagnose(&situation);
     (situation, diagnosis)
+}
+
+/// Returns the verdict without test connections. They would fill the log of the arbiter if a timer made them.
+pub(crate) fn verdict_without_connecting(socket: &Path, votequorum: Votequorum) -> Verdict {
+    let mut situation = Situation::look(socket, votequorum);
+    if diagnose(&situation).needs_test_connections() {
+        situation.look_up_names();
+    }
+    diagnose(&situation).verdict
 }
 
 #[derive(Debug, Clone)]
@@ -156,7 +165,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
         }
     };
     let machine = &situation.machine;
-    let syntax = conf::check_syntax(conf, machine.corosync_test.clone(), machine.edit);
+    let syntax = conf::check_syntax(conf, machine.corosync_test.clone(), situation.edit());
     let corosync = corosync::check(situation);
     for cause in syntax.iter().chain(&corosync) {
         if [Code::NotANode, Code::ConfOutdated].contains(&cause.code) {
@@ -172,14 +181,14 @@ fn findings(situation: &Situation) -> Vec<Finding> {
             findings.extend(check_device(situation, conf, &config, syntax));
         }
         Some(Err(ConfigFault::NoModel)) => {
-            findings.extend(new_device::check_votes(conf, machine.edit));
+            findings.extend(new_device::check_votes(conf, situation.edit()));
             findings.push(check_missing_device(situation, conf));
         }
         Some(Err(fault)) => findings.push(Finding::error(
             Code::ConfValue,
             format!("{CONF}: {fault}"),
-            machine
-                .edit
+            situation
+                .edit()
                 .remedy_for_device("correct this value (corosync-qdevice(8) lists all keys)"),
         )),
         None => {}
@@ -237,7 +246,7 @@ fn check_device(
     config: &ClientConfig,
     syntax: Severity,
 ) -> Vec<Finding> {
-    let edit = situation.machine.edit;
+    let edit = situation.edit();
     let mut findings = check_values(situation, conf, config);
     if worst(&findings).max(syntax) != Severity::Error {
         let (name, server) = (&config.cluster_name, with_port(&config.host, config.port));
@@ -246,7 +255,7 @@ fn check_device(
     }
     findings.extend(sbd::check(situation, conf, config));
     findings.extend(state::check_boot(situation));
-    if edit == Edit::Proxmox {
+    if situation.machine.is_proxmox {
         findings.extend(proxmox::check_lines(conf));
     }
     let mut tests = situation.network.tests.clone();
@@ -285,7 +294,7 @@ fn check_device(
 
 /// Checks the values in corosync.conf against each other and against the running votequorum.
 fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfig) -> Vec<Finding> {
-    let edit = situation.machine.edit;
+    let edit = situation.edit();
     let mut findings = conf::check_conflicts(conf, edit);
     for notice in &config.notices {
         let remedy = edit.remedy_for_device("correct this value");

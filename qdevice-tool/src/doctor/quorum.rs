@@ -56,14 +56,15 @@ pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) ->
     let has = |flag: &str| view.flags.iter().any(|found| found == flag);
     let mut findings = Vec::new();
     if has("two-node") {
+        let remedy = if conf.is_set(TWO_NODE) {
+            edit.remedy_for_device("remove quorum.two_node")
+        } else {
+            "run corosync-qdevice-tool join on every node".to_owned()
+        };
         findings.push(Finding::error(
             Code::ConfConflict,
             "votequorum runs with two_node and ignores the quorum device: both nodes are quorate after a split",
-            if conf.is_set(TWO_NODE) {
-edit.remedy_for_device("remove quorum.two_node")
-} else {
-"run corosync-qdevice-tool join on every node".to_owned()
-},
+            remedy,
         ));
     }
     if view.expected_votes >= MAX_EXPECTED {

@@ -88,8 +88,7 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
             return Finding::error(
                 Code::NameUnresolved,
                 format!("Cannot resolve the server name {shown}: {error}"),
-                "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, run \
-                 corosync-qdevice-tool arbiters set HOST on every node",
+                ADD_NAME,
             );
         }
     };
@@ -174,7 +173,10 @@ fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -
             token_words(config)
         ),
         Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server".to_owned(),
-        Code::TlsFailed | Code::TlsOff | Code::NotQnetd => "run corosync-qnetd-tool doctor on the server".to_owned(),
+        Code::TlsFailed | Code::TlsOff | Code::NotQnetd | Code::ServerUnreachable => {
+            "run corosync-qnetd-tool doctor on the server".to_owned()
+        }
+        Code::NameUnresolved => ADD_NAME.to_owned(),
         Code::TlsStalls => "lower the MTU on this node and on the server to that of the path, or let the routers between \
              them clamp the MSS of TCP"
             .to_owned(),
@@ -200,6 +202,9 @@ fn token_words(config: &ClientConfig) -> String {
         shell_word(&host_text(host, config.port))
     )
 }
+
+const ADD_NAME: &str = "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, \
+    run corosync-qdevice-tool arbiters set HOST on every node";
 
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

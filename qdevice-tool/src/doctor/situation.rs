@@ -32,7 +32,7 @@ pub(crate) struct Situation {
 pub(crate) struct Machine {
     /// corosync answers only to root.
     pub(crate) is_root: bool,
-    pub(crate) edit: Edit,
+    pub(crate) is_proxmox: bool,
     /// Whether corosync accepts its file.
     pub(crate) corosync_test: TestResult,
     /// Latest lines of corosync's log. Empty while the node is quorate.
@@ -84,6 +84,29 @@ impl Situation {
     pub(super) fn config(&self) -> Option<Result<ClientConfig, ConfigFault>> {
         let settings = &self.site.daemon.settings;
         Some(ClientConfig::from_cmap(&self.cmap()?, settings))
+    }
+
+    pub(super) fn edit(&self) -> Edit {
+        if matches!(self.site.corosync, Ok(None)) && self.machine.is_root {
+            Edit::BeforeStart
+        } else if self.machine.is_proxmox {
+            Edit::Proxmox
+        } else {
+            Edit::EachNode
+        }
+    }
+
+    /// Returns the names and the ring addresses of the nodes. A name often leads to a network that corosync does not use.
+    pub(super) fn node_hosts(&self) -> Vec<(NodeId, String)> {
+        let Some(cmap) = self.cmap() else {
+            return Vec::new();
+        };
+        let mut hosts = client::node_addresses(&cmap);
+        let names = client::node_names(&cmap);
+        for node in self.nodes() {
+            hosts.extend(names.unique(node).map(|name| (node, name.to_string())));
+        }
+        hosts
     }
 
     /// Whether the cluster has a quorum device, or may have one.

@@ -231,7 +231,7 @@ enum Effect {
 
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "the rows show the other findings, or they do not concern the quorum"
+    reason = "the rows show the other warnings, or they do not concern the quorum"
 )]
 fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     const NO_VOTE: Effect = Effect::Harm("After a reboot, this node has NO VOTE of the device.");
@@ -252,7 +252,6 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::ConfNotLoaded if !file.is_some_and(CorosyncConf::has_device) => {
             Effect::Harm("After a reboot, this node has NO DEVICE.")
         }
-        Code::ConfConflict if is_error => Effect::Doubt("a setting contradicts the quorum device"),
         Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon if is_error => {
             Effect::Doubt("a reboot would load other settings than this node runs with")
         }
@@ -263,12 +262,15 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
             Effect::Doubt("two arbiters fail together")
         }
         // The rows know a connection that is lost already.
-        _ if prevents_connection(finding)
-            && report
-                .is_some_and(|it| it.all_servers().iter().all(BackingServer::is_connected)) =>
-        {
+        _ if prevents_connection(finding) => {
+            let is_connected =
+                report.is_some_and(|it| it.all_servers().iter().all(BackingServer::is_connected));
+            if !is_connected {
+                return None;
+            }
             Effect::Doubt("this node could not connect to its arbiter again after a reboot")
         }
+        _ if is_error => Effect::Doubt("the doctor has found an error"),
         _ => return None,
     })
 }
@@ -319,7 +321,7 @@ fn lack_of_votes(
             format!("run corosync-qdevice-tool doctor on {nodes}"),
         );
     }
-    let (votes, edit) = (conf.votes(), situation.machine.edit);
+    let (votes, edit) = (conf.votes(), situation.edit());
     let of_device = if situation.has_device() {
         votes.device_votes()
     } else {

@@ -29,8 +29,9 @@ pub(crate) use conf::{
 pub(crate) use corosync::{COROSYNC, Corosync, corosync_log};
 pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
-pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, is_own_address, resolve};
+pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
+pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 

@@ -5,7 +5,7 @@ use libqdevice::base::Millis;
 use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -40,22 +40,6 @@ pub(crate) fn resolve(names: BTreeSet<String>) -> Addresses {
         missing -= 1;
     }
     addresses
-}
-
-/// Whether an address belongs to this machine. A loopback address does not count, because a tunnel may begin there.
-///
-/// Binding alone proves nothing with `ip_nonlocal_bind`. Connecting a UDP socket asks for a route, and sends no packet.
-pub(crate) fn is_own_address(address: IpAddr) -> bool {
-    // Linux checks a given source only for IPv4, and chooses each own address as its own source only for IPv6.
-    let source = match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let chosen = UdpSocket::bind((source, 0)).and_then(|socket| {
-        socket.connect((address, 9))?;
-        socket.local_addr()
-    });
-    !address.is_loopback() && chosen.is_ok_and(|chosen| chosen.ip() == address)
 }
 
 /// Time limit for all look-ups. Each may ask several name servers several times.

@@ -1,6 +1,7 @@
 use super::cluster_names::{self, ip};
 use super::daemon::with_options;
-use libqdevice::base::NodeId;
+use super::verdict::Verdict;
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::{
     ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport, same_on_all_nodes,
@@ -8,8 +9,8 @@ use libqdevice::report::{
 use std::collections::BTreeMap;
 use tool_common::words;
 
-/// Finds split clusters, missing nodes, wrong cluster names, nodes that keep reconnecting, and clients that cannot connect.
-pub(crate) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Finding> {
+/// Finds wrong cluster names, nodes that keep reconnecting, and clients that cannot connect.
+pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Finding> {
     let nodes: usize = clusters.iter().map(|cluster| cluster.nodes.len()).sum();
     let mut findings = vec![Finding::ok(format!(
         "Connected clusters: {}, nodes: {nodes}",
@@ -22,7 +23,6 @@ pub(crate) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
         .saturating_sub(server.started_at_ms.0);
     findings.extend(cluster_names::check(clusters));
     for cluster in clusters {
-        findings.extend(problems(cluster));
         findings.extend(reconnects(cluster, uptime));
     }
     let failures = server.failures.iter();
@@ -31,19 +31,38 @@ pub(crate) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
     findings
 }
 
-/// Finds what keeps a cluster from its quorum, or from surviving the next failure.
-pub(crate) fn problems(cluster: &ClusterReport) -> Vec<Finding> {
+/// Finds what keeps a cluster from its quorum, or from surviving the next failure. The most urgent problem comes first.
+pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Finding> {
     let absent = earlier_server(cluster).or_else(|| missing_nodes(cluster));
     let mut findings: Vec<Finding> = split(cluster).into_iter().chain(absent).collect();
     let name = cluster.name.escape_debug();
-    let is_blocked = cluster.nodes.iter().all(|node| node.quorate == Some(false));
-    if is_blocked && worst(&findings) != Severity::Error {
-        let blocked = Finding::error(
-            Code::NoQuorum,
-            format!("No connected node of cluster \"{name}\" has quorum"),
-            "run corosync-qdevice-tool doctor on one of its nodes",
-        );
-        findings.insert(0, blocked);
+    let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
+    if verdict.quorate == Some(false) && worst(&findings) != Severity::Error {
+        let text = format!("No connected node of cluster \"{name}\" has quorum");
+        findings.insert(0, Finding::error(Code::NoQuorum, text, ask_node));
+    }
+    if verdict.holders == 0 && findings.is_empty() {
+        let text = format!("No node of cluster \"{name}\" has the vote");
+        findings.push(Finding::warning(Code::NotChosen, text, ask_node));
+    }
+    if cluster.algorithm == Algorithm::Test {
+        findings.push(Finding::warning(
+            Code::ConfValue,
+            format!("Cluster \"{name}\" uses the algorithm test, which gives every partition the vote"),
+            "set quorum.device.net.algorithm to lms in corosync.conf on every node, then run corosync-cfgtool -R. Then \
+             run systemctl restart corosync-qdevice on every node",
+        ));
+    }
+    if let Some(node) = verdict.local_node {
+        let node = cluster.names().phrase(node);
+        findings.push(Finding::warning(
+            Code::SharedMachine,
+            format!(
+                "{} of cluster \"{name}\" connects from this machine: if that fails, two votes are lost at once",
+                words::sentence(&node)
+            ),
+            format!("run corosync-qdevice-tool doctor on {node}"),
+        ));
     }
     if matches!(&cluster.nodes[..], [only] if only.configured.len() == 1) {
         findings.push(Finding::warning(
@@ -239,7 +258,11 @@ mod tests {
     fn found(change: impl FnOnce(&mut ServerReport, &mut Vec<ClusterReport>)) -> String {
         let (mut server, mut clusters) = (fixture::server(), fixture::list().clusters);
         change(&mut server, &mut clusters);
-        text(&check(&server, &clusters), "Fix")
+        let mut findings = check(&server, &clusters);
+        for cluster in &clusters {
+            findings.extend(problems(cluster, &Verdict::of(cluster, |_| false)));
+        }
+        text(&findings, "Fix")
     }
 
     /// Keeps one cluster, whose nodes all see each other.
@@ -295,6 +318,19 @@ mod tests {
             }
         });
         assert!(text.contains("ERROR    No connected node of"), "{text}");
+    }
+
+    #[test]
+    fn finds_quorate_cluster_without_a_real_vote() {
+        let text = found(|_, clusters| {
+            heal(clusters);
+            for node in &mut clusters[0].nodes {
+                node.may_cast = false;
+            }
+        });
+        assert!(text.contains("WARNING  No node of cluster"), "{text}");
+        let text = found(|_, clusters| clusters[0].algorithm = Algorithm::Test);
+        assert!(text.contains("uses the algorithm test"), "{text}");
     }
 
     #[test]

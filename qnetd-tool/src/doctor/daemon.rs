@@ -6,7 +6,8 @@ use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::io::ErrorKind;
-use std::net::{IpAddr, Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener};
+use tool_common::address;
 use tool_common::answer::{Failed, Source};
 use tool_common::doctor::{DaemonOptions, is_stopped, options_file, without_report};
 
@@ -20,13 +21,13 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
             Code::LoopbackOnly,
             format!(
                 "corosync-qnetd listens on {}, which other hosts cannot reach without a forwarder, and no node is connected",
-                status.listen
+                address::shown(&status.listen)
             ),
             with_options("remove the option -l"),
         ),
         Ok(status) => Finding::ok(format!(
             "corosync-qnetd is running and listens on {}",
-            status.listen
+            address::shown(&status.listen)
         )),
         Err(fault) if is_stopped(fault) && is_in_use(port) => Finding::error(
             Code::PortInUse,
@@ -52,8 +53,17 @@ pub(super) fn check_handover(daemon: Source<'_>) -> Option<Finding> {
     })
 }
 
-/// Finds a server that its service runs now, but not after a reboot.
+/// Finds a server that its service cannot start, or runs now but not after a reboot.
 pub(super) fn check_boot() -> Option<Finding> {
+    if QNETD.is_masked() {
+        return Some(Finding::error(
+            Code::NotEnabled,
+            format!("{DAEMON} is masked, so it does not start"),
+            format!(
+                "run systemctl unmask {DAEMON}. If another arbiter has replaced this one, leave it masked instead"
+            ),
+        ));
+    }
     // A container has no service manager to ask.
     let is_missing = QNETD.is_active().ok()? && !QNETD.is_enabled().ok()?;
     is_missing.then(|| {
@@ -114,14 +124,7 @@ pub(super) fn with_options(change: &str) -> String {
 }
 
 pub(super) fn listens_on_loopback(status: &ServerReport) -> bool {
-    let host = split_address(&status.listen).and_then(|(host, _)| host.parse().ok());
-    host.is_some_and(|host: IpAddr| host.to_canonical().is_loopback())
-}
-
-/// Splits `host:port`. IPv6 addresses have no brackets.
-pub(super) fn split_address(listen: &str) -> Option<(&str, u16)> {
-    let (host, port) = listen.rsplit_once(':')?;
-    Some((host, port.parse().ok()?))
+    address::ip(&status.listen).is_some_and(|host| host.is_loopback())
 }
 
 fn is_in_use(port: u16) -> bool {

@@ -1,9 +1,12 @@
-//! The command `doctor`: finds problems of the server on this host.
+//! The diagnosis of the server on this host, and of its clusters.
+//!
+//! `doctor` shows all findings, `status` the verdicts and the worst findings, and `metrics` the verdicts.
 //!
 //! ```text
 //! daemon        checks that the daemon runs, and its options
 //! files         checks that the daemon can use its keys and save its votes
 //! firewall      checks that the firewall accepts nodes
+//! verdict       says whether a cluster survives the failure of a node
 //! clusters      finds nodes that fail or keep reconnecting
 //! cluster_names finds clusters that share a name, and clusters with two names
 //! shared_keys   finds nodes that use the key of another node
@@ -15,23 +18,25 @@ mod daemon;
 mod files;
 mod firewall;
 mod shared_keys;
+mod verdict;
 
-pub(crate) use clusters::problems;
 pub(crate) use daemon::DAEMON;
+pub(crate) use verdict::{Verdict, has_vote};
 
-use corosync_net_certutil::ServerCertificates;
-use daemon::{check_daemon, check_tls, listens_on_loopback, split_address};
+use corosync_net_certutil::{ServerCertificates, check_moved};
+use daemon::{check_daemon, check_tls, listens_on_loopback};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{ClusterList, Code, ServerReport};
+use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::cmp::Reverse;
 use std::fs;
-use std::net::{IpAddr, TcpListener};
+use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tool_common::address::{self, is_own_address};
 use tool_common::answer::{Failed, Source};
 use tool_common::cli::Format;
 use tool_common::doctor::{self, DaemonOptions};
@@ -70,81 +75,105 @@ impl Places {
 }
 
 pub(super) fn run(socket: &Path, format: Format) -> Exit {
-    let socket = daemon_socket(socket);
-    let daemon = Source::at(&socket);
-    doctor::run("qnetd-doctor", format, || all_findings(daemon))
-}
-
-fn all_findings(daemon: Source<'_>) -> Vec<Finding> {
-    let places = Places::of(daemon);
-    if let Some(moved) = check_moved(&places.database) {
-        return vec![moved];
-    }
-    let mut findings = Vec::from_iter(doctor::check_settings::<QnetdSettings>(DAEMON));
-    findings.extend(examine(&places, daemon));
-    if daemon.process().is_some() {
-        findings.extend(daemon::check_boot());
-        findings.extend(daemon::check_handover(daemon));
-        // The daemon has started with a database, so its clusters trust that CA.
-        for finding in findings
-            .iter_mut()
-            .filter(|one| one.code == Code::NoDatabase)
-        {
-            let new_ca = finding.remedy.take().unwrap_or_default();
-            finding.remedy = Some(format!(
-                "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
-                 start it again. Without one, all nodes must join again: {new_ca}"
-            ));
-        }
-    }
-    findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
-    findings
-}
-
-/// Returns the worst problem of this server that a failure or a reboot would turn into a lost vote.
-pub(crate) fn worst_risk(daemon: Source<'_>) -> Option<Finding> {
-    let mut findings = all_findings(daemon);
-    let of_clusters = [
-        Code::EarlierServer,
-        Code::NoQuorum,
-        Code::NodeApart,
-        Code::Split,
-    ];
-    let risks = [Code::EarlyHandover, Code::NotEnabled];
-    findings.retain(|one| {
-        !of_clusters.contains(&one.code)
-            && (one.severity == Severity::Error || risks.contains(&one.code))
-    });
-    findings.into_iter().min_by_key(|one| Reverse(one.severity))
-}
-
-/// Finds a server whose keys have moved to another machine. All other fixes would start it again.
-fn check_moved(database: &Path) -> Option<Finding> {
-    let moved = PathBuf::from(format!("{}.moved", database.display()));
-    (moved.exists() && !database.join("cert9.db").exists() && !database.join("cert8.db").exists()).then(|| {
-        Finding::error(
-            Code::NoDatabase,
-            format!("This arbiter has moved to another machine: its keys are in {}", moved.display()),
-            "leave this server off. If the move has failed and no other machine runs with these keys, run \
-             corosync-qnetd-tool restore FILE with the backup",
-        )
+    doctor::run("qnetd-doctor", format, || {
+        let diagnosis = diagnose(socket);
+        let of_clusters = diagnosis.clusters.into_iter().flat_map(|one| one.problems);
+        diagnosis.findings.into_iter().chain(of_clusters).collect()
     })
 }
 
+#[derive(Debug)]
+pub(crate) struct Diagnosis {
+    pub(crate) server: Result<ServerReport, Failed>,
+    /// All findings that are not the problem of one cluster. Causes come before their effects.
+    pub(crate) findings: Vec<Finding>,
+    pub(crate) clusters: Vec<ClusterDiagnosis>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ClusterDiagnosis {
+    pub(crate) report: ClusterReport,
+    pub(crate) verdict: Verdict,
+    /// The most urgent one comes first.
+    pub(crate) problems: Vec<Finding>,
+}
+
+impl ClusterDiagnosis {
+    pub(crate) fn of(report: ClusterReport, is_own: fn(IpAddr) -> bool) -> Self {
+        let verdict = Verdict::of(&report, is_own);
+        Self {
+            problems: clusters::problems(&report, &verdict),
+            verdict,
+            report,
+        }
+    }
+}
+
+impl Diagnosis {
+    /// Returns the worst problem of the server that costs a vote: now, or after a failure or a reboot.
+    pub(crate) fn worst_risk(&self) -> Option<&Finding> {
+        let risks = [Code::EarlyHandover, Code::NotEnabled];
+        let findings = self.findings.iter();
+        findings
+            .filter(|one| one.severity == Severity::Error || risks.contains(&one.code))
+            .min_by_key(|one| Reverse(one.severity))
+    }
+}
+
+/// Runs all checks. `socket` is that of the command line.
+pub(crate) fn diagnose(socket: &Path) -> Diagnosis {
+    let socket = daemon_socket(socket);
+    let daemon = Source::at(&socket);
+    let places = Places::of(daemon);
+    let (server, reports) = match read(daemon) {
+        Ok((server, list)) => (Ok(server), list.clusters),
+        Err(fault) => (Err(fault), Vec::new()),
+    };
+    let findings = match check_moved(&places.database) {
+        // All other fixes would start this server again.
+        Some(moved) => vec![Finding::error(Code::NoDatabase, moved, STAY_OFF)],
+        None => examine(&places, daemon, &server, &reports),
+    };
+    Diagnosis {
+        server,
+        findings,
+        clusters: reports
+            .into_iter()
+            .map(|report| ClusterDiagnosis::of(report, is_own_address))
+            .collect(),
+    }
+}
+
+const STAY_OFF: &str = "leave this server off. If the move has failed and no other machine runs with these keys, run \
+    corosync-qnetd-tool restore FILE with the backup";
+
+fn read(daemon: Source<'_>) -> Result<(ServerReport, ClusterList), Failed> {
+    Ok((
+        daemon.ask(&QnetdJson::Status)?,
+        daemon.ask(&QnetdJson::List(None))?,
+    ))
+}
+
 /// Returns the socket that the daemon is configured to use, unless the command line names one.
-pub(crate) fn daemon_socket(given: &Path) -> PathBuf {
+fn daemon_socket(given: &Path) -> PathBuf {
     doctor::socket(given, DAEMON, |it: QnetdSettings| it.local_socket_file)
 }
 
-/// Runs all checks. Problems that keep the daemon from starting come before the stopped daemon.
-fn examine(places: &Places, daemon: Source<'_>) -> Vec<Finding> {
-    let reply: Result<ServerReport, Failed> = daemon.ask(&QnetdJson::Status);
+/// Checks the server. Problems that keep the daemon from starting come before the stopped daemon.
+fn examine(
+    places: &Places,
+    daemon: Source<'_>,
+    reply: &Result<ServerReport, Failed>,
+    clusters: &[ClusterReport],
+) -> Vec<Finding> {
     let status = reply.as_ref().ok();
     let user = daemon.user().or_else(|| {
         let home = fs::metadata(places.database.parent()?).ok()?;
         Some((home.uid(), home.gid()))
     });
-    let mut findings = Vec::from_iter(status.map(check_tls));
+    let mut findings = Vec::from_iter(daemon::check_boot());
+    findings.extend(doctor::check_options(DAEMON, qnetd::check_options));
+    findings.extend(status.map(check_tls));
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
         findings.extend(user.and_then(|user| files::check_access(&places.database, user)));
         findings.extend(check_certificates(places));
@@ -156,23 +185,23 @@ fn examine(places: &Places, daemon: Source<'_>) -> Vec<Finding> {
     findings.extend(doctor::check_hooks(&places.hooks));
     // A forwarder may have any port.
     if !status.is_some_and(listens_on_loopback) {
-        let listen = status.and_then(|status| split_address(&status.listen));
+        let listen = status.and_then(|status| address::split(&status.listen));
         let port = listen.map_or(places.port, |(_, port)| port);
-        findings.extend(firewall::check(port, || has_nodes(daemon)));
+        let mut nodes = clusters.iter().flat_map(|cluster| &cluster.nodes);
+        findings.extend(firewall::check(port, || {
+            nodes.any(|node| !verdict::is_local(node, is_own_address))
+        }));
     }
-    findings.push(check_daemon(&reply, places.port));
+    findings.push(check_daemon(reply, places.port));
     if let Some(status) = status {
-        match daemon.ask::<ClusterList>(&QnetdJson::List(None)) {
-            Ok(list) => {
-                findings.extend(clusters::check(status, &list.clusters));
-                // The check of the certificates reports a database that cannot be read.
-                if let Ok(owners) = ServerCertificates::at(places.database.clone()).owners() {
-                    findings.extend(shared_keys::check(&list.clusters, &owners));
-                }
-            }
-            Err(fault) => findings.push(doctor::without_report(DAEMON, &fault)),
+        findings.extend(clusters::check(status, clusters));
+        // The check of the certificates reports a database that cannot be read.
+        if let Ok(owners) = ServerCertificates::at(places.database.clone()).owners() {
+            findings.extend(shared_keys::check(clusters, &owners));
         }
     }
+    findings.extend(daemon::check_handover(daemon));
+    findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
     findings
 }
 
@@ -181,7 +210,14 @@ fn check_certificates(places: &Places) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
     let mut findings = doctor::check_certificates(&places.certificate_program, &database);
     for finding in &mut findings {
-        if finding.code == Code::ServerCertificateExpiry {
+        if finding.code == Code::NoDatabase {
+            // The packages create a database, so clusters may trust the CA that is missing.
+            let new_ca = finding.remedy.take().unwrap_or_default();
+            finding.remedy = Some(format!(
+                "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
+                 start it again. Otherwise {new_ca}: all nodes must then join again"
+            ));
+        } else if finding.code == Code::ServerCertificateExpiry {
             finding.remedy = Some("run corosync-qnetd-tool certs renew".to_owned());
         } else if finding.code == Code::ClusterCertificateExpiry {
             finding.remedy = Some(
@@ -190,19 +226,6 @@ fn check_certificates(places: &Places) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Whether nodes of other hosts are connected.
-fn has_nodes(daemon: Source<'_>) -> bool {
-    let Ok(list) = daemon.ask::<ClusterList>(&QnetdJson::List(None)) else {
-        return false;
-    };
-    list.clusters
-        .iter()
-        .flat_map(|cluster| &cluster.nodes)
-        .filter_map(|node| split_address(&node.address)?.0.parse().ok())
-        // Only an address of this host can be bound.
-        .any(|address: IpAddr| TcpListener::bind((address.to_canonical(), 0)).is_err())
 }
 
 /// Checks that the clock is synchronised. `None` if systemd does not know.

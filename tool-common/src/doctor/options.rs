@@ -103,32 +103,24 @@ pub fn options_file(name: &str) -> String {
     }
 }
 
-/// Finds an advanced setting in the files of the unit with which the daemon does not start.
-pub fn check_settings<S: Settings + Default>(name: &'static str) -> Option<Finding> {
-    let mut settings = S::default();
-    for option in DaemonOptions::in_files(name)
-        .0
-        .iter()
-        .filter(|option| option.letter == 'S')
-    {
-        for (key, value) in split(&option.value.to_string_lossy()) {
-            let setting = format!("{key}={value}");
-            if settings.apply(&setting).is_err() {
-                return Some(Finding::error(
-                    Code::OptionsInvalid,
-                    format!(
-                        "{name} does not start with the option -S {}",
-                        setting.escape_debug()
-                    ),
-                    format!(
-                        "correct this option in {} ({name}(8) lists all settings)",
-                        options_file(name)
-                    ),
-                ));
-            }
-        }
-    }
-    None
+/// Finds options in the files of the unit with which the daemon does not start. `parse` is the parser of that daemon.
+pub fn check_options(
+    name: &'static str,
+    parse: fn(Vec<OsString>) -> Result<(), String>,
+) -> Option<Finding> {
+    let files = OptionFiles::read(Path::new("/etc"), name);
+    let reason = parse([&[name.into()], files.used()].concat()).err()?;
+    Some(Finding::error(
+        Code::OptionsInvalid,
+        format!(
+            "{name} does not start with its options: {}",
+            reason.replace(char::is_control, " ").trim_end_matches('.')
+        ),
+        format!(
+            "correct this option in {} ({name}(8) lists all options)",
+            options_file(name)
+        ),
+    ))
 }
 
 /// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.

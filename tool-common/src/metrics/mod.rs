@@ -47,15 +47,15 @@ impl From<MetricsOutput> for MetricsOptions {
 
 /// The metrics of a tool.
 #[derive(Debug)]
-pub struct Metrics<'a> {
+pub struct Metrics<'a, R> {
     pub context: &'a Context,
     /// Name of the metric that says whether the daemon responds.
     pub up: &'static str,
     /// Asks the daemon and formats its reports.
-    pub read: fn(Source<'_>) -> Result<String, Failed>,
+    pub read: R,
 }
 
-impl Metrics<'_> {
+impl<R: Fn(Source<'_>) -> Result<String, Failed>> Metrics<'_, R> {
     /// Prints or serves the metrics.
     pub fn run(&self, options: MetricsOptions) -> Exit {
         if let Some(address) = options.listen {

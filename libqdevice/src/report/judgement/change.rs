@@ -123,7 +123,7 @@ impl Case<'_> {
         } else if let Some(who) = awaited(AwaitedFor::Connection) {
             (
                 format!("this node gets no message from corosync-qdevice on {who}"),
-                format!("run systemctl restart corosync-qdevice on {who}"),
+                format!("run corosync-qdevice-tool doctor on {who}"),
             )
         } else if let Some(who) = awaited(AwaitedFor::NewServers) {
             (

@@ -229,7 +229,7 @@ impl<'a> Case<'a> {
             None => one.counts,
         };
         let lost = self.lost(Code::NoArbiter, |one| is_needed(one) && !one.is_connected())?;
-        let repair = if self.report.quorate || self.absent.is_empty() {
+        let mut repair = if self.report.quorate || self.absent.is_empty() {
             lost.remedy
         } else if lost.code == Code::NoArbiter && self.is_cut_off() {
             format!(
@@ -240,6 +240,13 @@ impl<'a> Case<'a> {
         } else {
             format!("start {}, or {}", self.nodes(&self.absent), lost.remedy)
         };
+        // The other nodes may have taken over with another arbiter before this daemon started.
+        if lost.code == Code::NoArbiter && self.servers.iter().all(|one| one.link.connects == 0) {
+            let hosts = self.hosts(is_needed);
+            repair = format!(
+                "{repair}. If the arbiter was replaced while this node was down, leave {hosts} off"
+            );
+        }
         let remedy = match self.force_as_last_resort(lost.code) {
             Some(last_resort) => format!("{repair}. {last_resort}"),
             None => repair,
@@ -342,7 +349,9 @@ impl<'a> Case<'a> {
     }
 
     fn changing_arbiters(&self) -> Problem {
-        let finding = self.unfinished(Code::ChangingArbiters, self.change?);
+        let mut finding = self.unfinished(Code::ChangingArbiters, self.change?);
+        // The rules before this one have found that the agreed arbiters still work.
+        finding.severity = Severity::Warning;
         Some((HealthState::ChangingArbiters, finding))
     }
 

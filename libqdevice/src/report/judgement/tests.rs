@@ -72,11 +72,23 @@ fn kept_vote_without_connection_is_a_problem() {
 }
 
 #[test]
+fn arbiter_that_never_answered_may_be_replaced() {
+    let mut changes = json!({"link": link("connecting")});
+    let health = judge(&report(&changes), None);
+    assert!(!health.to_string().contains("leave"), "{health}");
+    changes["link"]["connects"] = json!(0);
+    expect(&changes, HealthState::NoArbiter, "was down, leave a off");
+}
+
+#[test]
 fn member_is_not_called_disconnected() {
     let changes = json!({"cast": cast("nack"), "link": link("connecting"), "agreement": change("old", "c", "connection"),
         "servers": [server("c", "connected", "ack"), server("old", "connecting", "nack")]});
     let cause = "gets no message from corosync-qdevice on n2";
     expect(&changes, HealthState::VoteNotCounted, cause);
+    // That node may have loaded a file without a device, so a restart would fail.
+    let fix = "run corosync-qdevice-tool doctor on n2";
+    expect(&changes, HealthState::VoteNotCounted, fix);
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
         heuristics: Some(crate::fixture::run()),
         machine: Machine {
             is_root: true,
-            edit: Edit::EachNode,
+            is_proxmox: false,
             corosync_test: TestResult::Accepted,
             corosync_log: String::new(),
             starts_corosync_at_boot: Ok(true),
@@ -113,9 +113,7 @@ impl Node {
             fencing: Ok(Fencing::default()),
         };
         let mut situation = situation_of(site, file);
-        if place("pve").exists() {
-            situation.machine.edit = Edit::Proxmox;
-        }
+        situation.machine.is_proxmox = place("pve").exists();
         situation
     }
 
@@ -230,7 +228,7 @@ fn names_blank_in_value_only_on_proxmox() {
 fn proposes_shared_file_on_proxmox() {
     let node = Node::new(&conf().replace("device {", "device {\n sync_timeout: 5000"));
     fs::write(node.0.path().join("pve"), "").unwrap();
-    let (text, _) = node.examined();
+    let text = text(&diagnose(&node.running(|_, _| {})).findings, "Fix");
     assert!(text.contains("in the file that all nodes share:"), "{text}");
     assert!(
         text.contains("/etc/pve/corosync.conf\n         Then run systemctl restart"),
@@ -351,6 +349,48 @@ fn own_address_of_arbiter_is_a_shared_machine() {
         "{text}"
     );
     assert!(text.contains("is a node of this cluster"), "{text}");
+}
+
+#[test]
+fn name_of_other_node_can_lead_to_the_arbiter() {
+    let named = conf().replace("nodeid: 2", "nodeid: 2\nname: east2");
+    let mut situation = Node::new(&named).running(|_, _| {});
+    for name in ["127.0.0.1", "east2"] {
+        let found = Ok(vec![[198, 51, 100, 2].into()]);
+        situation.network.addresses.insert(name.to_owned(), found);
+    }
+    let text = status(&situation);
+    assert!(text.contains("NOT survive the failure of east2."), "{text}");
+}
+
+#[test]
+fn any_error_ends_the_verdict() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    let found = Finding::warning(Code::HookRefused, "It is open", "close it");
+    situation.machine.file_tests.push(found);
+    assert_eq!(diagnose(&situation).verdict.survives, Some(true));
+    situation.machine.file_tests[0].severity = Severity::Error;
+    assert_eq!(diagnose(&situation).verdict.survives, None);
+}
+
+#[test]
+fn stopped_corosync_is_started_before_the_reload() {
+    let node = Node::new(&conf().replace("quorum {", "quorum {\n two_node: 1"));
+    fs::write(node.0.path().join("pve"), "").unwrap();
+    let fix = node.findings().remove(0).remedy.unwrap();
+    let expected =
+        "in /etc/corosync/corosync.conf on every node, then run systemctl start corosync.";
+    assert!(fix.contains(expected), "{fix}");
+}
+
+#[test]
+fn unloaded_removal_of_two_node_needs_no_edit() {
+    let situation = Node::new(&conf()).running(|view, _| view.flags.push("two-node".to_owned()));
+    let text = status(&situation);
+    assert!(
+        text.contains("Fix: run corosync-qdevice-tool join"),
+        "{text}"
+    );
 }
 
 #[test]

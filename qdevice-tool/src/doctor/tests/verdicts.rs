@@ -1,0 +1,225 @@
+//! The verdict and the worst finding, as `status` shows them.
+
+use super::*;
+
+#[test]
+fn verdict_includes_reboot_and_reset() {
+    let node = Node::new(&conf());
+    let healthy = node.running(|_, _| {});
+    assert_eq!(
+        status(&healthy),
+        "The cluster survives any single failure.\n"
+    );
+
+    let mut disabled = healthy.clone();
+    disabled.site.daemon.start = Ok(Start::ByHand);
+    assert!(status(&disabled).starts_with("After a reboot, this node has NO VOTE"));
+
+    let conflict = Node::new(&conf().replace("quorum {", "quorum {\n two_node: 1"));
+    assert!(
+        status(&conflict.running(|_, _| {})).starts_with("After a reboot, corosync does NOT START")
+    );
+
+    let replaced = Node::new(&conf().replace("device {", "two_node: 1\nother {"));
+    let text = status(&replaced.running(|_, _| {}));
+    assert!(
+        text.starts_with("After a reboot, this node has NO DEVICE"),
+        "{text}"
+    );
+    assert!(
+        text.contains("Fix: copy corosync.conf from east2"),
+        "{text}"
+    );
+
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
+    assert!(status(&node.running(|_, _| {})).starts_with("SBD can RESET this node"));
+}
+
+#[test]
+fn masked_unit_and_unloaded_edit_end_the_verdict() {
+    let healthy = Node::new(&conf()).running(|_, _| {});
+    let mut masked = healthy.clone();
+    masked.machine.is_daemon_masked = true;
+    assert!(status(&masked).starts_with("After a reboot, this node has NO VOTE"));
+    masked.site.daemon.process = Process::Stopped;
+    assert!(status(&masked).contains("Fix: run systemctl unmask corosync-qdevice"));
+    masked.site.is_corosync_masked = true;
+    assert!(status(&masked).starts_with("After a reboot, corosync does NOT START"));
+    for (from, to) in [
+        ("192.0.2.2", "192.0.2.9"),
+        ("version: 2", "version: 2\nsecauth: on"),
+        ("version: 2", "version: 2\ntransport: udpu"),
+    ] {
+        let mut edited = healthy.clone();
+        edited.file = Ok(CorosyncConf::parse(conf().replace(from, to).as_bytes()));
+        let text = status(&edited);
+        assert!(
+            text.starts_with("It is unknown") && text.contains("Fix: undo"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn own_address_of_arbiter_is_a_shared_machine() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.look_up_names();
+    // A tunnel may begin at a loopback address.
+    assert_eq!(diagnose(&situation).verdict.survives, Some(true));
+    situation.network.own_addresses.push([127, 0, 0, 1].into());
+    let text = status(&situation);
+    assert!(
+        text.starts_with("The cluster does NOT survive the failure of east1."),
+        "{text}"
+    );
+    assert!(text.contains("is a node of this cluster"), "{text}");
+}
+
+#[test]
+fn name_of_other_node_can_lead_to_the_arbiter() {
+    let named = conf().replace("nodeid: 2", "nodeid: 2\nname: east2");
+    let mut situation = Node::new(&named).running(|_, _| {});
+    for name in ["127.0.0.1", "east2"] {
+        let found = Ok(vec![[198, 51, 100, 2].into()]);
+        situation.network.addresses.insert(name.to_owned(), found);
+    }
+    let text = status(&situation);
+    assert!(text.contains("NOT survive the failure of east2."), "{text}");
+}
+
+#[test]
+fn any_error_ends_the_verdict() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    let found = Finding::warning(Code::HookRefused, "It is open", "close it");
+    situation.machine.file_tests.push(found);
+    assert_eq!(diagnose(&situation).verdict.survives, Some(true));
+    situation.machine.file_tests[0].severity = Severity::Error;
+    assert_eq!(diagnose(&situation).verdict.survives, None);
+}
+
+#[test]
+fn stopped_corosync_is_started_before_the_reload() {
+    let node = Node::new(&conf().replace("quorum {", "quorum {\n two_node: 1"));
+    fs::write(node.0.path().join("pve"), "").unwrap();
+    let fix = node.findings().remove(0).remedy.unwrap();
+    let expected =
+        "in /etc/corosync/corosync.conf on every node, then run systemctl start corosync.";
+    assert!(fix.contains(expected), "{fix}");
+}
+
+#[test]
+fn unloaded_removal_of_two_node_needs_no_edit() {
+    let situation = Node::new(&conf()).running(|view, _| view.flags.push("two-node".to_owned()));
+    let text = status(&situation);
+    assert!(
+        text.contains("Fix: run corosync-qdevice-tool join"),
+        "{text}"
+    );
+}
+
+#[test]
+fn masked_node_gets_no_other_fix() {
+    let mut situation = Node::new(&conf().replace("tls: off", "tls: required")).stopped();
+    situation.site.is_corosync_masked = true;
+    situation.site.daemon.has_certificates = false;
+    let texts: Vec<String> = diagnose(&situation)
+        .findings
+        .into_iter()
+        .map(|one| one.text)
+        .collect();
+    assert_eq!(texts, ["corosync is masked"]);
+}
+
+#[test]
+fn stopped_pacemaker_is_not_called_safe() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.machine.is_pacemaker_stopped = true;
+    let text = status(&situation);
+    assert!(
+        text.starts_with("It is unknown") && text.contains("start pacemaker"),
+        "{text}"
+    );
+}
+
+#[test]
+fn unloaded_edit_ends_the_verdict_without_a_device() {
+    let third = "nodelist {\nnode {\nring0_addr: 192.0.2.3\nnodeid: 3\n}";
+    let two = conf().replace("device {", "other {");
+    let three = two.replace("nodelist {", third);
+    let mut healthy = Node::new(&three).stopped();
+    let view = QuorumView::example(&[(NodeState::Member, &[][..]); 3]);
+    let view = QuorumView {
+        expected_votes: 3,
+        quorum: 2,
+        device_votes: 0,
+        ..view
+    };
+    healthy.site.corosync = Ok(Some(Corosync::with(view, healthy.file.as_ref().unwrap())));
+    assert_eq!(
+        status(&healthy),
+        "The cluster survives any single failure.\n"
+    );
+    for file in [
+        three.replace(
+            "  node {\n    ring0_addr: 192.0.2.2\n    nodeid: 2\n  }\n",
+            "",
+        ),
+        three.replace("nodeid: 3", "nodeid: 3\nquorum_votes: 3"),
+        three.replace("quorum {", "quorum {\nauto_tie_breaker: 1"),
+    ] {
+        let mut edited = healthy.clone();
+        edited.file = Ok(CorosyncConf::parse(file.as_bytes()));
+        let text = status(&edited);
+        assert!(
+            text.starts_with("It is unknown") && text.contains("Fix: undo"),
+            "{text}"
+        );
+    }
+    healthy.site.is_corosync_masked = true;
+    assert!(status(&healthy).starts_with("After a reboot, corosync does NOT START"));
+}
+
+#[test]
+fn member_with_older_file_does_not_survive_a_reboot() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.machine.last_versions = [(NodeId(1), 20), (NodeId(2), 20)].into();
+    assert_eq!(diagnose(&situation).verdict.survives, Some(true));
+    situation.machine.last_versions.insert(NodeId(2), 5);
+    let text = status(&situation);
+    assert!(
+        text.contains("NOT START") && text.contains("from east1 to east2"),
+        "{text}"
+    );
+}
+
+#[test]
+fn unloaded_conflict_needs_no_restart() {
+    let edited = conf().replace("quorum {", "quorum {\nauto_tie_breaker: 1");
+    let loaded = Node::new(&edited).running(|_, _| {});
+    assert!(status(&loaded).contains("Fix: stop the cluster"));
+    let mut unloaded = Node::new(&conf()).running(|_, _| {});
+    unloaded.file = loaded.file;
+    assert!(status(&unloaded).contains("Fix: remove quorum.auto_tie_breaker"));
+}
+
+#[test]
+fn higher_version_is_loaded_and_deleted_key_put_back() {
+    let with = |lines: &str| conf().replace("version: 2", &format!("version: 2\n{lines}"));
+    let mut situation = Node::new(&with("config_version: 5\nsecauth: on")).running(|_, _| {});
+    for (lines, fix) in [
+        ("config_version: 20\nsecauth: on", "Fix: give every node"),
+        ("config_version: 4\nsecauth: on", "Fix: undo"),
+        ("config_version: 20", "Fix: undo"),
+    ] {
+        situation.file = Ok(CorosyncConf::parse(with(lines).as_bytes()));
+        assert!(status(&situation).contains(fix), "{lines}");
+    }
+}
+
+#[test]
+fn missing_key_file_is_not_a_wrong_line() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    let reason = "Could not open /etc/corosync/authkey: No such file or directory";
+    situation.machine.corosync_test = TestResult::Rejected(reason.to_owned());
+    assert!(status(&situation).contains("Fix: copy this key file"));
+}

@@ -1,0 +1,57 @@
+//! Addresses in the reports of the server, and those of this machine.
+
+use libqdevice::report::phrases::with_port;
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
+
+/// Splits `host:port` of a report, in which IPv6 addresses have no brackets.
+pub fn split(endpoint: &str) -> Option<(&str, u16)> {
+    let (host, port) = endpoint.rsplit_once(':')?;
+    Some((host, port.parse().ok()?))
+}
+
+/// Returns the IP address of `host:port`. An IPv4 client of an IPv6 socket has an IPv4 address.
+pub fn ip(endpoint: &str) -> Option<IpAddr> {
+    let address: IpAddr = split(endpoint)?.0.parse().ok()?;
+    Some(address.to_canonical())
+}
+
+/// Formats `host:port` of a report for people.
+pub fn shown(endpoint: &str) -> String {
+    match split(crate::words::address(endpoint)) {
+        Some((host, port)) => with_port(host, port),
+        None => endpoint.to_owned(),
+    }
+}
+
+/// Whether an address belongs to this machine. A loopback address does not count, because a tunnel may begin there.
+///
+/// Binding alone proves nothing with `ip_nonlocal_bind`. Connecting a UDP socket asks for a route, and sends no packet.
+pub fn is_own_address(address: IpAddr) -> bool {
+    // Linux checks a given source only for IPv4, and chooses each own address as its own source only for IPv6.
+    let source = match address {
+        IpAddr::V4(_) => address,
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let chosen = UdpSocket::bind((source, 0)).and_then(|socket| {
+        socket.connect((address, 9))?;
+        socket.local_addr()
+    });
+    !address.is_loopback() && chosen.is_ok_and(|chosen| chosen.ip() == address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ipv6_addresses_get_brackets() {
+        for (endpoint, expected) in [
+            ("2001:db8::1:5403", "[2001:db8::1]:5403"),
+            ("::ffff:192.0.2.1:40001", "192.0.2.1:40001"),
+            ("*:5403", "*:5403"),
+        ] {
+            assert_eq!(shown(endpoint), expected);
+        }
+        assert_eq!(ip("::ffff:192.0.2.1:7"), Some([192, 0, 2, 1].into()));
+    }
+}
