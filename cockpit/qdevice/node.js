@@ -1,5 +1,5 @@
 // @ts-check
-import { $, act, batched, cockpit, fact, h, redraw, reloadWith, starts } from "./page.js";
+import { $, act, batched, cockpit, fact, fix, h, redraw, reloadWith, report, starts, withPort } from "./page.js";
 
 const NAME = "org.corosync.Qdevice1", ROOT = "/org/corosync/Qdevice1";
 
@@ -24,13 +24,14 @@ const update = batched(() => {
     $("quorum").className = quorate ? "good" : "bad";
     $("quorum").textContent = quorate ? "Quorate" : "No quorum";
     const facts = {
-        Arbiter: `${net.Host}:${net.Port}, ${net.Connected ? "connected" : "not connected"}`,
+        Arbiter: `${withPort(net.Host, net.Port)}, ${net.Connected ? "connected" : "not connected"}`,
         Algorithm: net.Algorithm,
         Heuristics: heuristicsMode === "off" ? "off" : HEURISTICS[heuristics.Result] ?? heuristics.Result,
     };
     redraw($("facts"), Object.entries(facts), ([name, value]) => fact(name, value));
     showHealth();
     showStatus();
+    showVerdict();
     showForecast();
 });
 
@@ -51,10 +52,19 @@ async function showHealth() {
     health = state;
 }
 
+/** Shows whether the cluster survives the next failure. */
+async function showVerdict() {
+    const { votes, verdict } = await report("corosync-qdevice-tool", "status");
+    // corosync answers only to an administrator. The doctor then knows a better fix than the daemon.
+    $("cure").hidden = !!votes;
+    $("verdict").hidden = !votes;
+    $("verdict").className = verdict?.survives ? "" : "alerts";
+    redraw($("verdict"), verdict?.sentences ?? [], text => h("p", {}, text));
+}
+
 /** Lists what happens after each single failure. */
 async function showForecast() {
-    const forecast = await cockpit.spawn(["corosync-qdevice-tool", "--forecast", "--json"], { superuser: "try", err: "ignore" })
-            .then(JSON.parse, () => ({}));
+    const forecast = await report("corosync-qdevice-tool", "--forecast");
     /** @type {string[]} */
     const sentences = forecast.sentences ?? [];
     $("forecast").replaceChildren(...sentences.map(text => h("li", {}, text)));
@@ -64,8 +74,7 @@ async function showForecast() {
 
 /** Lists the arbiters of a node that uses several or is changing them. */
 async function showStatus() {
-    const status = await cockpit.spawn(["corosync-qdevice-tool", "-s", "--json"], { superuser: "try", err: "ignore" })
-            .then(JSON.parse, () => ({}));
+    const status = await report("corosync-qdevice-tool", "-s");
     if (heuristicsMode !== status.heuristics?.mode) {
         heuristicsMode = status.heuristics?.mode;
         update();
@@ -76,25 +85,17 @@ async function showStatus() {
     const arbiters = status.servers ?? [];
     const rows = arbiters.map(({ host, port, vote, counts, link }) => {
         const state = link.state !== "connected" ? "not connected" : vote === "ack" ? "gives its vote" : "gives no vote";
-        return fact("", `${host}:${port}, ${state}${counts === false ? ", does not count" : ""}`);
+        return fact("", `${withPort(host, port)}, ${state}${counts === false ? ", does not count" : ""}`);
     });
     if (rows.length) rows.unshift(fact("Arbiters", "the vote needs more than half of those that count"));
     $("arbiters").replaceChildren(...rows);
     $("arbiters").hidden = !rows.length;
 }
 
-/** Shows how to fix a problem. */
-const fix = (/** @type {string} */ remedy) => h("p", { className: "fix" }, `Fix: ${remedy}`);
-
 /** Runs the doctor and lists what it found, problems first. */
 async function examine() {
-    let text = "", problem = "";
-    // The exit status is the worst severity, so a failure is not an error. Only the stream has the output then.
-    await cockpit.spawn(["corosync-qdevice-tool", "--doctor", "--json"], { superuser: "try", err: "message" })
-            .stream((/** @type {string} */ part) => { text += part; })
-            .catch((/** @type {any} */ error) => { problem = error.message; });
-    /** @type {{severity: string, text: string, remedy?: string}[]} */
-    const findings = text ? JSON.parse(text).findings : [{ severity: "error", text: problem }];
+    /** @type {{findings?: {severity: string, text: string, remedy?: string}[]}} */
+    const { findings = [{ severity: "error", text: "Cannot run corosync-qdevice-tool doctor." }] } = await report("corosync-qdevice-tool", "--doctor");
     const passed = findings.filter(finding => finding.severity === "ok");
     const problems = ["error", "warning"].flatMap(severity => findings.filter(finding => finding.severity === severity));
     $("findings").replaceChildren(
@@ -106,7 +107,7 @@ async function examine() {
 
 for (const proxy of [manager, net, heuristics]) proxy.addEventListener("changed", update);
 starts("corosync-qdevice");
-$("again").addEventListener("click", examine);
+$("again").addEventListener("click", () => { update(); examine(); });
 $("run").addEventListener("click", () => act(NAME, ROOT, `${NAME}.Heuristics`, "RunHeuristics", []));
 // No signal announces a change of the health.
 setInterval(showHealth, 5000);

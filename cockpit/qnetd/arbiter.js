@@ -1,5 +1,5 @@
 // @ts-check
-import { $, act, batched, cockpit, fact, h, redraw, reloadWith, starts } from "./page.js";
+import { $, act, batched, cockpit, fact, fix, h, redraw, reloadWith, report, starts, withPort } from "./page.js";
 import { because, count, label, nodes as nodesText, read, unique } from "./model.js";
 import { draw } from "./picture.js";
 /** @typedef {import("./model.js").Cluster} Cluster */
@@ -7,6 +7,7 @@ import { draw } from "./picture.js";
 
 const NAME = "org.corosync.Qnetd1", ROOT = "/org/corosync/Qnetd1", MANAGER = `${NAME}.Manager`;
 const DAY = 86_400_000;
+const MAX_PROBLEMS = 2;
 const NO_TLS = "no TLS";
 
 reloadWith(NAME);
@@ -39,6 +40,7 @@ const update = batched(() => {
     $("start").hidden = manager.valid;
     if (!manager.valid) {
         $("server").textContent = "corosync-qnetd is not running, or its D-Bus interface is disabled.";
+        showProblems();
         return;
     }
     /** @type {Map<string, any[]>} */
@@ -48,11 +50,29 @@ const update = batched(() => {
             .map(cluster => read(cluster, members.get(cluster.Name) ?? [], manager.Tls !== "off"))
             .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
     const size = `${count(fleet.length, "cluster")}, ${count(manager.ConnectedNodes, "node")}`;
-    $("server").textContent = `${size} · listening on ${manager.Listen} · version ${manager.Version}`;
+    $("server").textContent = `${size} · listening on ${endpoint(manager.Listen)} · version ${manager.Version}`;
+    showProblems();
     showAlerts();
     showFleet();
     showCluster();
 });
+
+/** States of the clusters for which the problems were last read. @type {string|undefined} */
+let examined;
+let isExamining = false;
+
+/** Shows the findings of the command `status`. Reads them again when a cluster has changed its state. */
+async function showProblems() {
+    const states = String(fleet.map(cluster => cluster.name + cluster.state));
+    if (isExamining || states === examined) return;
+    [examined, isExamining] = [states, true];
+    /** @type {{findings?: {code: string, text: string, remedy: string}[]}} */
+    const { findings = [] } = await report("corosync-qnetd-tool", "status");
+    isExamining = false;
+    const problems = findings.filter(({ code, remedy }) => remedy && code !== "no-permission").slice(0, MAX_PROBLEMS);
+    redraw($("problems"), problems, ({ text, remedy }) => h("li", {}, text, fix(remedy)));
+    showProblems();
+}
 
 function showAlerts() {
     /** @type {[string, number][]} */
@@ -60,7 +80,7 @@ function showAlerts() {
     const day = (/** @type {number} */ micros) => new Date(micros / 1000).toLocaleDateString(undefined, { dateStyle: "medium" });
     const plain = fleet.filter(cluster => cluster.plain).length;
     const alerts = certificates.filter(([, end]) => end / 1000 < Date.now() + 30 * DAY)
-            .map(([subject, end]) => `The certificate ${subject} expires on ${day(end)}. To see what to do, run corosync-qnetd-certutil --check.`);
+            .map(([subject, end]) => `The certificate ${subject} expires on ${day(end)}. To see what to do, run corosync-qnetd-tool doctor.`);
     if (manager.Tls === "off") alerts.push("TLS is off. Anybody who reaches this server can pretend to be a node.");
     redraw($("alerts"), alerts, text => h("li", {}, text));
     $("plain").hidden = !plain;
@@ -112,7 +132,7 @@ function showCluster() {
         const button = h("button", { type: "button", title: "Close the connection. The node may connect again." }, "Disconnect");
         button.dataset.key = `disconnect ${id}`;
         button.addEventListener("click", () => act(NAME, ROOT, MANAGER, "DisconnectNode", [name, id]));
-        return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, ip(address)), h("td", { className: protection }, PROTECTION[protection]),
+        return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, endpoint(address)), h("td", { className: protection }, PROTECTION[protection]),
                  h("td", { className: heuristics }, HEURISTICS[heuristics]), h("td", {}, button));
     });
     showHistory(cluster);
@@ -120,6 +140,9 @@ function showCluster() {
 
 /** Shortens the address of an IPv4 client of an IPv6 socket. */
 const ip = (/** @type {string} */ address) => address.replace(/^::ffff:(?=.*\.)/, "");
+
+/** Formats `host:port` of the daemon, in which an IPv6 address has no brackets. */
+const endpoint = (/** @type {string} */ address) => ip(address).replace(/^(.*):(\d+)$/, (_, host, port) => withPort(host, port));
 
 /** @type {Record<string, string>} */
 const PROTECTION = { plain: "no TLS", encrypted: "TLS, no certificate", verified: "TLS, certificate verified" };

@@ -58,6 +58,26 @@ export function batched(/** @type {() => void} */ show) {
     };
 }
 
+/** Formats a host with its port. An IPv6 address gets brackets. */
+export const withPort = (/** @type {string} */ host, /** @type {number|string} */ port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
+
+/**
+ * Runs a tool, and returns its report. The report is empty if the tool prints none.
+ * @param {string[]} command
+ * @returns {Promise<any>}
+ */
+export async function report(...command) {
+    let text = "";
+    // A tool also prints its report if its exit status is not 0. Only the stream has the output then.
+    await cockpit.spawn([...command, "--json"], { superuser: "try", err: "ignore" })
+            .stream((/** @type {string} */ part) => { text += part; })
+            .catch(() => {});
+    return text ? JSON.parse(text) : {};
+}
+
+/** Shows how to fix a problem. */
+export const fix = (/** @type {string} */ remedy) => h("p", { className: "fix" }, `Fix: ${remedy}`);
+
 /** Reloads the page when the daemon starts or stops: everything known about it is obsolete. */
 export function reloadWith(/** @type {string} */ name) {
     const match = { interface: "org.freedesktop.DBus", member: "NameOwnerChanged", arg0: name };

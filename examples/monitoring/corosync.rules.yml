@@ -33,6 +33,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is in state {{ $labels.state }}; corosync-qdevice-tool explain says why and what to do"
+      # A node that is not healthy has another alert.
+      - alert: CorosyncQdeviceAtRisk
+        expr: corosync_qdevice_survives_failure == 0 and ignoring (state) corosync_qdevice_health{state="healthy"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} works, but does not survive every failure; corosync-qdevice-tool status says which"
       - alert: CorosyncNotQuorate
         expr: corosync_qdevice_quorate == 0
         for: 30s

@@ -14,6 +14,10 @@ tests:
         values: 1x5
       - series: corosync_qdevice_health{instance="node2",state="healthy"}
         values: 1x5
+      - series: corosync_qdevice_survives_failure{instance="node1"}
+        values: 0x5
+      - series: corosync_qdevice_survives_failure{instance="node2"}
+        values: 0x5
       - series: corosync_qnetd_cluster_vote_holders{instance="qnetd",cluster="Anna's lab"}
         values: 0x5
       # The clock of the test starts at 0: one week and one year from there.
@@ -34,6 +38,12 @@ tests:
           - exp_labels: {severity: warning, instance: node1, state: vote-not-counted}
             exp_annotations:
               summary: node1 is in state vote-not-counted; corosync-qdevice-tool explain says why and what to do
+      - eval_time: 5m
+        alertname: CorosyncQdeviceAtRisk
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node2}
+            exp_annotations:
+              summary: The cluster of node2 works, but does not survive every failure; corosync-qdevice-tool status says which
       - eval_time: 5m
         alertname: CorosyncQdeviceServerLost
         exp_alerts:

@@ -180,6 +180,18 @@ fn node_page_shows_vote_and_problems() {
     browser
         .until("document.getElementById('cure').innerText.startsWith('Fix: start corosync-qnetd')");
     browser.until("document.getElementById('run').hidden");
+
+    // An administrator sees the verdict, and the fix of the doctor instead of the daemon's.
+    let finding = json!({"severity": "error", "text": "It is replaced", "remedy": "leave it off"});
+    let verdict = json!({"survives": false, "sentences": ["It does NOT survive."]});
+    let servers = [arbiter("2001:db8::1", "connected", "ack")];
+    let status =
+        json!({"votes": {}, "verdict": verdict, "findings": [finding], "servers": servers});
+    fs::write("/run/status", status.to_string()).unwrap();
+    browser.run("document.getElementById('again').click()");
+    browser.until("document.getElementById('verdict').innerText === 'It does NOT survive.'");
+    browser.until("document.body.innerText.match(/Fix: .*/g).join() === 'Fix: leave it off'");
+    browser.until(&format!("{text}.includes('[2001:db8::1]:5403')"));
 }
 
 #[test]
@@ -202,7 +214,11 @@ fn pages_start_services_and_first_cluster() {
         browser.run(&format!("{button}.click()"));
         browser.until(&has_failed("corosync-qdevice"));
     }
+    let moved = json!({"findings": [{"code": "no-database", "text": "It has moved", "remedy": "leave it off"}]});
+    let tool = format!("#!/bin/sh\necho '{moved}'\nexit 3\n");
+    test_support::script::install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);
     let (mut browser, _cockpit) = open("qnetd", "");
+    browser.until("document.getElementById('problems').innerText.endsWith('Fix: leave it off')");
     browser.until(&format!("!{button}.hidden"));
     browser.run(&format!("{button}.click()"));
     browser.until(&has_failed("corosync-qnetd"));

@@ -83,13 +83,19 @@ fn nagios_check_returns_exit_codes() {
     );
 
     testbed.split_two().unwrap();
-    let split = "WARNING: cluster loopback is split, nodes [1] have the vote\n".to_owned();
-    assert_eq!(asked(&testbed, &["--qnetd"]), Some((split, Some(1))));
-    let line = "1 corosync_qnetd - cluster loopback is split, nodes [1] have the vote\n".to_owned();
-    assert_eq!(
-        asked(&testbed, &["--qnetd", "--checkmk"]),
-        Some((line, Some(0)))
-    );
+    let summary = server(&testbed, &["status"]);
+    let split = summary
+        .lines()
+        .find(|line| line.contains(" is split into "));
+    let split = split.unwrap().trim_start_matches("ERROR").trim_start();
+    for (args, start, code) in [
+        (&["--qnetd"][..], "WARNING: ", 1),
+        (&["--qnetd", "--checkmk"], "1 corosync_qnetd - ", 0),
+    ] {
+        let (text, exit) = asked(&testbed, args).unwrap();
+        let expected = format!("{start}{}. Fix: repair", split.replace('|', "/"));
+        assert!(text.starts_with(&expected) && exit == Some(code), "{text}");
+    }
     let (text, code) = check("qdevice-tool", &testbed.node_socket(2), &[]).unwrap();
     assert!(text.starts_with("CRITICAL: ") && code == Some(2), "{text}");
 }
