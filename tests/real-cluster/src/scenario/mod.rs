@@ -183,7 +183,7 @@ pub fn all() -> Vec<Scenario> {
 
 /// Leaves out a scenario with C programs, because nodes hear of each other only through our qnetd.
 fn only_ours(
-    play: fn(&Stage<'_>) -> Result<Outcome>,
+    play: impl Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync,
 ) -> impl Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync {
     move |stage| match (stage.pairing.qdevice, stage.pairing.qnetd) {
         (Side::Ours, Side::Ours) => play(stage),

@@ -5,7 +5,9 @@
 mod follow;
 mod list;
 mod machines;
+mod server;
 mod status;
+mod two_halves;
 mod verdicts;
 
 pub(super) use machines::Machines;
@@ -49,7 +51,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         }
     };
     let groups = GROUPS.map(scenario).into_iter();
-    groups.chain(verdicts::scenarios()).collect()
+    let verdicts = [
+        verdicts::scenarios(),
+        two_halves::scenarios(),
+        server::scenarios(),
+    ];
+    groups.chain(verdicts.into_iter().flatten()).collect()
 }
 
 fn play(stage: &Stage<'_>, group: &str, nodes: u32) -> Result<Outcome> {

@@ -1,10 +1,13 @@
-//! Reads `status` and the first fix of the doctor on a node.
+//! Reads `status` and the first fix of the doctor, and makes the failure that a verdict names.
 
 use super::follow::Reader;
-use super::list::Line;
+use super::list::{Line, Shell};
 use super::machines::Machines;
-use crate::cluster::EVENT_TIMEOUT;
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::{Conf, Device};
 use crate::interrupt;
+use crate::scenario::commands::{STOP, expect_partitions, heal, reboot};
+use crate::scenario::{Outcome, Stage};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::report::Code;
 
@@ -12,12 +15,7 @@ pub(super) const SURVIVES: &str = "The cluster survives any single failure.";
 
 /// Waits until `status` on a node has all these words. Returns its output.
 pub(super) fn says(machines: Machines<'_>, node: &str, words: &[&str]) -> Result<String> {
-    let mut text = String::new();
-    let found = interrupt::until(&format!("{words:?} on {node}"), EVENT_TIMEOUT, || {
-        text = machines.run(node, "corosync-qdevice-tool status || true")?;
-        Ok(words.iter().all(|one| text.contains(one)).then_some(()))
-    });
-    found.with_context(|| text.clone())?;
+    let text = until_printed(machines, node, "corosync-qdevice-tool status", words)?;
     ensure!(
         words.contains(&SURVIVES) || !text.contains(SURVIVES),
         "{text}"
@@ -55,3 +53,59 @@ pub(super) fn expect_content(machines: Machines<'_>) -> Result<()> {
     }
     Ok(())
 }
+
+pub(super) const fn hand(
+    words: &'static str,
+    machines: &'static str,
+    command: &'static str,
+) -> Line {
+    Line::Hand(words, Shell { machines, command })
+}
+
+/// Plays on two nodes that have joined the server `arbiter`.
+pub(super) fn with_device(
+    stage: &Stage<'_>,
+    play: impl FnOnce(Machines<'_>) -> Result<()>,
+) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let machines = Machines::set_up(cluster)?;
+        expect_content(machines)?;
+        play(machines)
+    })
+}
+
+/// Stops node 1, and waits until exactly these of the others are quorate. Then starts it again.
+pub(super) fn lose_first_node(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
+    Machines(cluster).run("n1", STOP)?;
+    expect_partitions(cluster, &cluster.ids()[1..], &[], quorate)?;
+    reboot(cluster, 1)?;
+    heal(cluster)
+}
+
+/// Waits until `status` on the server has all these words. Returns its output.
+pub(super) fn server_says(machines: Machines<'_>, words: &[&str]) -> Result<String> {
+    until_printed(machines, "server", "corosync-qnetd-tool status", words)
+}
+
+/// Waits until the output of a command has all these words, whatever its exit status. Returns the output.
+pub(super) fn until_printed(
+    machines: Machines<'_>,
+    machine: &str,
+    command: &str,
+    words: &[&str],
+) -> Result<String> {
+    let mut text = String::new();
+    let found = interrupt::until(&format!("{words:?} on {machine}"), EVENT_TIMEOUT, || {
+        text = machines.run(machine, &format!("{command} || true"))?;
+        Ok(words.iter().all(|one| text.contains(one)).then_some(()))
+    });
+    found.with_context(|| format!("{command}: {text}"))?;
+    Ok(text)
+}
+
+/// Command of the plugin for Nagios.
+pub(super) const NAGIOS: &str = concat!(
+    "'",
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../examples/monitoring/check_corosync_qdevice'"
+);

@@ -1,34 +1,30 @@
 //! Situations in which `status` has been wrong: its verdict, the failure that the verdict names, and the fix.
 
 use super::follow::Reader;
-use super::list::{Line, Shell};
+use super::list::Line;
 use super::machines::{Machines, printed_command};
-use super::status::{SURVIVES, cure, expect_content, first_fix, says};
+use super::status::{
+    NAGIOS, SURVIVES, cure, expect_content, first_fix, lose_first_node, says, until_printed,
+    with_device,
+};
 use crate::arbiters::addresses;
-use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::cluster::Cluster;
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::host::Host;
 use crate::pacemaker::service::{Resource, Service};
 use crate::scenario::administrator::{edit, run_tool};
 use crate::scenario::commands::{
-    STOP, expect_partitions, expect_state, heal, on_node, places, quick_token, reboot, split,
-    start_without_device,
+    STOP, expect_partitions, expect_state, heal, on_node, quick_token, reboot, start_without_device,
 };
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::report::Code;
-use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
         Scenario::new(name, about, only_ours(play)).by_name_only()
     };
     vec![
-        scenario(
-            "verdict-two-node",
-            "two nodes with two_node are both quorate after a split",
-            two_node,
-        ),
         scenario("verdict-no-device", "two nodes without a device", |stage| {
             without_device(stage, &[1, 1])
         }),
@@ -41,11 +37,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "verdict-votes-1-1-0",
             "the same with a third node without a vote",
             |stage| without_device(stage, &[1, 1, 0]),
-        ),
-        scenario(
-            "verdict-template",
-            "a template puts two_node back on node 2",
-            template,
         ),
         scenario(
             "verdict-arbiter-on-node",
@@ -90,30 +81,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-const fn hand(words: &'static str, machines: &'static str, command: &'static str) -> Line {
-    Line::Hand(words, Shell { machines, command })
-}
-
-/// Plays on two nodes that have joined the server `arbiter`.
-fn with_device(
-    stage: &Stage<'_>,
-    play: impl FnOnce(Machines<'_>) -> Result<()>,
-) -> Result<Outcome> {
-    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
-        let machines = Machines::set_up(cluster)?;
-        expect_content(machines)?;
-        play(machines)
-    })
-}
-
-/// Stops node 1, and waits until exactly these of the others are quorate. Then starts it again.
-fn lose_first_node(cluster: &Cluster, quorate: &[u32]) -> Result<()> {
-    Machines(cluster).run("n1", STOP)?;
-    expect_partitions(cluster, &cluster.ids()[1..], &[], quorate)?;
-    reboot(cluster, 1)?;
-    heal(cluster)
-}
-
 fn without_device(stage: &Stage<'_>, votes: &[u32]) -> Result<Outcome> {
     let conf = Conf::of_nodes(votes.len().try_into()?, Device::default());
     stage.with_cluster(conf, |cluster, _| {
@@ -149,62 +116,6 @@ fn without_device(stage: &Stage<'_>, votes: &[u32]) -> Result<Outcome> {
     })
 }
 
-fn two_node(stage: &Stage<'_>) -> Result<Outcome> {
-    // The split brain is the result that the verdict predicts.
-    stage.with_cluster_tolerating(
-        Duration::MAX,
-        Conf::of_nodes(2, Device::default()),
-        |cluster, _| {
-            start_without_device(cluster, " two_node: 1\n")?;
-            says(
-                Machines(cluster),
-                "n1",
-                &["After a split, both nodes are quorate"],
-            )?;
-            cluster.cut(&places(&[1]), &places(&[2]))?;
-            cluster
-                .votes()
-                .settle("two quorate halves", EVENT_TIMEOUT, |now| {
-                    now.all(&[1, 2], |node| node.in_service() && node.members.len() == 1)
-                })?;
-            Ok(())
-        },
-    )
-}
-
-fn template(stage: &Stage<'_>) -> Result<Outcome> {
-    with_device(stage, |machines| {
-        let cluster = machines.0;
-        let two_node = cluster
-            .conf()
-            .to_string()
-            .replace(&cluster.conf().device.to_string(), " two_node: 1\n");
-        edit(cluster, 2, |_| two_node.clone())?;
-        says(machines, "n2", &["After a reboot, this node has NO DEVICE"])?;
-        let copy = hand(
-            "copy corosync.conf from n1",
-            "n2",
-            r#"cp "$N1/corosync.conf" ."#,
-        );
-        cure(machines, "n2", Code::ConfNotLoaded, &[copy])?;
-
-        edit(cluster, 2, |_| two_node.clone())?;
-        machines.run("n2", &format!("{STOP} && systemctl start corosync"))?;
-        says(
-            machines,
-            "n2",
-            &["After a split, both nodes are quorate (two_node)"],
-        )?;
-        says(
-            machines,
-            "n1",
-            &["If its corosync has two_node, both nodes are quorate after a split"],
-        )?;
-        cure(machines, "n2", Code::NoDevice, &[])?;
-        split(cluster, &[1], &[2], &[1])
-    })
-}
-
 /// Returns a command that gives a server the keys of a machine's arbiter.
 fn restore_from(cluster: &Cluster, from: &Host) -> Result<String> {
     run_tool(
@@ -226,8 +137,15 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("n1", &format!(r#"ip address add {address}/24 dev "$(link)""#))?;
         let first = cluster.node(1)?.host();
         let token = quick_token(cluster, first, CLUSTER, &address.to_string())?;
-        machines.run("nodes", &format!("corosync-qdevice-tool join {token}"))?;
+        machines.run("nodes", &format!("corosync-qdevice-tool join {token} --yes"))?;
         says(machines, "n1", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
+        let harm = ["the failure of one node can STOP it", "n1 of cluster \"test\" connects from this machine"];
+        until_printed(machines, "n1", "corosync-qnetd-tool status", &harm)?;
+        until_printed(machines, "n1", &format!("{NAGIOS} --qnetd"), &["WARNING: ", harm[1]])?;
+        until_printed(machines, "n1", "corosync-qnetd-tool metrics", &["survives_node_failure{cluster=\"test\"} 0"])?;
+        // The other node sees it only if the name of n1 leads to that address.
+        cluster.node(2)?.host().set_names(&format!("{address} n1\n"))?;
+        says(machines, "n2", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
         machines.run("n1", "systemctl stop corosync-qnetd")?;
         lose_first_node(cluster, &[])?;
         machines.run("n1", "systemctl start corosync-qnetd")?;
@@ -248,14 +166,11 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
+const METRICS: &str = "corosync-qdevice-tool metrics";
+
 fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
     with_device(stage, |machines| {
         let cluster = machines.0;
-        let text = machines.run(
-            "server",
-            "mv qnetd/nssdb away; corosync-qnetd-tool status; mv away qnetd/nssdb",
-        )?;
-        ensure!(text.contains("Fix: put the database back"), "{text}");
         machines.run(
             "n2",
             "systemctl enable corosync; systemctl disable corosync-qdevice",
@@ -270,12 +185,13 @@ fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
             forecast.contains("After a reboot, this node has NO VOTE"),
             "{forecast}"
         );
-        let plugin = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../examples/monitoring/check_corosync_qdevice"
-        );
-        let line = machines.run("n2", &format!("'{plugin}' || true"))?;
-        ensure!(line.starts_with("WARNING: After a reboot"), "{line}");
+        until_printed(machines, "n2", NAGIOS, &["WARNING: After a reboot"])?;
+        until_printed(
+            machines,
+            "n2",
+            METRICS,
+            &["\ncorosync_qdevice_survives_failure 0\n"],
+        )?;
         reboot(cluster, 2)?;
         heal(cluster)?;
         lose_first_node(cluster, &[])?;
@@ -283,6 +199,13 @@ fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
         cure(machines, "n2", Code::NotEnabled, &[])?;
         reboot(cluster, 2)?;
         expect_content(machines)?;
+        until_printed(machines, "n2", NAGIOS, &["OK: "])?;
+        until_printed(
+            machines,
+            "n2",
+            METRICS,
+            &["\ncorosync_qdevice_survives_failure 1\n"],
+        )?;
         lose_first_node(cluster, &[2])
     })
 }
@@ -311,6 +234,17 @@ fn replaced_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
             fix.contains(leave_off) && !(text + &fix).contains("start corosync-qnetd"),
             "{fix}"
         );
+        for command in [
+            NAGIOS,
+            "corosync-qdevice-tool forecast",
+            "corosync-qdevice-tool explain",
+            "corosync-qdevice-net-certutil --check",
+        ] {
+            let text = machines.run("n2", &format!("{command} || true"))?;
+            let is_safe =
+                text.contains("leave arbiter off") || !text.contains("start corosync-qnetd");
+            ensure!(!text.is_empty() && is_safe, "{command}: {text}");
+        }
         says(machines, "n1", &[&address.to_string()])?;
         let (_, command) = fix.split_once("off: run ").context("no command")?;
         let (command, _) = command.split_once(" on ").context("no place")?;

@@ -1,0 +1,117 @@
+//! Findings of the server's `status`, each with its fix and with the harm that it names.
+
+use super::follow::Reader;
+use super::list::Line;
+use super::machines::Machines;
+use super::status::{
+    NAGIOS, SURVIVES, expect_content, hand, lose_first_node, says, server_says, until_printed,
+    with_device,
+};
+use crate::scenario::{Outcome, Scenario, Stage, only_ours};
+use anyhow::{Context as _, Result, ensure};
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play: fn(Machines<'_>) -> Result<()>| {
+        let play = move |stage: &Stage<'_>| -> Result<Outcome> { with_device(stage, play) };
+        Scenario::new(name, about, only_ours(play)).by_name_only()
+    };
+    vec![
+        scenario(
+            "verdict-server-options",
+            "the server has an invalid option, and then vote_handover=c",
+            options,
+        ),
+        scenario(
+            "verdict-server-keys",
+            "the server loses its keys, and then moves away",
+            keys,
+        ),
+    ]
+}
+
+/// Follows the last fix in the output of `status`. Then the server and all nodes must be content.
+fn cure(machines: Machines<'_>, status: &str, lines: &[Line]) -> Result<()> {
+    let (_, fix) = status.rsplit_once("Fix: ").context("no fix")?;
+    let (fix, _) = fix.split_once('\n').context("no code")?;
+    let here = "server";
+    Reader {
+        machines,
+        here,
+        lines,
+    }
+    .follow(fix)?;
+    let status = machines.run(here, "corosync-qnetd-tool status || true")?;
+    if status.contains("Code: daemon-stopped") {
+        ensure!(status.contains("Fix: run systemctl start"), "{status}");
+        machines.run(here, "systemctl start corosync-qnetd")?;
+    }
+    expect_content(machines)?;
+    until_printed(machines, here, &format!("{NAGIOS} --qnetd"), &["OK: "]).map(drop)
+}
+
+fn options(machines: Machines<'_>) -> Result<()> {
+    let nagios = format!("{NAGIOS} --qnetd");
+    let invalid = "does not start with its options: tls must be one of";
+    machines.run("server", "options -s require")?;
+    server_says(machines, &[invalid])?;
+    until_printed(machines, "server", &nagios, &["WARNING: ", invalid])?;
+    machines.run("server", "! systemctl restart corosync-qnetd")?;
+    let status = server_says(machines, &["Code: daemon-stopped", invalid])?;
+    ensure!(!status.contains("systemctl start"), "{status}");
+    until_printed(machines, "server", &nagios, &["CRITICAL: ", invalid])?;
+    let correct = hand("correct this option", "server", "options -s req");
+    cure(machines, &status, &[correct])?;
+
+    let overlap = "both halves can be quorate for some seconds";
+    machines.run(
+        "server",
+        "options -s req -S vote_handover=c; systemctl restart corosync-qnetd",
+    )?;
+    says(machines, "n1", &[SURVIVES, overlap])?;
+    let status = server_says(machines, &["survives", "Code: early-handover"])?;
+    let remove = hand("remove vote_handover=c", "server", "options -s req");
+    cure(machines, &status, &[remove])?;
+    let text = says(machines, "n1", &[SURVIVES])?;
+    ensure!(!text.contains(overlap), "{text}");
+    lose_first_node(machines.0, &[2])
+}
+
+fn keys(machines: Machines<'_>) -> Result<()> {
+    machines.run(
+        "server",
+        "corosync-qnetd-tool backup keys.tar; rm -r qnetd/nssdb",
+    )?;
+    server_says(machines, &["survives", "Fix: put the database back"])?;
+    machines.run("server", "systemctl stop corosync-qnetd")?;
+    let status = server_says(machines, &["Code: daemon-stopped", "Code: no-database"])?;
+    let (status, _) = status
+        .split_once(", and start it again")
+        .context("no restore")?;
+    let restore = [
+        Line::Choose("with a backup"),
+        Line::Word("FILE", "keys.tar --yes"),
+    ];
+    cure(machines, &format!("{status}\n"), &restore)?;
+
+    machines.run(
+        "server",
+        "corosync-qnetd-tool backup --move moved.tar --yes",
+    )?;
+    let moved = "This arbiter has moved to another machine";
+    let status = server_says(machines, &[moved, "Fix: leave this server off"])?;
+    for command in [
+        "corosync-qnetd-tool status",
+        "corosync-qnetd-tool doctor",
+        "corosync-qnetd-certutil --check",
+        &format!("{NAGIOS} --qnetd"),
+    ] {
+        let text = until_printed(machines, "server", command, &[moved])?;
+        ensure!(
+            !text.contains("systemctl start") && !text.contains("certutil -i"),
+            "{command}: {text}"
+        );
+    }
+    let restore = [Line::Word("FILE with the backup", "moved.tar --yes")];
+    cure(machines, &status, &restore)?;
+    lose_first_node(machines.0, &[2])
+}

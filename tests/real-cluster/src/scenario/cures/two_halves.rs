@@ -1,0 +1,175 @@
+//! Verdicts that warn of split brain: the split that they name, the fix, and the same split after the fix.
+
+use super::follow::Reader;
+use super::list::Line;
+use super::machines::{Machines, printed_command};
+use super::status::{cure, expect_content, hand, says};
+use crate::clock::Moment;
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use crate::overlap::overlaps;
+use crate::scenario::administrator::edit;
+use crate::scenario::commands::{STOP, heal, places, start_without_device};
+use crate::scenario::{Outcome, Scenario, Stage, only_ours};
+use anyhow::{Result, ensure};
+use libqdevice::report::Code;
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play: fn(&Cluster) -> Result<()>| {
+        let play = move |stage: &Stage<'_>| -> Result<Outcome> {
+            // The split brain is the result that the verdict predicts.
+            let conf = Conf::of_nodes(2, Device::default());
+            stage.with_cluster_tolerating(Duration::MAX, conf, |cluster, _| play(cluster))
+        };
+        Scenario::new(name, about, only_ours(play)).by_name_only()
+    };
+    vec![
+        scenario(
+            "verdict-two-node",
+            "two nodes with two_node are both quorate after a split",
+            two_node,
+        ),
+        scenario(
+            "verdict-configured",
+            "the certificate program has replaced two_node in the file, but corosync still runs with it",
+            configured,
+        ),
+        scenario(
+            "verdict-template",
+            "a template puts two_node back on node 2, which then reboots",
+            template,
+        ),
+        scenario(
+            "verdict-template-loaded",
+            "the same, but a reload on node 1 loads that file",
+            loaded_template,
+        ),
+    ]
+}
+
+const BOTH: &str = "After a split, both nodes are quorate";
+const OF_PEER: &str = "If its corosync has two_node, both nodes are quorate after a split";
+
+/// Splits the cluster until both nodes are quorate alone.
+fn split_brain(cluster: &Cluster) -> Result<()> {
+    cluster.cut(&places(&[1]), &places(&[2]))?;
+    cluster
+        .votes()
+        .settle("two quorate halves", EVENT_TIMEOUT, |now| {
+            now.all(&[1, 2], |node| node.in_service() && node.members.len() == 1)
+        })?;
+    heal(cluster)
+}
+
+/// Splits the cluster again. Now only node 1 may serve, at every moment.
+fn safe_split(cluster: &Cluster) -> Result<()> {
+    let count = || overlaps(&cluster.votes().entries(), Moment::now()).len();
+    let before = count();
+    cluster.cut(&places(&[1]), &places(&[2]))?;
+    cluster
+        .votes()
+        .settle("one quorate half", EVENT_TIMEOUT, |now| {
+            now.all(&[1, 2], |node| node.members.len() == 1 && !node.syncing)
+                && now.node(1).in_service()
+        })?;
+    ensure!(
+        !cluster.votes().present().node(2).in_service() && count() == before,
+        "node 2 has served beside node 1"
+    );
+    Ok(())
+}
+
+fn start_with_two_node(cluster: &Cluster) -> Result<Machines<'_>> {
+    start_without_device(cluster, " two_node: 1\n")?;
+    for id in cluster.ids() {
+        let host = cluster.node(id)?.host();
+        host.set_names(&format!("{QNETD} arbiter\n"))?;
+    }
+    let machines = Machines(cluster);
+    machines.run(
+        "server",
+        "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256",
+    )?;
+    Ok(machines)
+}
+
+fn two_node(cluster: &Cluster) -> Result<()> {
+    let machines = start_with_two_node(cluster)?;
+    says(machines, "n1", &[BOTH])?;
+    split_brain(cluster)?;
+    let hint = machines.run("n1", &format!("! corosync-qdevice-tool join {QNETD} 2>&1"))?;
+    ensure!(
+        hint.contains("corosync-qnetd-tool token CLUSTER on the server"),
+        "{hint}"
+    );
+    cure(machines, "n1", Code::NoDevice, &[])?;
+    safe_split(cluster)
+}
+
+fn configured(cluster: &Cluster) -> Result<()> {
+    let machines = start_with_two_node(cluster)?;
+    // The server has one address, and no default route.
+    let printed = machines.run("server", &format!("corosync-qnetd-tool token {CLUSTER}"))?;
+    let token = printed_command(&printed)?.replace("corosync-qdevice-tool join ", "");
+    ensure!(token.starts_with(&format!("{QNETD}/")), "{printed}");
+    machines.run(
+        "nodes",
+        &format!("corosync-qdevice-net-certutil --join {token} --configure"),
+    )?;
+    says(machines, "n1", &[BOTH])?;
+    split_brain(cluster)?;
+    cure(machines, "n1", Code::ConfConflict, &[])?;
+    safe_split(cluster)
+}
+
+/// Gives node 2 the file from before `join`.
+fn apply_template(cluster: &Cluster) -> Result<()> {
+    let conf = cluster.conf();
+    let two_node = conf
+        .to_string()
+        .replace(&conf.device.to_string(), " two_node: 1\n");
+    edit(cluster, 2, |_| two_node.clone())
+}
+
+fn template(cluster: &Cluster) -> Result<()> {
+    let machines = Machines::set_up(cluster)?;
+    expect_content(machines)?;
+    apply_template(cluster)?;
+    says(machines, "n2", &["After a reboot, this node has NO DEVICE"])?;
+    let copy = hand(
+        "copy corosync.conf from n1",
+        "n2",
+        r#"cp "$N1/corosync.conf" ."#,
+    );
+    cure(machines, "n2", Code::ConfNotLoaded, &[copy])?;
+
+    apply_template(cluster)?;
+    machines.run("n2", &format!("{STOP} && systemctl start corosync"))?;
+    says(machines, "n2", &[BOTH])?;
+    says(machines, "n1", &[OF_PEER])?;
+    split_brain(cluster)?;
+    cure(machines, "n2", Code::NoDevice, &[])?;
+    safe_split(cluster)
+}
+
+fn loaded_template(cluster: &Cluster) -> Result<()> {
+    let machines = Machines::set_up(cluster)?;
+    expect_content(machines)?;
+    apply_template(cluster)?;
+    machines.run(
+        "n1",
+        "sed -i 's/host: arbiter/host: one/' corosync.conf; corosync-cfgtool -R; systemctl restart corosync-qdevice",
+    )?;
+    let fix = "run corosync-qdevice-tool doctor on n2";
+    says(machines, "n1", &[OF_PEER, &format!("Fix: {fix}")])?;
+    split_brain(cluster)?;
+    Reader {
+        machines,
+        here: "n1",
+        lines: &[Line::Word("--add", "--add --host one")],
+    }
+    .follow(fix)?;
+    expect_content(machines)?;
+    safe_split(cluster)
+}
