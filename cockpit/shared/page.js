@@ -72,7 +72,8 @@ export async function report(...command) {
     await cockpit.spawn([...command, "--json"], { superuser: "try", err: "ignore" })
             .stream((/** @type {string} */ part) => { text += part; })
             .catch(() => {});
-    return text ? JSON.parse(text) : {};
+    // The C tools print their usage.
+    return text.startsWith("{") ? JSON.parse(text) : {};
 }
 
 /** Shows how to fix a problem. */

@@ -20,8 +20,9 @@ is_alone() { [ "$(quorum_of node2)" = "1 $1" ]; }
 
 verdict_reboots() { # [ROOT]
     local commands=0 token server=corosync-qnetd-tool
+    local server_root=${1:-$work/root} node_root=${1:-$work/root}
     say "What status says about a reboot"
-    installed_machines "${1:-$work/root}" || return
+    installed_machines "$node_root" || return
     all_join
     soon "node2 survives any single failure" survives node2
 

@@ -292,6 +292,7 @@ pub(crate) fn is_risk(finding: &Finding) -> bool {
 pub(super) fn explains_fatal_failure(finding: &Finding) -> bool {
     let causes = [
         Code::ArbiterMissing,
+        Code::ChangingArbiters,
         Code::ConfConflict,
         Code::Joining,
         Code::NoDevice,

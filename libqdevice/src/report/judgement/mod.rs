@@ -349,9 +349,16 @@ impl<'a> Case<'a> {
     }
 
     fn changing_arbiters(&self) -> Problem {
-        let mut finding = self.unfinished(Code::ChangingArbiters, self.change?);
-        // The rules before this one have found that the agreed arbiters still work.
-        finding.severity = Severity::Warning;
+        let change = self.change?;
+        let mut finding = self.unfinished(Code::ChangingArbiters, change);
+        // The agreed arbiters still work, and this node has done its part.
+        if change
+            .awaited
+            .iter()
+            .all(|one| one.node != self.report.node)
+        {
+            finding.severity = Severity::Warning;
+        }
         Some((HealthState::ChangingArbiters, finding))
     }
 

@@ -108,6 +108,8 @@ fn new_name_of_connected_arbiter_is_not_lost() {
         HealthState::ChangingArbiters,
         "n2 has started with other arbiters",
     );
+    let severity = judge(&report(&changes), None).finding.severity;
+    assert_eq!(severity, Severity::Warning);
 }
 
 #[test]
