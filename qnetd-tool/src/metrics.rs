@@ -110,7 +110,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     }
     let mut survives = page.gauge(
         "corosync_qnetd_cluster_survives_node_failure",
-        "Whether the cluster stays quorate if any one node fails. Assumes one vote for each node.",
+        "Whether the cluster stays quorate if any one node fails. Assumes one vote for each node, and that any further arbiters work.",
     );
     for (cluster, verdict) in &verdicts {
         survives.add_of(cluster, &[], u8::from(verdict.survives_node_failure));

@@ -230,11 +230,19 @@ impl<'a> Summary<'a> {
             [only] => only.node_table(screen.width),
             _ => self.cluster_table(screen.width),
         };
+        let assumption = if self.clusters.iter().any(|one| one.survives_node_failure) {
+            "Assumes one vote for each node, and that any further arbiters work. status on a node knows both.\n"
+        } else {
+            ""
+        };
         let sections = [
             screen.tint(severity, &self.verdict()) + "\n",
             problems,
             screen.paint(&details),
-            format!("This arbiter listens on {}.\n", address::shown(listen)),
+            format!(
+                "This arbiter listens on {}.\n{assumption}",
+                address::shown(listen)
+            ),
         ];
         let filled: Vec<String> = sections
             .into_iter()
@@ -326,7 +334,7 @@ mod tests {
         };
         assert_eq!(fixes(&cause), ["follow the next fix", "unmask"]);
         let itself = without_report(DAEMON, &stopped);
-        assert_eq!(fixes(&itself), ["run systemctl start corosync-qnetd"]);
+        assert_eq!(fixes(&itself), Vec::from_iter(itself.remedy.clone()));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 follows() {
     local fix
     soon "$1: status finds: $3" finds "$1" "$2 status" "$3"
-    fix=$(finds "$1" "$2 status" "$3" | sed -n 's/^ *Fix: run \([^.]*\).*/\1/p')
+    fix=$(finds "$1" "$2 status" "$3" | sed -n 's/^ *Fix: run \([^.(]*\).*/\1/p')
     check "$1: ${fix:-no command}" on "$1" "${fix:-false}"
 }
 survives() { on "$1" "$tool status" | grep -x 'The cluster survives any single failure.'; }

@@ -1,5 +1,5 @@
-use crate::site::CONF;
-use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, START_DEVICE};
+use crate::site::{CONF, Corosync};
+use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, Remedy, START_DEVICE};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
@@ -86,7 +86,21 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
 }
 
 /// Finds settings that contradict a quorum device.
-pub(crate) fn check_conflicts(conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
+pub(crate) fn check_conflicts(
+    conf: &CorosyncConf,
+    corosync: Option<&Corosync>,
+    edit: Edit,
+) -> Vec<Finding> {
+    // A fix that only undoes an edit needs no restart.
+    let is_loaded = |remedy: &Remedy| {
+        let Some(running) = corosync else {
+            return false;
+        };
+        if let Remedy::Set(key, value) = remedy {
+            return running.key(key) == Some(value.as_str());
+        }
+        matches!(remedy, Remedy::Remove(key) if running.key(key).is_none())
+    };
     let conflicts = conf.conflicts().into_iter();
     conflicts
         .map(|conflict| Finding {
@@ -97,11 +111,13 @@ pub(crate) fn check_conflicts(conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
             },
             code: Code::ConfConflict,
             text: format!("corosync.conf, {conflict}"),
-            remedy: Some(if conflict.remedy.needs_restart() {
-                edit.remedy_with_restart(&conflict.remedy.to_string())
-            } else {
-                edit.remedy(&conflict.remedy.to_string())
-            }),
+            remedy: Some(
+                if conflict.remedy.needs_restart() && !is_loaded(&conflict.remedy) {
+                    edit.remedy_with_restart(&conflict.remedy.to_string())
+                } else {
+                    edit.remedy(&conflict.remedy.to_string())
+                },
+            ),
         })
         .collect()
 }

@@ -42,10 +42,31 @@ pub(super) fn check_absent_nodes(situation: &Situation) -> Vec<Finding> {
     let names = situation.names();
     // A node without a version accepts every other one.
     let versions = situation.machine.last_versions.iter();
-    let older = versions.filter(|(_, its)| (1..own).contains(*its));
+    let absent = situation.absent();
+    let older = versions.filter(|(node, its)| absent.contains(node) && (1..own).contains(*its));
     older
         .map(|(node, its)| outdated_there(&names.phrase(*node), *its, own))
         .collect()
+}
+
+/// Finds members with different versions. corosync compares them only when a node joins, and then ends the older one.
+pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
+    let mut versions = situation.machine.last_versions.clone();
+    let members = situation.members();
+    versions.retain(|node, version| members.contains(node) && *version != 0);
+    let (older, low) = versions.iter().min_by_key(|(_, version)| **version)?;
+    let (newer, high) = versions.iter().max_by_key(|(_, version)| **version)?;
+    let names = situation.names();
+    let (older, newer) = (names.phrase(*older), names.phrase(*newer));
+    (low < high).then(|| {
+        Finding::warning(
+            Code::ConfOutdated,
+            format!(
+                "corosync on {older} runs with config_version {low}, but on {newer} with {high}"
+            ),
+            format!("copy corosync.conf from {newer} to {older}, then run corosync-cfgtool -R"),
+        )
+    })
 }
 
 /// Finds a node that has its quorum, but cannot run any service.

@@ -1,8 +1,8 @@
-//! Compares the running votequorum with a corosync.conf that has a quorum device.
+//! Compares the running votequorum with corosync.conf.
 //!
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
-use crate::site::Corosync;
+use crate::site::{Corosync, TWO_NODE};
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
 };
@@ -24,25 +24,33 @@ pub(super) fn check(
     findings.into_iter().flatten().collect()
 }
 
-/// Finds an edit of the values by which the nodes find and accept each other. After a reboot, this node could stay alone.
+/// Finds an edit of the values by which the nodes find, accept and count each other.
+///
+/// After a reboot, this node could stay alone, or be quorate beside the others.
 pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
-    let (name, loaded, wanted) = conf.keys().find_map(|key| {
-        let (name, wanted) = (&key.name, String::from_utf8_lossy(key.value));
-        let of_node = name.starts_with("nodelist.node.")
-            && (name.ends_with("_addr") || name.ends_with(".nodeid"));
-        let default = IDENTITY
-            .iter()
-            .find(|(known, _)| known == name)
-            .map(|(_, default)| *default);
-        if !of_node && default.is_none() {
-            return None;
-        }
-        let loaded = corosync.key(name).or(default)?;
-        let is_same = loaded == wanted
-            || key
-                .number()
-                .is_some_and(|number| loaded.parse() == Ok(number));
-        (!is_same).then(|| (name.clone(), loaded, wanted.into_owned()))
+    // corosync may add these keys to cmap by itself, so only those in the file are compared.
+    let mut keys = Vec::from(IDENTITY.map(|(name, default)| (name.to_owned(), default)));
+    let of_nodes = conf.keys().map(|key| key.name.clone()).filter(|name| {
+        name.starts_with("nodelist.node.") && (name.ends_with("_addr") || name.ends_with(".nodeid"))
+    });
+    keys.extend(of_nodes.map(|name| (name, "none")));
+    keys.retain(|(name, _)| conf.key(name).is_some());
+    let nodes = conf.votes().node_count();
+    keys.extend((0..nodes).map(|at| (format!("nodelist.node.{at}.quorum_votes"), "1")));
+    if nodes > 0 {
+        // The position behind the last node shows a node that only corosync has.
+        keys.push((format!("nodelist.node.{nodes}.ring0_addr"), "none"));
+    }
+    // Beside a device, these keys have findings of their own.
+    if !conf.has_device() {
+        keys.extend(RULES.map(|name| (name.to_owned(), "0")));
+    }
+    let (name, loaded, wanted) = keys.into_iter().find_map(|(name, default)| {
+        let loaded = corosync.key(&name).unwrap_or(default);
+        let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
+        let number = conf.key(&name).and_then(|key| key.number());
+        let is_same = loaded == wanted || number.is_some_and(|number| loaded.parse() == Ok(number));
+        (!is_same).then_some((name, loaded, wanted))
     })?;
     Some(Finding::error(
         Code::ConfNotLoaded,
@@ -65,6 +73,13 @@ const IDENTITY: [(&str, &str); 5] = [
     ("totem.crypto_cipher", "none"),
     ("totem.crypto_hash", "none"),
     ("totem.transport", "knet"),
+];
+
+/// Keys by which votequorum decides without a device.
+const RULES: [&str; 3] = [
+    "quorum.auto_tie_breaker",
+    "quorum.last_man_standing",
+    TWO_NODE,
 ];
 
 /// Whether votequorum has the flag of a key in section `quorum`.

@@ -130,11 +130,11 @@ fn has_guest(resources: &str) -> bool {
 /// corosync keeps the version of a node after that node has left.
 fn last_versions(situation: &Situation) -> BTreeMap<NodeId, u64> {
     let version = |node: NodeId| {
-        let corosync = situation.site.corosync.as_ref().ok()?.as_ref()?;
+        let corosync = situation.corosync()?;
         let value = corosync.key(&format!("runtime.members.{node}.config_version"))?;
         Some((node, value.parse().ok()?))
     };
-    situation.absent().into_iter().filter_map(version).collect()
+    situation.nodes().into_iter().filter_map(version).collect()
 }
 
 /// Finds options with which the unit cannot start the daemon.

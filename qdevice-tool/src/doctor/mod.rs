@@ -182,6 +182,11 @@ fn findings(situation: &Situation) -> Vec<Finding> {
         }
         Some(Err(ConfigFault::NoModel)) => {
             findings.extend(new_device::check_votes(conf, situation.edit()));
+            if !situation.has_device() {
+                let running = situation.corosync();
+                findings.extend(running.and_then(|it| loaded::check_identity(conf, it)));
+                findings.extend(state::check_boot(situation));
+            }
             findings.push(check_missing_device(situation, conf));
         }
         Some(Err(fault)) => findings.push(Finding::error(
@@ -206,7 +211,9 @@ fn findings(situation: &Situation) -> Vec<Finding> {
     findings.extend(machine.file_tests.iter().cloned());
     findings.extend(corosync);
     state::add(situation, &mut findings);
-    findings.extend(corosync::check_absent_nodes(situation));
+    // Starting such a node would fail, so its file comes first.
+    findings.splice(..0, corosync::check_absent_nodes(situation));
+    findings.extend(corosync::check_members(situation));
     findings.extend(corosync::check_pacemaker(situation));
     findings
 }
@@ -295,7 +302,7 @@ fn check_device(
 /// Checks the values in corosync.conf against each other and against the running votequorum.
 fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfig) -> Vec<Finding> {
     let edit = situation.edit();
-    let mut findings = conf::check_conflicts(conf, edit);
+    let mut findings = conf::check_conflicts(conf, situation.corosync(), edit);
     for notice in &config.notices {
         let remedy = edit.remedy_for_device("correct this value");
         findings.push(Finding::warning(
@@ -310,7 +317,7 @@ fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfi
         findings.extend(loaded::check(conf, view, loaded_nodes));
         // Another number of nodes also moves their keys.
         if !findings.iter().any(|one| one.code == Code::ConfNotLoaded) {
-            let corosync = situation.site.corosync.iter().flatten().next();
+            let corosync = situation.corosync();
             findings.extend(corosync.and_then(|it| loaded::check_identity(conf, it)));
         }
     }

@@ -1,7 +1,7 @@
 //! The site, and the further facts that only the diagnosis needs. A plain value: [`look`](super::look) fills it.
 
 use super::conf::Edit;
-use crate::site::{Addresses, Conf, Known, Site, cmap_without_lookup};
+use crate::site::{Addresses, Conf, Corosync, Known, Site, cmap_without_lookup};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::client::{self, ClientConfig, CmapSnapshot, ConfigFault};
 use libqdevice::corosync_conf::CorosyncConf;
@@ -39,7 +39,7 @@ pub(crate) struct Machine {
     pub(crate) corosync_log: String,
     pub(crate) starts_corosync_at_boot: Known<bool>,
     pub(crate) is_daemon_masked: bool,
-    /// The `config_version` that each absent node has last sent.
+    /// The `config_version` that each node has last sent.
     pub(crate) last_versions: BTreeMap<NodeId, u64>,
     pub(crate) is_conf_newer_than_sbd: bool,
     pub(crate) is_pacemaker_stopped: bool,
@@ -61,8 +61,12 @@ pub(crate) struct Network {
 }
 
 impl Situation {
+    pub(super) fn corosync(&self) -> Option<&Corosync> {
+        self.site.corosync.as_ref().ok()?.as_ref()
+    }
+
     pub(crate) fn view(&self) -> Option<&QuorumView> {
-        Some(&self.site.corosync.as_ref().ok()?.as_ref()?.view)
+        Some(&self.corosync()?.view)
     }
 
     pub(crate) fn report(&self) -> Option<&DeviceReport> {

@@ -14,6 +14,9 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
         None => findings.extend(without_report(situation)),
         Some(report) => {
             let health = judge(&report, situation.view()).finding;
+            if (health.code, health.severity) == (Code::ArbiterMissing, Severity::Warning) {
+                excuse_lost_arbiters(&report, findings);
+            }
             if health.severity == Severity::Ok {
                 findings.push(health);
                 findings.extend(report.agreement.map(|agreement| {
@@ -36,6 +39,18 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
         {
             finding.remedy = Some(remedy.clone());
         }
+    }
+}
+
+/// Turns failed test connections into warnings, because the other arbiters suffice. `status` does not make these tests.
+fn excuse_lost_arbiters(report: &DeviceReport, findings: &mut [Finding]) {
+    let servers = report.all_servers();
+    let lost = servers.iter().filter(|one| !one.is_connected()).count();
+    let failed = findings
+        .iter_mut()
+        .filter(|one| one.code == Code::ServerUnreachable);
+    for finding in failed.take(lost) {
+        finding.severity = Severity::Warning;
     }
 }
 
@@ -166,7 +181,10 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
     let daemon = &situation.site.daemon;
     let units = [
         ("corosync", situation.site.is_corosync_masked),
-        (DAEMON, situation.machine.is_daemon_masked),
+        (
+            DAEMON,
+            situation.machine.is_daemon_masked && situation.has_device(),
+        ),
     ];
     if let Some((unit, _)) = units.into_iter().find(|(_, is_masked)| *is_masked) {
         let text = format!("{unit} is masked, so it does not start");

@@ -94,7 +94,7 @@ impl Verdict {
         if self.survives == Some(true) {
             return Some(Finding::ok(self.sentences.join(" ").trim_end_matches('.')));
         }
-        if findings.iter().any(explains_fatal_failure) {
+        if findings.iter().any(explains_fatal_failure) || !situation.absent().is_empty() {
             return None;
         }
         let fatal = self.fatal.as_deref().filter(|fatal| !fatal.is_empty())?;
@@ -248,8 +248,11 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::ConfConflict if !file.is_some_and(CorosyncConf::has_device) => Effect::Harm(
             "After a reboot during a split, two partitions can be quorate: SPLIT BRAIN.",
         ),
+        Code::ConfOutdated => Effect::Harm(
+            "After a reboot, corosync does NOT START on a node with an outdated corosync.conf.",
+        ),
         Code::ConfValue if is_error => NO_VOTE,
-        Code::ConfNotLoaded if !file.is_some_and(CorosyncConf::has_device) => {
+        Code::ConfNotLoaded if report.is_some() && !file.is_some_and(CorosyncConf::has_device) => {
             Effect::Harm("After a reboot, this node has NO DEVICE.")
         }
         Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon if is_error => {
@@ -294,6 +297,7 @@ pub(super) fn explains_fatal_failure(finding: &Finding) -> bool {
         Code::ArbiterMissing,
         Code::ChangingArbiters,
         Code::ConfConflict,
+        Code::ConfOutdated,
         Code::Joining,
         Code::NoDevice,
         Code::NodeApart,
@@ -330,7 +334,16 @@ fn lack_of_votes(
     };
     let (all, expected) = (votes.node_votes() + of_device, view.expected_votes);
     let too_many = format!("it expects {expected} votes, but has only {all}");
-    let (cause, remedy) = if u64::from(expected) <= all {
+    let mut of_nodes = situation
+        .nodes()
+        .into_iter()
+        .map(|node| votes.votes_of([node]));
+    let first = of_nodes.next();
+    let is_even = of_nodes.all(|one| Some(one) == first);
+    let (cause, remedy) = if u64::from(expected) <= all && is_even {
+        let remedy = "run corosync-qdevice-tool forecast to see what happens".to_owned();
+        ("too few votes would be left".to_owned(), remedy)
+    } else if u64::from(expected) <= all {
         let remedy = edit.remedy("give every node the same number of votes in quorum_votes");
         ("its votes are spread unevenly".to_owned(), remedy)
     } else if votes.expected_at_start() > all && conf.is_set("quorum.expected_votes") {

@@ -153,11 +153,8 @@ mod tests {
         let output = apply(finding.remedy.as_deref());
         assert!(output.contains(name.unwrap()), "{output}");
         // Port 0 is always free. The listener's port is not, because a child of another test may have inherited it.
-        let remedy = check_daemon(&down, 0).remedy;
-        assert_eq!(
-            remedy.as_deref(),
-            Some("run systemctl start corosync-qnetd")
-        );
+        let remedy = check_daemon(&down, 0).remedy.unwrap();
+        assert!(remedy.starts_with("run systemctl start corosync-qnetd "));
     }
 
     #[test]

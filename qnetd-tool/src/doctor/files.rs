@@ -28,7 +28,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
         return Some(Finding::error(
             Code::KeysUnreadable,
             format!("User {} of corosync-qnetd cannot read {shown}", user.0),
-            format!("run chown -R {} {shown}", user.0),
+            format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
         ));
     }
     let is_open = |file: &Metadata| file.mode() & READ != 0;
@@ -76,7 +76,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
                 "User {} of corosync-qnetd cannot save votes in {shown}: {harm}",
                 user.0
             ),
-            format!("run chown -R {} {shown}", user.0),
+            format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
         ),
         Some(_) | None => Finding::ok(format!("Votes can be saved in {shown}")),
     }
@@ -140,6 +140,7 @@ mod tests {
             fs::Permissions::from_mode(0o600),
         )
         .unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o640)).unwrap();
         let finding = check_access(dir.path(), USER).unwrap();
         assert_eq!(finding.code, Code::KeysUnreadable);
         apply(finding.remedy.as_deref());

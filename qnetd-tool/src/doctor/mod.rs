@@ -112,7 +112,7 @@ impl ClusterDiagnosis {
 impl Diagnosis {
     /// Returns the worst problem of the server that costs a vote: now, or after a failure or a reboot.
     pub(crate) fn worst_risk(&self) -> Option<&Finding> {
-        let risks = [Code::EarlyHandover, Code::NotEnabled];
+        let risks = [Code::EarlyHandover, Code::NotEnabled, Code::RestartDaemon];
         let findings = self.findings.iter();
         findings
             .filter(|one| one.severity == Severity::Error || risks.contains(&one.code))
@@ -200,6 +200,7 @@ fn examine(
             findings.extend(shared_keys::check(clusters, &owners));
         }
     }
+    findings.extend(doctor::check_pending_options(daemon, DAEMON));
     findings.extend(daemon::check_handover(daemon));
     findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
     findings

@@ -60,6 +60,15 @@ impl DaemonOptions {
         Self(parse(&daemon, words).into_iter().flatten().collect())
     }
 
+    /// Lists the options that `other` does not have. `None` if it has all of them.
+    fn missing_in(&self, other: &Self) -> Option<String> {
+        let missing = self.0.iter().filter(|option| !other.0.contains(option));
+        let shown =
+            |option: &Given| format!("-{} {}", option.letter, option.value.to_string_lossy());
+        let shown: Vec<String> = missing.map(shown).collect();
+        (!shown.is_empty()).then(|| shown.join(" ").trim_end().escape_debug().to_string())
+    }
+
     /// Returns the value of the last option with this letter.
     pub fn value(&self, letter: char) -> Option<&OsStr> {
         let mut options = self.0.iter().rev();
@@ -123,23 +132,29 @@ pub fn check_options(
     ))
 }
 
+/// Finds options in the files of the unit that the running daemon does not have.
+pub fn check_pending_options(daemon: Source<'_>, name: &'static str) -> Option<Finding> {
+    let pending = DaemonOptions::in_files(name).missing_in(&DaemonOptions::of(daemon, name))?;
+    Some(Finding::warning(
+        Code::RestartDaemon,
+        format!("{name} gets other options at its next start: {pending}"),
+        format!(
+            "undo this edit of {}. If you want it, run systemctl restart {name}, then run this command again",
+            options_file(name)
+        ),
+    ))
+}
+
 /// Finds options in `/etc/default` that have no effect, because `/etc/sysconfig` replaces them.
 pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
     let files = OptionFiles::read(etc, name);
-    let used = DaemonOptions::of_words(files.used()).0;
-    let mut lost = DaemonOptions::of_words(files.replaced()).0;
-    lost.retain(|option| !used.contains(option));
-    let shown = |option: &Given| format!("-{} {}", option.letter, option.value.to_string_lossy());
-    let lost: Vec<String> = lost.iter().map(shown).collect();
+    let used = DaemonOptions::of_words(files.used());
+    let lost = DaemonOptions::of_words(files.replaced()).missing_in(&used)?;
     let etc = etc.display();
-    if lost.is_empty() {
-        return None;
-    }
     Some(Finding::warning(
         Code::OptionsReplaced,
         format!(
-            "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {}",
-            lost.join(" ").trim_end().escape_debug()
+            "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {lost}"
         ),
         format!(
             "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"

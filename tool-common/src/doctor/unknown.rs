@@ -41,7 +41,9 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
             return Finding::error(
                 Code::DaemonStopped,
                 format!("Cannot connect to {daemon}: {}", Plain(error)),
-                format!("run systemctl start {daemon}"),
+                format!(
+                    "run systemctl start {daemon} (if that fails, journalctl -t {daemon} shows why)"
+                ),
             );
         }
     }

@@ -363,7 +363,7 @@ impl Cluster {
                 "{doctor}"
             );
             assert!(!forecast.contains("Now: "), "{forecast}");
-        } else if ["no-arbiter", "arbiter-missing"].contains(&state) && is_quorate {
+        } else if state == "no-arbiter" && is_quorate {
             // The doctor tries the connection itself.
             assert!(
                 doctor.contains("ERROR    Cannot connect to the server"),

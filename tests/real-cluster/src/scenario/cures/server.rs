@@ -62,6 +62,14 @@ fn options(machines: Machines<'_>) -> Result<()> {
     let correct = hand("correct this option", "server", "options -s req");
     cure(machines, &status, &[correct])?;
 
+    machines.run("server", "options -s req -l 10.77.0.77")?;
+    let status = server_says(machines, &["at its next start: -l 10.77.0.77"])?;
+    cure(
+        machines,
+        &status,
+        &[hand("undo this edit", "server", "options -s req")],
+    )?;
+
     let overlap = "both halves can be quorate for some seconds";
     machines.run(
         "server",

@@ -312,6 +312,12 @@ fn last_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, &others[1], "systemctl stop corosync-qnetd")?;
         let text = says(machines, "n1", &[SURVIVES, "Code: arbiter-missing"])?;
         ensure!(text.matches("granted").count() == 2, "{text}");
+        until_printed(
+            machines,
+            "n1",
+            "corosync-qdevice-tool doctor",
+            &["Summary: no errors", "Code: arbiter-missing"],
+        )?;
         // The API of Proxmox VE keeps the last line with each key.
         let text = machines.run("n1", "corosync-qdevice-tool -sv")?;
         let last = |key| {
