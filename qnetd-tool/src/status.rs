@@ -231,7 +231,7 @@ impl<'a> Summary<'a> {
             _ => self.cluster_table(screen.width),
         };
         let assumption = if self.clusters.iter().any(|one| one.survives_node_failure) {
-            "Assumes one vote for each node, and that any further arbiters work. status on a node knows both.\n"
+            "Assumes the usual votes, and that any further arbiters work. Only status on a node knows that.\n"
         } else {
             ""
         };

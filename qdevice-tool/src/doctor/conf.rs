@@ -78,10 +78,16 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
              it back the host name or the address that it has in the node list",
         ));
     }
+    // [C: exec/totemconfig.c, `read_keyfile`]
+    let remedy = if reason.contains("Could not open") || reason.contains("Could only read") {
+        "copy this key file from another node".to_owned()
+    } else {
+        edit.remedy("correct this line")
+    };
     Some(Finding::error(
         Code::ConfSyntax,
         format!("corosync does not start with corosync.conf: {reason}"),
-        edit.remedy("correct this line"),
+        remedy,
     ))
 }
 

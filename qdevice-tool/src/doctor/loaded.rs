@@ -45,6 +45,8 @@ pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option
     if !conf.has_device() {
         keys.extend(RULES.map(|name| (name.to_owned(), "0")));
     }
+    // Last, because an edit of another key also raises the version.
+    keys.extend(NEVER_ADDED.map(|(name, default)| (name.to_owned(), default)));
     let (name, loaded, wanted) = keys.into_iter().find_map(|(name, default)| {
         let loaded = corosync.key(&name).unwrap_or(default);
         let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
@@ -52,6 +54,16 @@ pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option
         let is_same = loaded == wanted || number.is_some_and(|number| loaded.parse() == Ok(number));
         (!is_same).then_some((name, loaded, wanted))
     })?;
+    // Another node may run with the higher version already. This one could then not return with the lower one.
+    let is_newer = name == VERSION && wanted.parse::<u64>().ok() > loaded.parse().ok();
+    let remedy = if is_newer {
+        "give every node this corosync.conf, then run corosync-cfgtool -R".to_owned()
+    } else {
+        format!(
+            "undo this edit of corosync.conf. If you want it, give every node the same file, and run corosync-cfgtool -R. If \
+             corosync refuses that, {RESTART_CLUSTER}"
+        )
+    };
     Some(Finding::error(
         Code::ConfNotLoaded,
         format!(
@@ -59,21 +71,26 @@ pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option
             wanted.escape_debug(),
             loaded.escape_debug()
         ),
-        format!(
-            "undo this edit of corosync.conf. If you want it, give every node the same file, and run corosync-cfgtool -R. If \
-             corosync refuses that, {RESTART_CLUSTER}"
-        ),
+        remedy,
     ))
 }
 
 /// Keys that must be the same on all nodes, with their defaults.
-const IDENTITY: [(&str, &str); 5] = [
-    ("totem.cluster_name", "none"),
-    ("totem.config_version", "0"),
+const IDENTITY: [(&str, &str); 3] = [
     ("totem.crypto_cipher", "none"),
     ("totem.crypto_hash", "none"),
     ("totem.transport", "knet"),
 ];
+
+/// More of them. cmap has these only if a file had them, so a deletion shows too.
+const NEVER_ADDED: [(&str, &str); 4] = [
+    ("totem.cluster_name", "none"),
+    ("totem.keyfile", "/etc/corosync/authkey"),
+    ("totem.secauth", "off"),
+    (VERSION, "0"),
+];
+
+const VERSION: &str = "totem.config_version";
 
 /// Keys by which votequorum decides without a device.
 const RULES: [&str; 3] = [

@@ -42,6 +42,8 @@ impl Situation {
         };
         situation.machine.last_versions = last_versions(&situation);
         situation.machine.file_tests = test_files(&situation);
+        let pending = doctor::check_pending_options(Source::at(socket), DAEMON);
+        situation.machine.file_tests.extend(pending);
         situation
     }
 

@@ -240,7 +240,8 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         Code::ConfNotLoaded,
         format!("{CONF} has lost the quorum device with which this node and {other} still run"),
         format!(
-            "copy corosync.conf from {other} to this node. If a template has replaced the file, also put the device into \
+            "copy corosync.conf from {other} to this node. If that file has lost the device too, undo the change on every \
+             node: corosync-cmapctl quorum shows the running keys. If a template has replaced the file, also put the device into \
              that template"
         ),
     )

@@ -236,6 +236,8 @@ enum Effect {
 fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     const NO_VOTE: Effect = Effect::Harm("After a reboot, this node has NO VOTE of the device.");
     const NO_START: Effect = Effect::Harm("After a reboot, corosync does NOT START on this node.");
+    const OTHER_SETTINGS: Effect =
+        Effect::Doubt("a reboot would load other settings than this node runs with");
     let is_error = finding.severity == Severity::Error;
     let file = situation.file.as_ref().ok();
     let report = situation.report();
@@ -255,9 +257,8 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::ConfNotLoaded if report.is_some() && !file.is_some_and(CorosyncConf::has_device) => {
             Effect::Harm("After a reboot, this node has NO DEVICE.")
         }
-        Code::ConfNotLoaded | Code::RestartCorosync | Code::RestartDaemon if is_error => {
-            Effect::Doubt("a reboot would load other settings than this node runs with")
-        }
+        Code::ConfNotLoaded | Code::RestartDaemon => OTHER_SETTINGS,
+        Code::RestartCorosync if is_error => OTHER_SETTINGS,
         Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
         Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
         Code::PacemakerStopped => Effect::Doubt("Pacemaker does not run on this node"),
