@@ -28,6 +28,8 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
     }
     let harm = if all % 2 == 1 {
         "the cluster stops without the node that has most of the votes"
+    } else if conf.is_set("quorum.auto_tie_breaker") {
+        "auto_tie_breaker chooses between two equal halves by node id, also if the chosen half has failed"
     } else {
         "nothing decides between two equal halves of the cluster"
     };

@@ -55,7 +55,10 @@ fn options(machines: Machines<'_>) -> Result<()> {
     machines.run("server", "options -s require")?;
     server_says(machines, &[invalid])?;
     until_printed(machines, "server", &nagios, &["WARNING: ", invalid])?;
-    machines.run("server", "! systemctl restart corosync-qnetd")?;
+    machines.run(
+        "server",
+        "systemctl stop corosync-qnetd; ! corosync-qnetd -f -s require",
+    )?;
     let status = server_says(machines, &["Code: daemon-stopped", invalid])?;
     ensure!(!status.contains("systemctl start"), "{status}");
     until_printed(machines, "server", &nagios, &["CRITICAL: ", invalid])?;
