@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn decision_before_a_removal_keeps_its_own_numbers() {
+    fn explains_decision_before_a_removal() {
         let mut report = crate::fixture::list().clusters.remove(0);
         let input = serde_json::json!({"node": 1, "ring": {"node": 1, "seq": 44}, "membership": [1, 2],
             "configured": 4, "heuristics": "undefined", "keep_active_partition": false});

@@ -142,7 +142,7 @@ fn stopped_pacemaker_is_not_called_safe() {
 }
 
 #[test]
-fn unloaded_edit_ends_the_verdict_without_a_device() {
+fn finds_unloaded_edit_without_a_device() {
     let third = "nodelist {\nnode {\nring0_addr: 192.0.2.3\nnodeid: 3\n}";
     let two = conf().replace("device {", "other {");
     let three = two.replace("nodelist {", third);
@@ -180,7 +180,7 @@ fn unloaded_edit_ends_the_verdict_without_a_device() {
 }
 
 #[test]
-fn member_with_older_file_does_not_survive_a_reboot() {
+fn finds_member_with_older_file() {
     let mut situation = Node::new(&conf()).running(|_, _| {});
     situation.machine.last_versions = [(NodeId(1), 20), (NodeId(2), 20)].into();
     assert_eq!(diagnose(&situation).verdict.survives, Some(true));
@@ -203,7 +203,7 @@ fn unloaded_conflict_needs_no_restart() {
 }
 
 #[test]
-fn higher_version_is_loaded_and_deleted_key_put_back() {
+fn only_a_higher_version_is_not_undone() {
     let with = |lines: &str| conf().replace("version: 2", &format!("version: 2\n{lines}"));
     let mut situation = Node::new(&with("config_version: 5\nsecauth: on")).running(|_, _| {});
     for (lines, fix) in [
