@@ -6,7 +6,6 @@ use crate::site::TWO_NODE;
 use libqdevice::base::{Algorithm, RingId};
 use libqdevice::corosync_conf::CorosyncConf;
 use std::cell::RefCell;
-use std::collections::HashMap;
 use votequorum::{Conf, Device, Info, Votequorum, ring};
 
 /// The nodes of a cluster, by index. `None` for a node that is down.
@@ -50,6 +49,13 @@ pub(super) fn keys(file: &CorosyncConf) -> Conf {
 /// Id and keys of a member, and whether its device casts the vote.
 type Member = (u32, Conf, bool);
 
+/// The state of each member, by partition.
+#[expect(
+    clippy::disallowed_types,
+    reason = "the keys have no order, and nothing iterates over them"
+)]
+type Formed = std::collections::HashMap<Vec<Member>, Vec<(bool, Info)>>;
+
 impl Votes {
     /// Whether a node of a partition is quorate, if the arbiter chooses that partition or not.
     pub(super) fn is_quorate(&self, node: usize, members: &[usize], is_chosen: bool) -> bool {
@@ -66,7 +72,7 @@ impl Votes {
     ) -> Option<(bool, Info)> {
         thread_local! {
             // The trials ask about few partitions, but very often.
-            static FORMED: RefCell<HashMap<Vec<Member>, Vec<(bool, Info)>>> = RefCell::default();
+            static FORMED: RefCell<Formed> = RefCell::default();
         }
         let id = |index: usize| u32::try_from(index).unwrap() + 1;
         let member = |index: &usize| {
