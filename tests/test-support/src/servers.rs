@@ -126,9 +126,15 @@ pub fn free_address() -> io::Result<SocketAddr> {
     let [high, middle, low, ..] = random;
     // All of 127/8 is loopback. The machine may use 127.0.
     let address = [127, high.clamp(1, 254), middle, low];
-    let mut addresses = (10_000..32_768).map(|port| SocketAddr::from((address, port)));
-    let free = addresses.find_map(|address| TcpListener::bind(address).ok());
-    free.ok_or(io::ErrorKind::AddrInUse)?.local_addr()
+    // A child that another thread is starting keeps the probe open for a moment. So the probe uses the next address, where
+    // the same listeners on all addresses are in its way.
+    let probe = [127, address[1], middle, low ^ 1];
+    let mut ports = 10_000..32_768;
+    let port = ports.find(|port| TcpListener::bind(SocketAddr::from((probe, *port))).is_ok());
+    Ok(SocketAddr::from((
+        address,
+        port.ok_or(io::ErrorKind::AddrInUse)?,
+    )))
 }
 
 /// Writes a state file without votes. A server that starts with it does not wait for old votes to
