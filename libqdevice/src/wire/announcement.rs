@@ -133,30 +133,32 @@ impl Announcement {
 }
 
 /// Whether two sets have the same arbiters. An unknown identity matches.
-pub fn is_same(one: &BTreeSet<Arbiter>, other: &BTreeSet<Arbiter>) -> bool {
-    let contains = |set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>| {
-        let is_in = |arbiter: &Arbiter| set.iter().any(|one| one.is(&arbiter.host, arbiter.id));
-        part.iter().all(is_in)
-    };
-    // A set can have two spellings of one name.
-    one.len() == other.len() && contains(one, other) && contains(other, one)
+pub fn is_same(first: &BTreeSet<Arbiter>, second: &BTreeSet<Arbiter>) -> bool {
+    // Every event of a node compares its sets, and they are nearly always equal. A set can have two spellings of one name.
+    first == second
+        || first.len() == second.len() && includes(first, second) && includes(second, first)
+}
+
+fn includes(set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>) -> bool {
+    part.iter()
+        .all(|wanted| set.iter().any(|known| known.is(&wanted.host, wanted.id)))
 }
 
 /// Whether two texts spell one name or address. Capitals and a trailing dot make no difference.
 ///
 /// Announcements and agreements keep each spelling, because nodes of earlier releases compare the texts.
-pub fn is_same_host(one: &str, other: &str) -> bool {
+pub fn is_same_host(first: &str, second: &str) -> bool {
     // Every event of a node compares its arbiters, so the usual cases parse nothing.
-    if one == other {
+    if first == second {
         return true;
     }
-    if one.contains(':') {
-        if let (Ok(one), Ok(other)) = (one.parse::<Ipv6Addr>(), other.parse::<Ipv6Addr>()) {
-            return one == other;
+    if first.contains(':') {
+        if let (Ok(first), Ok(second)) = (first.parse::<Ipv6Addr>(), second.parse::<Ipv6Addr>()) {
+            return first == second;
         }
     }
-    let (one, other) = (one.trim_end_matches('.'), other.trim_end_matches('.'));
-    one.eq_ignore_ascii_case(other)
+    let first = first.trim_end_matches('.');
+    first.eq_ignore_ascii_case(second.trim_end_matches('.'))
 }
 
 /// Maximum length of a text in bytes. The server keeps one for each node.
