@@ -97,22 +97,17 @@ impl ServerSet {
     ///
     /// `clients` is empty.
     pub fn new(clients: Vec<Client>) -> Self {
-        let hosts: Vec<&str> = clients.iter().map(|one| one.config.host.as_str()).collect();
+        let hosts: Vec<&str> = clients
+            .iter()
+            .map(|client| client.config.host.as_str())
+            .collect();
         let config = ClientConfig {
             host: hosts.join(","),
             has_several_servers: clients.len() > 1,
             ..clients[0].config.clone()
         };
-        let last_server = |host: &str| {
-            clients
-                .iter()
-                .find(|one| one.config.host == host)?
-                .start
-                .0
-                .last_server
-        };
         let (start, seed) = clients[0].start.clone();
-        let node = Node::new(config, start, last_server, seed);
+        let node = Node::new(config, start, |host| last_server_at(host, &clients), seed);
         Self::of(node.expect("the first client has passed the same checks"))
     }
 
@@ -131,7 +126,16 @@ impl ServerSet {
 
     /// Returns the clients in the order of the configuration.
     pub fn clients(&self) -> &[Client] {
-        let client = |(server, host): (usize, &str)| Client {
+        self.clients.get_or_init(|| {
+            let hosts = self.hosts().enumerate();
+            hosts
+                .map(|(server, host)| self.client(server, host))
+                .collect()
+        })
+    }
+
+    fn client(&self, server: usize, host: &str) -> Client {
+        Client {
             node: self.node.clone(),
             config: ClientConfig {
                 host: host.to_owned(),
@@ -139,9 +143,7 @@ impl ServerSet {
             },
             server,
             start: Default::default(),
-        };
-        self.clients
-            .get_or_init(|| self.hosts().enumerate().map(client).collect())
+        }
     }
 
     /// See [`Node::handle_link`].
@@ -209,6 +211,11 @@ impl ServerSet {
     pub fn backing(&self) -> (usize, usize) {
         self.view().backing()
     }
+}
+
+fn last_server_at(host: &str, clients: &[Client]) -> Option<u64> {
+    let client = clients.iter().find(|client| client.config.host == host)?;
+    client.start.0.last_server
 }
 
 #[cfg(test)]

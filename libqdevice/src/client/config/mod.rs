@@ -239,8 +239,11 @@ impl ClientConfig {
 
     /// Returns the votes of the configured nodes and of the device.
     pub fn configured_votes(&self) -> ConfiguredVotes {
-        let votes = |node| (node, self.node_votes.get(&node).copied().unwrap_or(1));
-        let node_votes = self.nodes.ids().map(votes).collect();
+        let node_votes = self
+            .nodes
+            .ids()
+            .map(|node| (node, self.node_votes.get(&node).copied().unwrap_or(1)))
+            .collect();
         ConfiguredVotes::new(node_votes, self.device_votes, self.expected_votes)
     }
 
@@ -249,11 +252,12 @@ impl ClientConfig {
         if !self.has_several_servers {
             return vec![self.clone()];
         }
-        let with_host = |host: &str| Self {
-            host: host.to_owned(),
-            ..self.clone()
-        };
-        server_names(&self.host).map(with_host).collect()
+        server_names(&self.host)
+            .map(|host| Self {
+                host: host.to_owned(),
+                ..self.clone()
+            })
+            .collect()
     }
 }
 
@@ -274,8 +278,8 @@ fn checked_names(host: &str) -> Result<Vec<&str>, ConfigFault> {
         return Ok(vec![host]);
     }
     let names: Vec<&str> = server_names(host).collect();
-    let is_repeated = |(index, name): (usize, &&str)| names[..index].contains(name);
-    if names.contains(&"") || names.iter().enumerate().any(is_repeated) {
+    let has_repetition = (0..names.len()).any(|index| names[..index].contains(&names[index]));
+    if names.contains(&"") || has_repetition {
         return Err(ConfigFault::BadServerList);
     }
     Ok(names)

@@ -31,16 +31,17 @@ pub(super) fn configured_nodes(cmap: &CmapSnapshot) -> Result<NodeList, ConfigFa
 
 /// Reads the names of the nodes: `name`, else a host name in `ring0_addr`.
 pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
-    let name = |position| {
-        let id = node_id(cmap, position).ok()?;
-        let address = || {
-            let address = cmap.text(&key(position, "ring0_addr"));
-            address.filter(|text| text.parse::<IpAddr>().is_err())
-        };
-        let name = cmap.text(&key(position, "name")).or_else(address)?;
-        Some((id, NodeName::new(name.as_bytes())))
-    };
-    positions(cmap).filter_map(name).collect()
+    positions(cmap)
+        .filter_map(|position| Some((node_id(cmap, position).ok()?, node_name(cmap, position)?)))
+        .collect()
+}
+
+fn node_name(cmap: &CmapSnapshot, position: &str) -> Option<NodeName> {
+    let name = cmap.text(&key(position, "name")).or_else(|| {
+        let address = cmap.text(&key(position, "ring0_addr"));
+        address.filter(|text| text.parse::<IpAddr>().is_err())
+    })?;
+    Some(NodeName::new(name.as_bytes()))
 }
 
 /// Reads the addresses or host names of all links, each with its node.
@@ -60,22 +61,25 @@ pub fn node_addresses(cmap: &CmapSnapshot) -> Vec<(NodeId, String)> {
 
 /// Reads the votes of the nodes that have `quorum_votes`.
 pub(super) fn node_votes(cmap: &CmapSnapshot) -> BTreeMap<NodeId, u32> {
-    let votes = |position| {
-        let votes = cmap.u32(&key(position, "quorum_votes"))?;
-        Some((node_id(cmap, position).ok()?, votes))
-    };
-    positions(cmap).filter_map(votes).collect()
+    positions(cmap)
+        .filter_map(|position| {
+            let votes = cmap.u32(&key(position, "quorum_votes"))?;
+            Some((node_id(cmap, position).ok()?, votes))
+        })
+        .collect()
 }
 
 /// Whether two lists contain the same nodes in any order.
-pub(in crate::client) fn same_nodes(a: &NodeList, b: &NodeList) -> bool {
-    let all_in = |a: &NodeList, b: &NodeList| {
-        a.0.iter().all(|n| {
-            b.0.iter()
-                .any(|m| (m.id, m.data_center) == (n.id, n.data_center))
-        })
-    };
-    all_in(a, b) && all_in(b, a)
+pub(in crate::client) fn same_nodes(first: &NodeList, second: &NodeList) -> bool {
+    places(first) == places(second)
+}
+
+/// Returns the id and the data center of each node.
+fn places(list: &NodeList) -> BTreeSet<(NodeId, u32)> {
+    list.0
+        .iter()
+        .map(|node| (node.id, node.data_center))
+        .collect()
 }
 
 /// Returns the host names that the caller has to resolve.
