@@ -1,7 +1,7 @@
 //! Context that the parts of a node share during one call.
 
 use super::event::Action;
-use super::guard::{Grant, Guard, Lease};
+use super::guard::{Grant, Guard};
 use super::local::Local;
 use super::notice::Notice;
 use super::output::Output;
@@ -57,11 +57,6 @@ impl Turn<'_> {
     /// Returns the grant of this turn's server.
     pub(super) fn grant(&self) -> &Grant {
         self.guard.grant(self.server)
-    }
-
-    /// Returns the lease of the connection to this turn's server.
-    pub(super) fn lease_mut(&mut self) -> Option<&mut Lease> {
-        self.guard.lease_mut(self.server)
     }
 
     /// Whether a server has granted the vote for the current ring.

@@ -58,6 +58,11 @@ impl Servers {
         self.links.iter()
     }
 
+    /// Returns the name of each server.
+    pub(in crate::client) fn hosts(&self) -> Vec<&str> {
+        self.iter().map(ServerLink::host).collect()
+    }
+
     /// Returns the time of the next echo request to any server.
     pub(in crate::client) fn next_echo(&self, guard: &Guard) -> Option<Time> {
         (0..self.len())

@@ -100,17 +100,20 @@ impl Lease {
         Some(self.renewed_at.after(vote_times::echo(self.heartbeat)))
     }
 
-    /// Registers the next echo request and returns its sequence number.
-    pub const fn start_echo(&mut self, now: Time) -> u32 {
+    /// Registers the next echo request and returns its sequence number. `None` while one is pending.
+    pub(super) const fn start_echo(&mut self, now: Time) -> Option<u32> {
+        if self.awaits_echo() {
+            return None;
+        }
         self.echo_seq = self.echo_seq.wrapping_add(1);
         self.echo_sent = Some(now);
-        self.echo_seq
+        Some(self.echo_seq)
     }
 
     /// Renews the lease after an echo reply. Returns the round-trip time in milliseconds.
     ///
     /// `None` if no request with this number is pending.
-    pub fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
+    pub(super) fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
         if seq != self.echo_seq {
             return None;
         }
@@ -140,13 +143,13 @@ impl Lease {
     /// Records that message `seq` has announced the heartbeat `to`.
     ///
     /// A shorter heartbeat applies at once, a longer one only after the server has confirmed it.
-    pub fn announce(&mut self, to: Millis, seq: u32, now: Time) {
+    pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
         self.heartbeat = self.heartbeat.min(to);
         self.change = Some(Change { seq, to, sent: now });
     }
 
     /// Applies the pending heartbeat change if the server confirms it.
-    pub fn on_confirmed(&mut self, seq: Option<u32>) {
+    pub(super) fn on_confirmed(&mut self, seq: Option<u32>) {
         if let Some(change) = self.change.filter(|change| Some(change.seq) == seq) {
             self.change = None;
             self.confirmed = change.to;
@@ -161,7 +164,7 @@ impl Lease {
     }
 
     /// Handles a rejected heartbeat. Returns whether a change was pending.
-    pub fn on_refused(&mut self, seq: Option<u32>) -> bool {
+    pub(super) fn on_refused(&mut self, seq: Option<u32>) -> bool {
         let Some(change) = self.change else {
             return false;
         };
@@ -225,7 +228,8 @@ mod tests {
     #[test]
     fn lease_counts_from_send_time_of_request() {
         let mut lease = lease(8_000);
-        let seq = lease.start_echo(at(1_000));
+        let seq = lease.start_echo(at(1_000)).unwrap();
+        assert_eq!(lease.start_echo(at(2_000)), None);
         assert_eq!(lease.next_echo(), None, "one at a time");
         assert_eq!(lease.on_echo_reply(seq, at(9_000)), Some(8_000));
         assert_eq!(lease.end(), at(12_200));

@@ -1,4 +1,4 @@
-//! The guard of the node: the only code that can poll votequorum, or tell a server that the vote is withdrawn.
+//! The guard of the node: the only code that can poll votequorum, or write a message on which the guard of a server relies.
 //!
 //! **Invariant:** while this node is quorate by the vote, a majority of each set of arbiters waits for it. A server waits until
 //! the node releases it, with a confirmation of its NACK or a goodbye, or until the node's lease has ended. So the guard
@@ -17,6 +17,8 @@
 
 mod grant;
 mod lease;
+mod left_vote;
+mod messages;
 mod outbox;
 mod permit;
 mod polls;
@@ -27,6 +29,8 @@ mod tests;
 
 pub use grant::{Grant, Greeting};
 pub use lease::Lease;
+pub use left_vote::LeftVote;
+pub use messages::Report;
 pub use permit::Permit;
 pub use polls::Polls;
 pub use proof::Proof;
@@ -36,7 +40,7 @@ pub use super::local::{Agreed, Local};
 
 use super::event::Action;
 use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
-use crate::wire::{LeaseUpdate, Message, Options, Plain, Relay};
+use crate::wire::{Message, Plain, Relay};
 use outbox::{Outbox, is_confirmation};
 
 /// The facts that decide whether this node may vote. A `server` is the index of a link.
@@ -79,11 +83,6 @@ impl Guard {
         &self.grants[server]
     }
 
-    /// Returns the lease of the open connection, to record the requests and replies that renew it.
-    pub fn lease_mut(&mut self, server: usize) -> Option<&mut Lease> {
-        self.grants[server].connection_lease_mut()
-    }
-
     /// Records that a server has accepted this node.
     pub fn on_accepted(&mut self, server: usize, greeting: Greeting, local: &Local) {
         self.outbox.forget(server);
@@ -95,14 +94,28 @@ impl Guard {
         self.grants[server].identify(identity, local);
     }
 
-    /// Records that the node reports its ring to a server.
-    pub fn on_report(&mut self, server: usize, local: &Local) {
-        self.grants[server].report(local.membership.ring());
-    }
-
-    /// Records that a server has answered such a report.
+    /// Records that a server has answered a report of the node's ring.
     pub fn on_report_answered(&mut self, server: usize) {
         self.grants[server].note_ring_is_known();
+    }
+
+    /// Records the reply to an echo request. Returns the round trip in milliseconds, or `None` if no such request is pending.
+    pub fn on_echo_reply(&mut self, server: usize, seq: u32, now: Time) -> Option<u64> {
+        let lease = self.grants[server].connection_lease_mut()?;
+        lease.on_echo_reply(seq, now)
+    }
+
+    /// Records that a server has accepted the heartbeat in message `seq`.
+    pub fn on_heartbeat_accepted(&mut self, server: usize, seq: Option<u32>) {
+        if let Some(lease) = self.grants[server].connection_lease_mut() {
+            lease.on_confirmed(seq);
+        }
+    }
+
+    /// Records that a server has refused the heartbeat in message `seq`. Returns whether a change was pending.
+    pub fn on_heartbeat_refused(&mut self, server: usize, seq: Option<u32>) -> bool {
+        let lease = self.grants[server].connection_lease_mut();
+        lease.is_some_and(|lease| lease.on_refused(seq))
     }
 
     /// Records the vote in a reply of a server.
@@ -156,16 +169,6 @@ impl Guard {
             self.grants[old].release();
         }
     }
-
-    /// Continues a grant that the last daemon on this node has left in the current ring.
-    pub fn resume_grant(&mut self, server: usize, lease: Lease, local: &Local) {
-        self.grants[server].resume(local.membership.ring(), lease);
-    }
-
-    /// Continues the vote that the last daemon has cast at this time, in the current ring.
-    pub const fn resume_vote(&mut self, cast_at: Time) {
-        self.polls.record(cast_at, Vote::Ack);
-    }
 }
 
 /// Events of corosync. `local` has the state after the event.
@@ -217,21 +220,6 @@ impl Guard {
     /// Ends a grant without telling the server.
     pub fn give_up(&mut self, server: usize) {
         self.grants[server].give_up();
-    }
-
-    /// Ends a grant, and returns the message that tells the server. It can then give the vote to others without a delay.
-    ///
-    /// No later ACK of this connection counts, because the server does not wait for its lease.
-    pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Permit {
-        self.grants[server].release();
-        self.grants[server].close();
-        self.releasing.push(server);
-        let goodbye = Message::SetOption(Options {
-            seq: Some(seq),
-            lease: Some(LeaseUpdate::Goodbye),
-            ..Options::default()
-        });
-        Permit::new(server, Action::SendGoodbye(goodbye))
     }
 
     /// Sends an announcement once votequorum has accepted the poll that fits it.

@@ -1,7 +1,7 @@
 //! Actions that only the guard may create.
 
 use crate::client::event::Action;
-use crate::wire::{LeaseUpdate, Message};
+use crate::wire::{Message, NodeListKind};
 
 /// An action that the guard has allowed, with the index of its server.
 #[must_use]
@@ -16,17 +16,17 @@ impl Permit {
         Self { server, action }
     }
 
-    /// Whether an action can give this node a vote or release a server. The node outputs such an action only from a permit.
+    /// Whether votequorum or a server relies on an action. The node outputs such an action only from a permit.
     pub fn is_needed_for(action: &Action) -> bool {
         if let Action::Send(message) | Action::SendLast(message) = action {
-            let is_goodbye = matches!(message, Message::SetOption(options) if options.lease == Some(LeaseUpdate::Goodbye));
-            return is_goodbye || matches!(message, Message::VoteInfoReply(_));
+            return is_relied_on(message);
         }
         matches!(
             action,
             Action::Cast { .. }
                 | Action::Confirm(_)
                 | Action::SendGoodbye(_)
+                | Action::LeaveVote(_)
                 | Action::CancelWaitForAll
         )
     }
@@ -37,5 +37,16 @@ impl Permit {
 
     pub fn into_action(self) -> (usize, Action) {
         (self.server, self.action)
+    }
+}
+
+/// Whether a message can give a ring the vote, renew or shorten a lease, or release a server.
+fn is_relied_on(message: &Message) -> bool {
+    if let Message::SetOption(options) = message {
+        options.lease.is_some() || options.heartbeat.is_some()
+    } else if let Message::NodeList(list) = message {
+        list.kind == Some(NodeListKind::Membership)
+    } else {
+        matches!(message, Message::VoteInfoReply(_) | Message::EchoRequest(_))
     }
 }

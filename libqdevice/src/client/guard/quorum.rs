@@ -52,6 +52,11 @@ impl Quorum {
             .any(|set| servers.iter().all(|server| set.contains(&Some(*server))))
     }
 
+    /// Returns each link whose server is connected under another name, with the link that has the connection.
+    pub(super) fn other_names(&self) -> &[(usize, usize)] {
+        &self.other_names
+    }
+
     pub(super) fn are_one_server(&self, first: usize, second: usize) -> bool {
         self.other_names.contains(&(first, second)) || self.other_names.contains(&(second, first))
     }

@@ -3,7 +3,7 @@
 //! This is policy: it asks the guard to keep or end a grant, and logs the result.
 
 use crate::base::{Diagnostic, Millis, Time, Vote, VoteReason, vote_times};
-use crate::client::guard::{Grant, Lease};
+use crate::client::guard::Grant;
 use crate::client::notice::Notice;
 use crate::client::reason::Next;
 use crate::client::turn::Turn;
@@ -12,8 +12,8 @@ use crate::client::turn::Turn;
 #[derive(Debug, Clone, Copy)]
 pub(in crate::client) enum OldVote {
     None,
-    /// It has stopped, and passed this lease on.
-    Left(Lease),
+    /// It has stopped, and passed its lease on.
+    Left,
     /// It was killed, and votequorum still counts its vote.
     OfKilledDaemon,
 }
@@ -79,10 +79,7 @@ impl Answer {
     /// That wait is as long as the server needs to give up a node that has died before this start.
     pub(super) fn start(&mut self, old_vote: OldVote, turn: &mut Turn<'_>) {
         match old_vote {
-            OldVote::Left(lease) => {
-                turn.guard.resume_grant(turn.server, lease, turn.local);
-                self.accept(turn);
-            }
+            OldVote::Left => self.accept(turn),
             OldVote::OfKilledDaemon => {
                 let wait = vote_times::silent(turn.local.config.heartbeat);
                 self.inherited_until = Some(turn.now.after(wait));

@@ -24,7 +24,7 @@ use super::turn::Turn;
 use crate::base::{Diagnostic, Heuristics, ServerIdentity, Time, Vote, VoteReason};
 use crate::report::{ConnectionState, HeuristicsMode};
 use crate::vote::Persistence;
-use crate::wire::{Echo, LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
+use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
 use answer::Answer;
 use connection::{Connection, SOON, Urgency};
 use last_server::LastServer;
@@ -222,10 +222,8 @@ impl ServerLink {
     /// Sends an echo request, unless the server is not connected or one is pending.
     #[expect(clippy::unused_self, reason = "all steps of a link have one signature")]
     pub(super) fn send_echo(&mut self, turn: &mut Turn<'_>) {
-        let now = turn.now;
-        if let Some(lease) = turn.lease_mut().filter(|lease| !lease.awaits_echo()) {
-            let seq = lease.start_echo(now);
-            turn.send(Message::EchoRequest(Echo::new(seq)));
+        if let Some(request) = turn.guard.request_echo(turn.server, turn.now) {
+            turn.output.add_permitted(request);
         }
     }
 
@@ -329,7 +327,7 @@ impl ServerLink {
             return;
         };
         if outcome.of_membership {
-            session.report_membership(outcome.result, None, turn);
+            session.report_membership(outcome.result, turn);
             self.answer.on_reported(turn);
         }
         if outcome.is_regular {
@@ -346,8 +344,7 @@ impl ServerLink {
             return;
         };
         let is_kept = session.server().lease && turn.is_backed_by(turn.server);
-        let lease = is_kept.then_some(LeaseUpdate::Kept);
-        session.report_all(result, last_server, lease, turn);
+        session.report_all(result, last_server, turn);
         self.log.on_connected(self.connection.host(), turn);
         if !is_kept {
             self.answer.wait(Vote::WaitForReply, turn);
@@ -468,12 +465,15 @@ const MAX_LATENESS: u64 = 500;
 mod tests {
     use super::*;
     use crate::base::Millis;
+    use crate::client::tests::harness::Bench;
 
     #[test]
     fn late_process_counts_as_suspended() {
-        let mut lease = Lease::new(Millis(8_000), Time::default());
-        lease.start_echo(Time::from_millis(1_000));
-        let reasons = [11_199, 11_699, 11_700].map(|now| expiry(&lease, Time::from_millis(now)));
+        let mut bench = Bench::running();
+        bench.wait(5_000);
+        let lease = bench.lease();
+        let reasons = [11_199, 11_699, 11_700]
+            .map(|age| expiry(&lease, lease.renewed_at().after(Millis(age))));
         assert_eq!(
             reasons,
             [

@@ -11,8 +11,7 @@
 use super::pace::Pace;
 use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote};
 use crate::client::config::ClientConfig;
-use crate::client::event::Action;
-use crate::client::guard::Lease;
+use crate::client::guard::{Lease, Report};
 use crate::client::local::Local;
 use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Reason};
@@ -132,9 +131,8 @@ impl Session {
             Message::EchoReply(_) => return self.on_echo_reply(seq, turn),
             Message::ServerError(error) => return self.on_error(error, turn),
             Message::SetOptionReply(options) => {
-                if let Some(lease) = turn.lease_mut() {
-                    lease.on_confirmed(options.heartbeat.and(seq));
-                }
+                turn.guard
+                    .on_heartbeat_accepted(turn.server, options.heartbeat.and(seq));
                 return Ok(None);
             }
             // Accepts a vote that arrives before this node has sent its first report. The C client disconnects.
@@ -219,11 +217,12 @@ impl Session {
     ) -> Result<Option<News>, Reason> {
         let invalid = ReplyErrorCode::InvalidHeartbeatInterval.number();
         let usual = turn.local.config.heartbeat;
-        let Some(lease) = turn.lease_mut() else {
+        let Some(lease) = turn.grant().connection_lease() else {
             return Err(server_error(error));
         };
         let is_slow = lease.announced() > usual;
-        if error.error != Some(invalid) || !lease.on_refused(error.seq) {
+        if error.error != Some(invalid) || !turn.guard.on_heartbeat_refused(turn.server, error.seq)
+        {
             return Err(server_error(error));
         }
         if is_slow {
@@ -245,11 +244,10 @@ impl Session {
     ) -> Result<Option<News>, Reason> {
         let seq = seq.ok_or(Reason::OptionMissing(MsgType::EchoReply))?;
         let now = turn.now;
-        let lease = turn.lease_mut().ok_or(Reason::UnexpectedEcho)?;
-        let round_trip = lease
-            .on_echo_reply(seq, now)
-            .ok_or(Reason::UnexpectedEcho)?;
-        let lease = *lease;
+        let round_trip = turn.guard.on_echo_reply(turn.server, seq, now);
+        let (Some(round_trip), Some(lease)) = (round_trip, turn.grant().connection_lease()) else {
+            return Err(Reason::UnexpectedEcho);
+        };
         self.pace.on_reply(round_trip, now, &turn.local.config);
         if let Some(heartbeat) = self.heartbeat_after_echo(&lease, round_trip, turn.local) {
             self.announce(heartbeat, turn);
@@ -296,25 +294,23 @@ impl Session {
     }
 
     fn announce(&mut self, heartbeat: Millis, turn: &mut Turn<'_>) {
-        let now = turn.now;
-        let Some(lease) = turn
-            .lease_mut()
-            .filter(|lease| lease.announced() != heartbeat)
-        else {
+        let lease = turn.grant().connection_lease();
+        if lease.is_none_or(|lease| lease.announced() == heartbeat) {
             return;
-        };
-        let options = Options {
-            heartbeat: Some(heartbeat),
-            ..self.options()
-        };
-        lease.announce(heartbeat, self.seq.0, now);
+        }
         if heartbeat > turn.local.config.heartbeat {
             turn.tell(Notice::SlowLink {
                 round_trip: self.pace.round_trip(),
                 heartbeat,
             });
         }
-        turn.send(Message::SetOption(options));
+        let seq = self.seq.next();
+        if let Some(change) = turn
+            .guard
+            .change_heartbeat(turn.server, heartbeat, seq, turn.now)
+        {
+            turn.output.add_permitted(change);
+        }
     }
 
     /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes without a delay.
@@ -328,39 +324,33 @@ impl Session {
     /// Tells the server that the process ends, so that it does not suspect a firewall when the connection closes.
     pub(super) fn announce_end(&mut self, turn: &mut Turn<'_>) {
         if self.server.lease {
-            let options = Options {
-                lease: Some(LeaseUpdate::Ending),
-                ..self.options()
-            };
-            turn.act(Action::SendLast(Message::SetOption(options)));
+            let farewell = turn.guard.announce_end(turn.server, self.seq.next());
+            turn.output.add_permitted(farewell);
         }
     }
 
-    fn options(&mut self) -> Options {
-        Options {
-            seq: Some(self.seq.next()),
-            ..Options::default()
-        }
-    }
-
-    /// Sends the first reports. `last_server` and `kept` tell the server about the vote of an earlier connection.
+    /// Sends the first reports. They tell the server about the vote of an earlier connection.
     pub(super) fn report_all(
         &mut self,
         result: Heuristics,
         last_server: Option<LeaseUpdate>,
-        kept: Option<LeaseUpdate>,
         turn: &mut Turn<'_>,
     ) {
         self.running_since = Some(turn.now);
         if self.server.keep_active_partition {
             let keep_active_partition = Some(turn.local.config.keep_active_partition);
             turn.send(Message::SetOption(Options {
+                seq: Some(self.seq.next()),
                 keep_active_partition,
-                ..self.options()
+                ..Options::default()
             }));
         }
         self.report_config(NodeListKind::InitialConfig, last_server, turn);
-        self.report_membership(result, kept, turn);
+        let report = Report {
+            mentions_grant: true,
+            ..self.next_report(result)
+        };
+        send_report(report, turn);
         self.report_quorum(turn);
     }
 
@@ -378,35 +368,24 @@ impl Session {
         }));
     }
 
-    pub(super) fn report_membership(
-        &mut self,
-        heuristics: Heuristics,
-        lease: Option<LeaseUpdate>,
-        turn: &mut Turn<'_>,
-    ) {
-        let membership = &turn.local.membership;
+    pub(super) fn report_membership(&mut self, heuristics: Heuristics, turn: &mut Turn<'_>) {
+        send_report(self.next_report(heuristics), turn);
+    }
+
+    const fn next_report(&mut self, heuristics: Heuristics) -> Report {
         self.heuristics = heuristics;
-        turn.guard.on_report(turn.server, turn.local);
-        let nodes = membership.nodes.ids().collect();
-        let mut report = NodeListReport {
+        Report {
+            seq: self.seq.next(),
             heuristics,
-            // The report has room for one statement. A vote that the partition cannot use is not worth keeping.
-            lease: self.use_of_vote(turn).or(lease),
-            ..NodeListReport::membership(self.seq.next(), membership.ring(), nodes)
-        };
-        if self.server.lease {
-            // The server decides on this report, and must know by then whether the node serves.
-            report.quorate = Some(membership.quorate);
-            report.ring_time = Some(turn.local.config.ring_time);
+            mentions_grant: false,
         }
-        turn.send(Message::NodeList(report));
     }
 
     /// Reports the same membership again, so that the server repeats its decision.
     pub(super) fn repeat_membership(&mut self, turn: &mut Turn<'_>) {
         // A new membership is reported when its heuristics have run.
         if turn.grant().is_reported(turn.local.membership.ring()) {
-            self.report_membership(self.heuristics, None, turn);
+            self.report_membership(self.heuristics, turn);
         }
     }
 
@@ -422,10 +401,13 @@ impl Session {
                 .filter(|node| node.id.0 != 0)
                 .collect(),
         );
-        let lease = if self.server.lease && turn.local.may_keep_vote() {
+        let lease = if !self.server.lease {
+            None
+        } else if turn.local.may_keep_vote() {
             Some(LeaseUpdate::Kept)
         } else {
-            self.use_of_vote(turn)
+            // The server prefers another partition if this one has no use for the vote.
+            (!turn.guard.can_use_vote(turn.local)).then_some(LeaseUpdate::CannotUse)
         };
         turn.send(Message::NodeList(NodeListReport {
             quorate: Some(membership.quorate),
@@ -433,15 +415,6 @@ impl Session {
             ring_time: self.server.lease.then_some(turn.local.config.ring_time),
             ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
         }));
-    }
-
-    /// Returns the option that lets the server prefer another partition, if this one has no use for the vote.
-    fn use_of_vote(&self, turn: &Turn<'_>) -> Option<LeaseUpdate> {
-        if self.server.lease && !turn.guard.can_use_vote(turn.local) {
-            Some(LeaseUpdate::CannotUse)
-        } else {
-            None
-        }
     }
 
     /// Reports the result of a regular run if it has changed.
@@ -456,6 +429,11 @@ impl Session {
             }));
         }
     }
+}
+
+fn send_report(report: Report, turn: &mut Turn<'_>) {
+    let message = turn.guard.report_ring(turn.server, report, turn.local);
+    turn.output.add_permitted(message);
 }
 
 /// Returns the reason for a disconnect after an error of the server.

@@ -103,21 +103,21 @@ impl Node {
         parts.voter.on_membership(turn);
         parts.return_plan.restart(turn);
         if is_first {
-            let left = self.start.left_vote.take();
+            if let Some(left) = self.start.left_vote.take() {
+                let quorum = parts.quorum(turn.guard);
+                let hosts = parts.servers.hosts();
+                turn.guard.resume(&left, &hosts, now, turn.local, &quorum);
+            }
             parts.servers.each(turn, |link, turn| {
-                let old_vote = match left.as_ref().and_then(|left| left.lease(link.host(), turn)) {
-                    Some(lease) => OldVote::Left(lease),
-                    None if self.start.has_old_vote => OldVote::OfKilledDaemon,
-                    None => OldVote::None,
+                let old_vote = if turn.is_backed_by(turn.server) {
+                    OldVote::Left
+                } else if self.start.has_old_vote {
+                    OldVote::OfKilledDaemon
+                } else {
+                    OldVote::None
                 };
                 link.on_first_membership(old_vote, turn);
             });
-            let is_backed = parts
-                .quorum(turn.guard)
-                .suffice(|server| turn.is_backed_by(server));
-            if let (Some(left), true) = (left, is_backed) {
-                turn.guard.resume_vote(left.cast_at());
-            }
         } else {
             parts.servers.each(turn, ServerLink::on_membership);
         }

@@ -6,7 +6,6 @@ use crate::client::event::{Action, Link};
 use crate::client::forced::{self, Forced};
 use crate::client::guard::{Guard, Quorum};
 use crate::client::heuristics::{Outcome, Purpose, Runs};
-use crate::client::left_vote::LeftVote;
 use crate::client::link::{News, ServerLink, needs_echo};
 use crate::client::local::Local;
 use crate::client::observer::{Observer, View};
@@ -206,11 +205,15 @@ impl Parts {
 
     /// Leaves the vote for the next daemon if enough leases outlast it. Otherwise the node shuts down.
     pub(super) fn restart(&mut self, turn: &mut Turn<'_>) -> End {
-        let Some(left) = LeftVote::of(&self.servers, &self.quorum(turn.guard), turn) else {
+        let quorum = self.quorum(turn.guard);
+        let Some(left) = turn
+            .guard
+            .leave_vote(&self.servers.hosts(), turn.local, &quorum)
+        else {
             return End::SHUTDOWN;
         };
         self.servers.each(turn, ServerLink::announce_end);
-        turn.act(Action::LeaveVote(left));
+        turn.output.add_permitted(left);
         End::VoteLeft
     }
 

@@ -19,6 +19,7 @@ mod other_names;
 mod properties;
 mod rare_events;
 mod reload;
+mod restart;
 mod return_plan;
 mod returning;
 mod running_votes;

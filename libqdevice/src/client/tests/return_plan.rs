@@ -1,9 +1,10 @@
 //! When a node gives back the votes of too few servers.
 
 use super::servers::{decide, node_with_three_servers};
-use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
+use crate::base::{Heuristics, Quorate, RingId, ServerIdentity, Time, Vote};
 use crate::client::arbiters::{ReturnPlan, Servers};
 use crate::client::guard::Quorum;
+use crate::client::guard::Report;
 use crate::client::link::ServerLink;
 use crate::client::output::Output;
 use crate::client::timers::{Timer, Timers};
@@ -104,7 +105,12 @@ fn partitions_return_at_different_times() {
         let ring = RingId::new(node, seq);
         let Shared { local, guard, .. } = &mut planner.shared;
         local.membership.ring = Some(ring);
-        guard.on_report(0, local);
+        let report = Report {
+            seq: 3,
+            heuristics: Heuristics::Undefined,
+            mentions_grant: false,
+        };
+        let _message = guard.report_ring(0, report, local);
         guard.on_reply(0, Vote::Ack, ring);
         planner.update(0).unwrap()
     };

@@ -1,7 +1,9 @@
 //! The messages between a node and a server. They keep their order, and wait until a step delivers them.
 
 use libqdevice::base::{Millis, NodeList, Quorate, RingId, Vote};
+use libqdevice::client::Action;
 use libqdevice::vote::guard::Farewell;
+use libqdevice::wire::{LeaseUpdate, Message};
 use std::collections::VecDeque;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -9,7 +11,7 @@ pub(super) enum ToServer {
     Ring {
         ring: RingId,
         nodes: NodeList,
-        ring_time: Millis,
+        ring_time: Option<Millis>,
         has_kept_vote: bool,
     },
     Quorum {
@@ -20,6 +22,38 @@ pub(super) enum ToServer {
     Heartbeat(u32, Millis),
     Confirmation(u32),
     Farewell(Farewell),
+}
+
+impl ToServer {
+    /// Returns what a server reads in the message of a permit.
+    pub(super) fn of(action: Action) -> Self {
+        let (Action::Send(message)
+        | Action::SendLast(message)
+        | Action::SendGoodbye(message)
+        | Action::Confirm(message)) = action
+        else {
+            panic!("{action:?} is no message");
+        };
+        let seq = message.seq().expect("every message has a number");
+        if let Message::NodeList(list) = message {
+            Self::Ring {
+                ring: list.ring.expect("the guard reports only rings"),
+                nodes: list.nodes,
+                ring_time: list.ring_time,
+                has_kept_vote: list.lease == Some(LeaseUpdate::Kept),
+            }
+        } else if let Message::SetOption(options) = message {
+            match (options.heartbeat, options.lease) {
+                (Some(heartbeat), _) => Self::Heartbeat(seq, heartbeat),
+                (None, Some(LeaseUpdate::Goodbye)) => Self::Farewell(Farewell::Goodbye),
+                (None, _) => Self::Farewell(Farewell::Ending),
+            }
+        } else if let Message::EchoRequest(_) = message {
+            Self::Echo(seq)
+        } else {
+            Self::Confirmation(seq)
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -2,11 +2,12 @@
 
 use super::link::{Link, ToNode, ToServer};
 use super::step::{Call, HEARTBEAT, Setup, Voting};
-use libqdevice::base::{NodeId, NodeList, Quorate, RingId, ServerIdentity, Time, Vote};
-use libqdevice::client::guard::{Agreed, Greeting, Guard, Lease, Local, Permit, Quorum, Wish};
+use libqdevice::base::{Heuristics, NodeId, Quorate, RingId, ServerIdentity, Time, Vote};
+use libqdevice::client::guard::{
+    Agreed, Greeting, Guard, Lease, Local, Permit, Quorum, Report, Wish,
+};
 use libqdevice::client::{Action, ClientConfig, RunningVotes};
 use libqdevice::vote::WaitForAll;
-use libqdevice::vote::guard::Farewell;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use votequorum::{Conf, Notification, Votequorum};
@@ -228,32 +229,24 @@ impl Node {
             Call::Pause => guard.pause(server),
             Call::GiveUp => guard.give_up(server),
             Call::EndLease => guard.end_lease(server),
-            Call::Report | Call::Echo | Call::Heartbeat(_) | Call::Goodbye | Call::Close
-                if !link.is_open => {}
+            _ if !link.is_open => {}
             Call::Report => {
-                guard.on_report(server, local);
-                let members = self.votequorum.members().iter().copied();
-                link.send_to_server(ToServer::Ring {
-                    ring: self.votequorum.ring(),
-                    nodes: members.map(NodeId).collect::<NodeList>(),
-                    ring_time: self.config.0.ring_time,
-                    has_kept_vote: guard.backs(server, local),
-                });
+                let report = Report {
+                    seq: 0,
+                    heuristics: Heuristics::Undefined,
+                    mentions_grant: true,
+                };
+                let (_, action) = guard.report_ring(server, report, local).into_action();
+                link.send_to_server(ToServer::of(action));
                 self.report_quorum(server);
             }
-            Call::Echo => {
-                if let Some(lease) = guard.lease_mut(server) {
-                    link.send_to_server(ToServer::Echo(lease.start_echo(now)));
-                }
-            }
+            Call::Echo => permit = guard.request_echo(server, now),
             Call::Heartbeat(heartbeat) => {
-                if let Some(lease) = guard.lease_mut(server) {
-                    link.seq += 1;
-                    lease.announce(heartbeat, link.seq, now);
-                    link.send_to_server(ToServer::Heartbeat(link.seq, heartbeat));
-                }
+                link.seq += 1;
+                permit = guard.change_heartbeat(server, heartbeat, link.seq, now);
             }
             Call::Goodbye => permit = Some(guard.say_goodbye(server, 0)),
+            Call::AnnounceEnd => permit = Some(guard.announce_end(server, 0)),
             Call::Close => {
                 guard.on_closed(server);
                 link.close();
@@ -291,16 +284,8 @@ impl Node {
                 guard.on_report_answered(server);
                 guard.on_reply(server, vote, ring);
             }
-            ToNode::Echo(seq) => {
-                if let Some(lease) = guard.lease_mut(server) {
-                    lease.on_echo_reply(seq, now);
-                }
-            }
-            ToNode::Heartbeat(seq) => {
-                if let Some(lease) = guard.lease_mut(server) {
-                    lease.on_confirmed(Some(seq));
-                }
-            }
+            ToNode::Echo(seq) => _ = guard.on_echo_reply(server, seq, now),
+            ToNode::Heartbeat(seq) => guard.on_heartbeat_accepted(server, Some(seq)),
         }
         self.settle(now, permit);
     }
@@ -325,15 +310,10 @@ impl Node {
         }
         for permit in earlier.into_iter().chain(settlement.confirmations) {
             let (server, action) = permit.into_action();
-            if has_failed && !matches!(action, Action::Send(_)) {
-                continue;
+            let needs_poll = matches!(action, Action::Confirm(_) | Action::SendGoodbye(_));
+            if !(needs_poll && has_failed) {
+                self.links[server].send_to_server(ToServer::of(action));
             }
-            let message = if let Action::Send(message) | Action::Confirm(message) = action {
-                ToServer::Confirmation(message.seq().expect("a confirmation has a number"))
-            } else {
-                ToServer::Farewell(Farewell::Goodbye)
-            };
-            self.links[server].send_to_server(message);
         }
         if has_failed {
             self.settle(now, None);

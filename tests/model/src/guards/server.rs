@@ -130,7 +130,7 @@ impl Server {
                 ring_time,
                 has_kept_vote,
             } => {
-                expiry.on_ring(nodes.ids().count(), Some(ring_time));
+                expiry.on_ring(nodes.ids().count(), ring_time);
                 member.ring = ring;
                 member.membership = nodes.into();
                 if has_kept_vote {

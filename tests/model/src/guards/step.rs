@@ -104,6 +104,8 @@ pub enum Call {
     GiveUp,
     EndLease,
     Goodbye,
+    /// Announces the end of the process, which need not follow.
+    AnnounceEnd,
     /// Ends the connection at the node. The server does not notice, and may still receive what was sent.
     Close,
 }
@@ -151,7 +153,7 @@ const SERVER_STEPS: [ServerStep; 5] = [
     ServerStep::Restart,
 ];
 
-const LINK_STEPS: [LinkStep; 19] = [
+const LINK_STEPS: [LinkStep; 20] = [
     LinkStep::Connect,
     LinkStep::Call(Call::Report),
     LinkStep::Call(Call::Echo),
@@ -161,6 +163,7 @@ const LINK_STEPS: [LinkStep; 19] = [
     LinkStep::Call(Call::GiveUp),
     LinkStep::Call(Call::EndLease),
     LinkStep::Call(Call::Goodbye),
+    LinkStep::Call(Call::AnnounceEnd),
     LinkStep::Call(Call::Close),
     LinkStep::ToNode,
     LinkStep::Ignore,

@@ -1,10 +1,11 @@
 //! The guard by itself, with wishes that the node's policy never has.
 
+mod messages;
 mod without_lease;
 
-use super::{Greeting, Guard, Lease, Local, Permit, Quorum, Wish};
+use super::{Greeting, Guard, Lease, Local, Permit, Quorum, Report, Wish};
 use crate::base::ServerIdentity::{self, Anonymous, Known, Unknown};
-use crate::base::{Millis, NodeList, Quorate, RingId, Time, Vote};
+use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId, Time, Vote};
 use crate::client::Action;
 use crate::client::tests::harness::{OTHER_RING, RING, config, confirmation, running_votes};
 use crate::vote::WaitForAll;
@@ -50,7 +51,7 @@ impl Bench {
         let mut bench = Self::with_servers(count);
         bench.enter(OTHER_RING, &[1]);
         for server in 0..count {
-            bench.guard.on_report(server, &bench.local);
+            let _report = bench.report(server);
             bench.guard.on_reply(server, Vote::Ack, OTHER_RING);
         }
         assert_eq!(bench.poll(Wish::Cast), Some(true));
@@ -71,6 +72,21 @@ impl Bench {
     fn connect(&mut self, server: usize, id: ServerIdentity) {
         self.guard
             .on_accepted(server, self.greeting(id), &self.local);
+    }
+
+    fn report(&mut self, server: usize) -> Action {
+        let report = Report {
+            seq: 3,
+            heuristics: Heuristics::Undefined,
+            mentions_grant: true,
+        };
+        let permit = self.guard.report_ring(server, report, &self.local);
+        permit.into_action().1
+    }
+
+    fn change_heartbeat(&mut self, heartbeat: Millis, seq: u32) {
+        let permit = self.guard.change_heartbeat(0, heartbeat, seq, self.now);
+        assert!(Permit::is_needed_for(permit.unwrap().action()));
     }
 
     fn enter(&mut self, ring: RingId, members: &[u32]) {
@@ -217,20 +233,12 @@ fn id_follows_new_certificates() {
 #[test]
 fn short_lease_rarely_allows_needed_vote() {
     let mut bench = Bench::serving(1);
-    bench
-        .guard
-        .lease_mut(0)
-        .unwrap()
-        .announce(Millis(2_000), 1, bench.now);
-    bench.guard.lease_mut(0).unwrap().on_confirmed(Some(1));
+    bench.change_heartbeat(Millis(2_000), 1);
+    bench.guard.on_heartbeat_accepted(0, Some(1));
     assert_eq!(bench.at(1).poll(Wish::Cast), None);
-    bench
-        .guard
-        .lease_mut(0)
-        .unwrap()
-        .announce(HEARTBEAT, 2, bench.now);
+    bench.change_heartbeat(HEARTBEAT, 2);
     assert_eq!(bench.poll(Wish::Cast), None);
-    bench.guard.lease_mut(0).unwrap().on_refused(Some(2));
+    assert!(bench.guard.on_heartbeat_refused(0, Some(2)));
     assert_eq!(bench.poll(Wish::Cast), Some(true));
     bench.guard.on_closed(0);
     assert_eq!(bench.poll(Wish::Cast), None);

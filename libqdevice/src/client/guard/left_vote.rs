@@ -1,0 +1,104 @@
+//! Keeps the vote while the daemon restarts.
+//!
+//! votequorum keeps a vote for `quorum.device.timeout` after the last poll, even without a daemon. A daemon that is about to be
+//! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
+
+use super::{Guard, Lease, Local, Permit, Quorum};
+use crate::base::{Millis, RingId, StoredFault, Time, Vote, parse_stored, vote_times};
+use crate::client::event::Action;
+use crate::wire::is_same_host;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Vote that a daemon has left in votequorum for the next one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LeftVote {
+    ring: RingId,
+    /// Time of the last poll.
+    cast_at: Time,
+    /// Arguments of [`Lease::new`], by the host name of the server.
+    leases: BTreeMap<String, (Millis, Time)>,
+}
+
+/// In these calls, `hosts` has the name of each server.
+impl Guard {
+    /// Returns the action that leaves the vote to the next daemon. The driver ends this process with it.
+    ///
+    /// `None` if too few leases outlast the vote. That is so with the short heartbeat: the cluster is then quorate without it.
+    pub fn leave_vote(&self, hosts: &[&str], local: &Local, quorum: &Quorum) -> Option<Permit> {
+        let cast_at = self.polls.cast_at()?;
+        let mut leases = BTreeMap::new();
+        // The next daemon does not know yet which name leads to another server than the agreed one.
+        for (server, grant) in self.grants.iter().enumerate() {
+            if !quorum.counts(&[server]) || !grant.is_active(local) {
+                continue;
+            }
+            let lease = grant.lasting_lease().filter(|lease| {
+                let limit = lease.limit(local.config.timeout);
+                limit.is_some_and(|limit| cast_at <= limit)
+            });
+            leases.extend(lease.map(|lease| (hosts[server].to_owned(), lease.terms())));
+        }
+        // The next daemon may know a server only by its other name.
+        for &(other, connected) in quorum.other_names() {
+            let terms = leases.get(hosts[connected]).copied();
+            leases.extend(terms.map(|terms| (hosts[other].to_owned(), terms)));
+        }
+        if !quorum.suffice(|server| leases.contains_key(hosts[server])) {
+            return None;
+        }
+        let left = LeftVote {
+            ring: local.membership.ring?,
+            cast_at,
+            leases,
+        };
+        Some(Permit::new(0, Action::LeaveVote(left)))
+    }
+
+    /// Continues the grants that the last daemon has left, and its vote if they are enough.
+    pub fn resume(
+        &mut self,
+        left: &LeftVote,
+        hosts: &[&str],
+        now: Time,
+        local: &Local,
+        quorum: &Quorum,
+    ) {
+        for (grant, host) in self.grants.iter_mut().zip(hosts) {
+            if let Some(lease) = left.lease(host, now, local) {
+                grant.resume(left.ring, lease);
+            }
+        }
+        if !local.withholds_vote() && quorum.suffice(|server| self.backs(server, local)) {
+            self.polls.record(left.cast_at, Vote::Ack);
+        }
+    }
+}
+
+impl LeftVote {
+    /// Returns the lease from the server at `host`. `None` if there is none for the current ring, or it has ended.
+    fn lease(&self, host: &str, now: Time, local: &Local) -> Option<Lease> {
+        // Of two spellings of one name, the exact one counts.
+        let (_, &(heartbeat, renewed_at)) = self
+            .leases
+            .iter()
+            .filter(|(name, _)| is_same_host(name, host))
+            .min_by_key(|(name, _)| *name != host)?;
+        let lease = Lease::new(heartbeat, renewed_at);
+        // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
+        let usual = local.config.heartbeat;
+        let has_same_timeout = [usual, vote_times::slow_heartbeat(usual)].contains(&heartbeat);
+        let is_same_ring = local.membership.ring == Some(self.ring);
+        (has_same_timeout && is_same_ring && lease.end() > now).then_some(lease)
+    }
+
+    /// Parses the text that the last daemon has stored.
+    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
+        parse_stored(text, &[1])
+    }
+
+    /// Returns the text to store.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
+    }
+}

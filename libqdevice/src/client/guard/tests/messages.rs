@@ -1,0 +1,48 @@
+//! The messages that the guard writes.
+
+use super::{Bench, NEXT_RING};
+use crate::base::ServerIdentity::Known;
+use crate::client::Action;
+use crate::client::guard::{Permit, Wish};
+use crate::wire::{LeaseUpdate, Message};
+
+fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
+    let action = bench.report(0);
+    assert!(Permit::is_needed_for(&action));
+    let Action::Send(Message::NodeList(list)) = action else {
+        panic!("{action:?} is no report");
+    };
+    list.lease
+}
+
+#[test]
+fn report_mentions_only_a_held_grant() {
+    let mut bench = Bench::serving(1);
+    bench.connect(0, Known(5));
+    assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::Kept));
+    bench.guard.give_up(0);
+    assert_eq!(reported_lease(&mut bench), None);
+}
+
+#[test]
+fn only_requested_echo_renews_lease() {
+    let mut bench = Bench::serving(1);
+    let now = bench.at(1_000).now;
+    assert_eq!(bench.guard.on_echo_reply(0, 1, now), None);
+    let request = bench.guard.request_echo(0, now).unwrap();
+    assert!(Permit::is_needed_for(request.action()));
+    assert_eq!(bench.deadline(), Some(11_200));
+    let now = bench.at(1_300).now;
+    assert_eq!(bench.guard.on_echo_reply(0, 1, now), Some(300));
+    assert_eq!(bench.deadline(), Some(12_200));
+}
+
+#[test]
+fn announced_end_stops_wait_in_next_ring() {
+    let mut bench = Bench::serving(1);
+    bench.enter(NEXT_RING, &[1]);
+    assert_eq!(bench.poll(Wish::NoPoll), None);
+    let farewell = bench.guard.announce_end(0, 7);
+    assert!(Permit::is_needed_for(farewell.action()));
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+}
