@@ -20,11 +20,11 @@ search_worlds() {
     while [ $((SECONDS - start)) -lt $time_limit ]; do
         while read -r line; do
             read -r _ seed _ <<<"$line"
-            if "$work/correct-sim" --from "$seed" --worlds 1 >/dev/null; then
+            if "$work/correct-sim" --from "$seed" --worlds 1 &>/dev/null; then
                 echo "after $((SECONDS - start)) s, $line"
                 return
             fi
-        done < <("$CARGO_TARGET_DIR/campaign/sim" --from $first --worlds $step | grep '^seed' | grep -v NoPanic)
+        done < <("$CARGO_TARGET_DIR/campaign/sim" --from $first --worlds $step 2>/dev/null | grep '^seed' | grep -v NoPanic)
         first=$((first + step))
     done
     return 1
