@@ -2,11 +2,12 @@
 //!
 //! This is policy: it asks the guard to keep or end a grant, and logs the result.
 
-use crate::base::{Diagnostic, Millis, Time, Vote, VoteReason, vote_times};
+use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason, vote_times};
 use crate::client::guard::Grant;
 use crate::client::notice::Notice;
 use crate::client::reason::Next;
 use crate::client::turn::Turn;
+use crate::vote::WaitForAll;
 
 /// Vote of a server that the previous daemon on this node has left behind.
 #[derive(Debug, Clone, Copy)]
@@ -95,8 +96,15 @@ impl Answer {
     }
 
     /// Handles a new membership while the server is not connected. The node waits as long as the old vote would have lasted.
+    ///
+    /// With `wait_for_all`, it waits even in a ring that needs no vote. If that ring formed without one and then lost a node, the
+    /// others would wait for all nodes, and no later vote could help.
     pub(super) fn on_membership_without_server(&mut self, turn: &mut Turn<'_>) {
-        if self.needs_server(turn.grant()) && turn.local.is_quorum_at_stake() {
+        let membership = &turn.local.membership;
+        let may_lose_for_good = membership.quorate == Quorate::Yes
+            && membership.running.wait_for_all == WaitForAll::Yes;
+        if self.needs_server(turn.grant()) && (turn.local.is_quorum_at_stake() || may_lose_for_good)
+        {
             self.wait(Vote::WaitForReply, turn);
         } else {
             self.refuse_without_server(turn);
@@ -171,10 +179,14 @@ impl Answer {
     /// Votes against if the guard ends the grant, or the wait for the vote of a killed daemon is over.
     ///
     /// A node that waits for a decision keeps waiting if it has returned within its lease. The server then asks it before others get the vote.
+    /// A ring that needs no vote also waits for the first report, which slow heuristics can delay beyond the lease.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         let has_ended = turn.guard.expire(turn.server, turn.now, turn.local);
         let is_waiting = self.vote != Vote::Ack || self.is_outdated;
-        if has_ended && !(is_waiting && turn.grant().waits())
+        let grant = turn.grant();
+        let may_wait =
+            grant.waits() || grant.connection_lease().is_some() && turn.local.needs_no_decision();
+        if has_ended && !(is_waiting && may_wait)
             || self.inherited_until.is_some_and(|until| until <= turn.now)
         {
             self.refuse_without_server(turn);

@@ -335,6 +335,34 @@ fn votes_against_at_once_if_quorum_is_safe() {
 }
 
 #[test]
+fn wait_for_all_delays_complete_ring_until_lease_ends() {
+    let mut bench = lost();
+    bench.start_with(WaitForAll::Yes);
+    let lease_end = bench.grant().lasting_lease().unwrap().end().as_millis();
+    bench.cast();
+    bench.membership(OTHER_RING, &[1, 2]);
+    bench.wait(lease_end - bench.now - 1);
+    assert_eq!(bench.cast(), []);
+    bench.wait(1);
+    assert_eq!(bench.cast(), [(OTHER_RING, false)]);
+}
+
+#[test]
+fn complete_ring_awaits_first_report_beyond_lease() {
+    let mut bench = lost();
+    bench.start_with(WaitForAll::Yes);
+    bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;
+    let lease_end = bench.grant().lasting_lease().unwrap().end().as_millis();
+    let seq = send_init(&mut bench);
+    bench.membership(OTHER_RING, &[1, 2]);
+    accept(&mut bench, seq);
+    bench.cast();
+    bench.wait_with_server(lease_end - bench.now + 1_000);
+    assert_eq!(bench.cast(), []);
+    assert!(!bench.server().is_running());
+}
+
+#[test]
 fn quorum_notification_keeps_vote() {
     let mut bench = lost();
     bench.quorum(Quorate::Yes);
