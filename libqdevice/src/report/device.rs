@@ -143,6 +143,8 @@ pub enum AwaitedFor {
     NewServers,
     /// It cannot write the file with the agreement.
     Disk,
+    /// The name of a new server leads it to another machine than this node.
+    OtherServer,
     /// A word that only a later release knows. Daemons never write it.
     #[serde(other)]
     Unknown,

@@ -2,7 +2,7 @@
 
 use crate::base::{Millis, NodeId, ServerIdentity};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
 /// Arbiter that the nodes count.
@@ -65,6 +65,9 @@ pub struct Announcement {
     /// Random numbers of the server processes that judge the node. Only while another node may be judged elsewhere.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
+    /// Random number of the server process behind each connected name in corosync.conf. Only until these arbiters are agreed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, u64>,
 }
 
 impl Arbiter {
@@ -115,6 +118,14 @@ impl Announcement {
     /// Whether the node is known to have another cluster name than this one.
     pub fn has_other_name(&self, cluster: &str) -> bool {
         !self.cluster.is_empty() && self.cluster != cluster
+    }
+
+    /// Whether one name leads the two nodes to different servers. Copies of a server have the same identity.
+    pub fn reaches_other_server(&self, other: &Self) -> bool {
+        self.processes.iter().any(|(host, process)| {
+            let mut of_other = other.processes.iter();
+            of_other.any(|(name, number)| is_same_host(host, name) && process != number)
+        })
     }
 
     /// Whether just the arbiters in the node's corosync.conf count.

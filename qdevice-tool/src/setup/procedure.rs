@@ -71,6 +71,11 @@ impl Procedure<'_> {
             if takes_over && matches!(now, State::NeedsTakeOver(_)) {
                 now = wait.take_over(self.change)?;
             }
+            if matches!(now, State::VotingApart(_)) {
+                let stop = [Step::Disable, Step::StopDaemon];
+                self.machine(&before).apply(&stop, self.change)?;
+                return result::report_vote(&before, &self.look(), &now, self.change);
+            }
             if before
                 .node()?
                 .is_some_and(|node| node.conf.file == ConfFile::CopyOfShared)

@@ -32,6 +32,10 @@ pub(super) enum State {
     Down(Vec<NodeId>),
     /// The earlier arbiters do not answer, and the new ones do not count without these nodes, which are down.
     NeedsTakeOver(Vec<NodeId>),
+    /// The new arbiters do not count, because one of their names leads these nodes to another server.
+    OtherServer(Vec<NodeId>),
+    /// The daemon that the command has started gets its vote from other servers than these nodes.
+    VotingApart(Vec<NodeId>),
 }
 
 /// Returns the status of the daemon. One of an earlier release has no socket while it waits for nodes to join.
@@ -95,7 +99,9 @@ impl<'a> Wait<'a> {
                 other @ (State::Voting
                 | State::Joining(_)
                 | State::JoiningWithout(_)
-                | State::Behind(_)) => Ok(other),
+                | State::Behind(_)
+                | State::OtherServer(_)
+                | State::VotingApart(_)) => Ok(other),
             })
         })?;
         state.context("A dry run has no result")
@@ -115,6 +121,10 @@ impl<'a> Wait<'a> {
         if !missing.is_empty() {
             return Ok(State::JoiningWithout(missing));
         }
+        let elsewhere = at_other_server(&report);
+        if !elsewhere.is_empty() {
+            return Ok(State::OtherServer(elsewhere));
+        }
         match state_of_daemon(node, &view, &report) {
             Some(state) => Ok(state),
             None => bail!(
@@ -132,6 +142,25 @@ impl<'a> Wait<'a> {
 fn node_of(site: &Site) -> Result<Node<'_>> {
     site.node()?
         .context("Another program has removed corosync.conf")
+}
+
+/// Returns the nodes for which the daemon waits, because the name of an arbiter leads them to another server.
+fn at_other_server(report: &DeviceReport) -> Vec<NodeId> {
+    let in_change = report.agreement.iter().flat_map(|it| &it.awaited);
+    let awaited = report.joining.iter().flatten().chain(in_change);
+    let elsewhere = awaited.filter(|one| one.reason == AwaitedFor::OtherServer);
+    elsewhere.map(|one| one.node).collect()
+}
+
+/// Returns the state of a partition in which all nodes have a vote. `None` while a node may still be connecting.
+///
+/// The nodes compare their servers only before they agree on them. A node that comes later must find the others there.
+fn state_with_votes(before: Node<'_>, report: &DeviceReport) -> Option<State> {
+    if report.apart.is_empty() || before.site.daemon.process.answers() {
+        return Some(State::Voting);
+    }
+    let apart = report.long_apart();
+    (!apart.is_empty()).then_some(State::VotingApart(apart))
 }
 
 /// Whether the command has given the daemon another port.
@@ -182,7 +211,11 @@ fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -
             .is_some_and(|agreement| !agreement.is_configured);
     if !is_changing {
         let all_vote = view.has_vote(view.node) && peers.iter().all(|peer| view.has_vote(*peer));
-        (all_vote && view.quorate).then_some(State::Voting)
+        if all_vote && view.quorate {
+            state_with_votes(before, report)
+        } else {
+            None
+        }
     } else if absent.is_empty() {
         None
     } else if check_take_over(report).is_ok() {
@@ -212,6 +245,7 @@ pub(super) fn report_vote(
         | State::Behind(nodes)
         | State::Down(nodes) => ("waiting", &nodes[..]),
         State::NeedsTakeOver(nodes) => ("needs-take-over", &nodes[..]),
+        State::OtherServer(nodes) | State::VotingApart(nodes) => ("other-server", &nodes[..]),
     };
     tell_state(change, word, awaited);
     let who = node.conf.phrase(awaited);
@@ -239,6 +273,14 @@ pub(super) fn report_vote(
         State::NeedsTakeOver(_) => format!(
             "{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet. \
              Fix: make sure that the arbiters that you have replaced are off, then run this command again with --take-over"
+        ),
+        State::OtherServer(_) => bail!(
+            "The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different \
+             servers. Fix: {USE_ONE_SERVER}. Then run systemctl restart corosync-qdevice on the nodes for which it has changed"
+        ),
+        State::VotingApart(_) => bail!(
+            "This node does not find {who} at its arbiters, so both halves of a split could get a vote. corosync-qdevice is \
+             now stopped and disabled here. Fix: {USE_ONE_SERVER}. Then run corosync-qdevice-tool join here"
         ),
     };
     let is_quorate = node.view().is_some_and(|view| view.quorate);
@@ -381,6 +423,9 @@ fn tell_state(change: &mut Change, state: &str, awaited: &[NodeId]) {
     change.detail("state", state);
     change.detail("awaited", awaited.iter().map(|id| id.0).collect::<Vec<_>>());
 }
+
+const USE_ONE_SERVER: &str =
+    "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS";
 
 /// Time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
 const VOTE_TIME: Duration = Duration::from_secs(50);

@@ -243,8 +243,12 @@ impl Agreeing {
             waits_for_all: turn.local.waits_for_all(),
             cluster: config.cluster_name.to_string(),
             runs: BTreeSet::new(),
+            processes: BTreeMap::new(),
             ..old.clone()
         };
+        if own.agreement.sets.is_empty() || !own.counts_wanted() {
+            own.processes = servers.processes();
+        }
         if self.consensus.may_be_judged_apart() {
             // By then, the other nodes have noticed a restart of the same server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());

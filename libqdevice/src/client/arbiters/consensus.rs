@@ -329,7 +329,7 @@ impl Consensus {
                 sets.into_iter().collect()
             }));
         }
-        let are_ready = all.iter().all(|peer| peer.is_ready);
+        let are_ready = all.iter().all(|peer| is_ready(peer, &all));
         match (&current.sets[..], wanted_by(&all)) {
             // A node that is still alone may not have the final list.
             ([], _) if all.len() == 1 || !are_ready => None,
@@ -401,6 +401,7 @@ impl Consensus {
             None => Some(AwaitedFor::Connection),
             Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
             Some(peer) if !self.is_wanted(&peer.wanted) => Some(AwaitedFor::Configuration),
+            Some(peer) if peer.reaches_other_server(&self.own) => Some(AwaitedFor::OtherServer),
             Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
         }
     }
@@ -418,6 +419,11 @@ impl Consensus {
             former: current.hosts().map(str::to_owned).collect(),
         })
     }
+}
+
+/// Whether a node can count its arbiters. If a name leads another node to another server, both could get a vote in a split.
+fn is_ready(node: &Announcement, all: &[&Announcement]) -> bool {
+    node.is_ready && !all.iter().any(|other| node.reaches_other_server(other))
 }
 
 /// Whether the nodes want other arbiters than the agreed ones, or have learned an identity only after the first agreement.

@@ -90,6 +90,7 @@ impl Peers<'_> {
             None => AwaitedFor::Connection,
             Some(other) if other.cannot_store => AwaitedFor::Disk,
             Some(other) if !is_same(&other.wanted, &self.own().wanted) => AwaitedFor::Configuration,
+            Some(other) if other.reaches_other_server(self.own()) => AwaitedFor::OtherServer,
             Some(_) => AwaitedFor::NewServers,
         }
     }

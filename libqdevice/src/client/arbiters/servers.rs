@@ -118,6 +118,17 @@ impl Servers {
             .collect()
     }
 
+    /// Returns the number of the server process for each name in corosync.conf that is connected. The C program has none.
+    pub(super) fn processes(&self) -> BTreeMap<String, u64> {
+        self.iter()
+            .zip(self.links_to_wanted())
+            .filter_map(|(link, connected)| {
+                let process = self[connected].session()?.server().run?;
+                Some((link.host().to_owned(), process))
+            })
+            .collect()
+    }
+
     /// Returns the other names of the servers, each with the name that has the connection.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.same_as.iter();

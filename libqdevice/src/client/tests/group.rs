@@ -176,6 +176,31 @@ fn announces_runs_only_while_lists_differ() {
 }
 
 #[test]
+fn name_of_two_servers_is_not_agreed() {
+    for stored in [StoredAgreement::default(), agreed_on(&[&[("a", 5)]])] {
+        let mut node = Node::new(&["b"], stored);
+        join(&mut node, &[1, 2]);
+        node.connect(0, 5);
+        let (before, new) = (node.sets().to_vec(), set(&[("b", 5)]));
+        hear(&mut node, |two| two.processes = [("B.".into(), 8)].into());
+        assert_eq!(node.sets(), before);
+        if let Some(agreement) = node.servers.view().agreement() {
+            let (node, reason) = (NodeId(2), AwaitedFor::OtherServer);
+            assert_eq!(agreement.awaited, [AwaitedNode { node, reason }]);
+        }
+        hear(&mut node, |two| two.processes = [("B.".into(), 9)].into());
+        assert_eq!(node.sets().last(), Some(&new));
+    }
+}
+
+#[test]
+fn announces_no_process_of_agreed_arbiter() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.connect(0, 5);
+    assert_eq!(node.texts.last().unwrap().1.processes, [].into());
+}
+
+#[test]
 fn is_ready_with_more_than_half_of_new_arbiters() {
     let mut node = Node::new(&["b", "c"], agreed_on(&[&[("a", 5)]]));
     node.connect(0, 6);

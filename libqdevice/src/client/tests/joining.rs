@@ -71,6 +71,14 @@ fn same_list_without_agreement_needs_c_server() {
 }
 
 #[test]
+fn name_of_two_servers_keeps_waiting() {
+    let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    node.connect(0, 5);
+    hear(&mut node, |two| two.processes = [("a".into(), 8)].into());
+    assert_eq!(reason(&node), Some(AwaitedFor::OtherServer));
+}
+
+#[test]
 fn other_name_of_c_server_keeps_waiting() {
     let mut node = joining(StoredAgreement::default(), &[1, 2]);
     node.connect_to_c(0, None);

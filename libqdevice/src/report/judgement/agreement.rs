@@ -8,6 +8,10 @@ use crate::report::device::AwaitedFor;
 use crate::report::health::HealthState;
 use crate::report::phrases::{sentence, verb};
 
+/// Fix for a name that leads two nodes to different servers.
+pub(super) const USE_ONE_SERVER: &str = "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or \
+    DNS. Then run systemctl restart corosync-qdevice on the nodes for which it has changed";
+
 impl Case<'_> {
     /// Finds a device that waits after `join`. A full disk or a lost arbiter has its own rule.
     pub(super) fn joining(&self) -> Problem {
@@ -27,7 +31,9 @@ impl Case<'_> {
         } else {
             let all: Vec<NodeId> = awaited.iter().map(|one| one.node).collect();
             let who = self.nodes(&all);
-            let remedy = if differing.is_empty() {
+            let remedy = if !waits_for(AwaitedFor::OtherServer).is_empty() {
+                USE_ONE_SERVER.to_owned()
+            } else if differing.is_empty() {
                 format!("wait some seconds. If it lasts, run corosync-qdevice-tool doctor on {who}")
             } else {
                 format!(

@@ -1,5 +1,6 @@
 //! Advice while the nodes count other arbiters than those in corosync.conf.
 
+use super::agreement::USE_ONE_SERVER;
 use super::{Case, Problem, TAKE_OVER};
 use crate::base::NodeId;
 use crate::report::checks::Finding;
@@ -124,6 +125,11 @@ impl Case<'_> {
             (
                 format!("this node gets no message from corosync-qdevice on {who}"),
                 format!("run corosync-qdevice-tool doctor on {who}"),
+            )
+        } else if let Some(who) = awaited(AwaitedFor::OtherServer) {
+            (
+                format!("the same name leads {who} to another server than this node"),
+                USE_ONE_SERVER.to_owned(),
             )
         } else if let Some(who) = awaited(AwaitedFor::NewServers) {
             (

@@ -14,6 +14,7 @@ mod command_guards;
 mod command_mistakes;
 mod command_sites;
 mod commands;
+mod copied_arbiter;
 mod cures;
 mod device_section;
 mod doctor;
@@ -132,6 +133,7 @@ pub fn all() -> Vec<Scenario> {
         command_guards::scenarios(),
         command_mistakes::scenarios(),
         command_sites::scenarios(),
+        copied_arbiter::scenarios(),
         beside_sbd::scenarios(),
         first_vote::scenarios(),
         shared_keys::scenarios(),
