@@ -26,6 +26,9 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     check_all_nodes_up(node)?;
     let two_node = two_node_reason(node);
     plan.questions.push(consequence(node, two_node));
+    if node.conf.nodes.len() > 2 || two_node.is_some() {
+        plan.questions.push(MEANWHILE.to_owned());
+    }
 
     if node.conf.text.lets_minority_win() && node.has_working_peer() {
         plan.leave_daemon_off(node)?;
@@ -72,6 +75,10 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     plan.delete_files(&site.daemon);
     Ok(plan)
 }
+
+/// votequorum expects the votes of the device as long as one node has it, but counts them only where a daemon casts them.
+const MEANWHILE: &str = "Until the last node has finished this command, the failure of one node can stop the others. So run it \
+                         on all nodes without delay, and reboot none meanwhile.";
 
 const RELOADS: &str = "This reloads corosync.conf on every node. A node on which you have not run this command must have no \
                        unfinished edit there.";
@@ -172,9 +179,7 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
              nodes first, and they get two_node."
         ),
         (2, ..) => format!("{need_each_other} the other stops."),
-        _ => "Without the arbiter, only a partition with more than half of the votes can go on. Until the last node has \
-             finished this command, the failure of one node can stop the others."
-            .to_owned(),
+        _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
     }
 }
 

@@ -100,6 +100,22 @@ fn unfinished_join_gives_two_node_back() {
 }
 
 #[test]
+fn remove_asks_about_the_time_until_the_last_node() {
+    let asks = |world: World| {
+        let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
+        let mut questions = plan.questions.iter();
+        questions.any(|text| text.contains("Until the last node has finished"))
+    };
+    assert!(asks(joined(3, Algorithm::FfSplit)));
+    assert!(asks(joined(3, Algorithm::Lms)));
+    let mut with_two_node = cluster(2, " two_node: 1\n", None);
+    whole(&mut with_two_node, 0, &join("a", Algorithm::FfSplit)).unwrap();
+    assert!(asks(with_two_node));
+    // These nodes need each other afterwards too, and another question says so.
+    assert!(!asks(joined(2, Algorithm::FfSplit)));
+}
+
+#[test]
 fn single_node_keeps_its_quorum_during_remove() {
     for (expected, is_running) in [
         ("", true),
