@@ -18,7 +18,8 @@ pub(super) struct Voter {
     again_at: Time,
     /// Whether votequorum has rejected the last withdrawal, because it was already in the next ring.
     has_missed_withdrawal: bool,
-    /// When a ring of all nodes stops waiting for the servers. `None` in other rings, and once the vote is cast.
+    /// When a ring of all nodes stops waiting for the servers, or a new daemon stops [doubting](super::guard::Proof::doubts_quorum)
+    /// its quorum and withdraws the vote. `None` in other rings, and once the vote is cast.
     wait_ends_at: Option<Time>,
 }
 
@@ -87,6 +88,10 @@ impl Voter {
         // A reload may have shortened the interval.
         let next_regular = turn.now.after(turn.local.config.cast_interval);
         self.again_at = self.again_at.min(next_regular);
+        if turn.guard.polls().last().is_none() {
+            let is_in_doubt = turn.guard.proof().doubts_quorum(turn.local);
+            self.wait_ends_at = is_in_doubt.then(|| self.wait_ends_at.unwrap_or(next_regular));
+        }
 
         let choice = self.choose(servers, quorum, turn);
         let limit = limit(servers, quorum, turn);

@@ -139,6 +139,7 @@ fn nodes_of_one_ring_count_the_same_arbiters() {
 }
 
 /// Node 1 gets the vote, and loses the arbiter, which crashes. The daemon of node 2 returns before its ring has formed.
+/// It cannot know that the vote of node 1 has ended, and withdraws its own after 5 s.
 #[test]
 fn server_crash_doubles_no_kept_vote() {
     let faults = vec![
@@ -147,11 +148,15 @@ fn server_crash_doubles_no_kept_vote() {
         (36_000, EVER, cut(0, 0)),
         (36_000, 500, KillServer),
     ];
-    let outcome = run(&Plan {
+    let plan = Plan {
         wait_for_all: true,
         token: 6_600,
         ..plan(Lms, 2, 1, faults)
-    });
+    };
+    let outcome = World::new(&plan, Flaw::None).traced().run();
+    assert_eq!(outcome.violation, None);
     assert!(!times_of(&outcome, "node 1 casts true in 1.9").is_empty());
-    assert_eq!(outcome.end.quorate, [2]);
+    let polls = times_of(&outcome, "node 2 casts false");
+    assert!(polls.iter().any(|at| at / 1_000 == 52), "{polls:?}");
+    assert!(outcome.end.quorate.is_empty());
 }

@@ -233,6 +233,7 @@ mod tests {
         assert_eq!(lease.next_echo(), None, "one at a time");
         assert_eq!(lease.on_echo_reply(seq, at(9_000)), Some(8_000));
         assert_eq!(lease.end(), at(12_200));
+        assert_eq!(lease.echo_reply_at(), Some(at(9_000)));
         assert_eq!(lease.next_echo(), Some(at(2_000)), "long due");
         assert_eq!(lease.on_echo_reply(seq, at(9_001)), None);
     }
@@ -267,10 +268,19 @@ mod tests {
     fn rejected_heartbeat_keeps_old_one() {
         let mut lease = lease(8_000);
         assert!(!lease.on_refused(Some(5)), "no change is pending");
+        assert!(lease.may_shorten());
         lease.announce(Millis(2_000), 5, at(0));
         assert!(lease.on_refused(Some(5)));
         assert_eq!(lease.end(), at(11_200));
         assert!(!lease.may_shorten());
+    }
+
+    #[test]
+    fn growing_lease_is_not_the_longest() {
+        let mut lease = lease(8_000);
+        assert!(lease.is_longest(Millis(8_000)));
+        lease.announce(Millis(10_000), 5, at(0));
+        assert!(!lease.is_longest(Millis(8_000)));
     }
 
     #[test]

@@ -71,6 +71,7 @@ impl Guard {
         }
         if !local.withholds_vote() && quorum.suffice(|server| self.backs(server, local)) {
             self.polls.record(left.cast_at, Vote::Ack);
+            self.proof.note_current_quorum();
         }
     }
 }

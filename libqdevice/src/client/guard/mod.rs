@@ -187,10 +187,17 @@ impl Guard {
     }
 
     pub fn on_quorum(&mut self, local: &Local) {
-        if local.membership.quorate == Quorate::Yes && self.polls.cast_at().is_some() {
+        if local.membership.quorate == Quorate::No {
+            self.proof.note_current_quorum();
+        } else if self.polls.cast_at().is_some() {
             self.proof.note_service();
         }
         self.polls.on_quorum(local);
+    }
+
+    /// Records that this daemon is in a process group. corosync admits it only while its ring is formed.
+    pub const fn on_group(&mut self) {
+        self.proof.note_current_quorum();
     }
 
     /// Records that corosync was too busy for the last poll.
@@ -293,7 +300,9 @@ impl Guard {
     ///
     /// A vote that is already cast stays when the wait for all nodes ends, because the quorum notification then follows.
     pub fn must_abstain(&self, local: &Local) -> bool {
-        local.withholds_vote() || self.proof.has_lost_wait(local) && self.polls.cast_at().is_none()
+        local.withholds_vote()
+            || self.proof.doubts_quorum(local)
+            || self.proof.has_lost_wait(local) && self.polls.cast_at().is_none()
     }
 
     /// Whether the vote can make this partition quorate.

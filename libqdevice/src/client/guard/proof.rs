@@ -5,6 +5,8 @@
 //! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
 //! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
 //! - This node has held the vote without a gap, and under leases until the absent node must have lost its old quorum.
+//! - The old quorum of the absent node lasts longer if its daemon is dead and its corosync forms ring after ring. So a daemon that
+//!   starts alone [casts no vote](Proof::doubts_quorum) until it knows that its ring has formed.
 //! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
 //!   another's wait while their ring forms, and nothing would show that.
 //!
@@ -20,6 +22,8 @@ pub struct Proof {
     absent_quorum: AbsentQuorum,
     /// Whether this node has been quorate while it cast the vote.
     has_served: bool,
+    /// Whether the quorum that this daemon has found at its start cannot be left over from before a split.
+    is_quorum_current: bool,
 }
 
 /// Quorum of the nodes outside the ring, as far as this node knows it.
@@ -56,14 +60,18 @@ impl Proof {
     /// had a gap in their vote.
     pub fn has_lost_wait(&self, local: &Local) -> bool {
         let membership = &local.membership;
-        let strategy = local.config.strategy;
         membership.has_ended_wait
-            && !membership.forming
             && membership.quorate == Quorate::No
             && membership.nodes.ids().count() == 1
             && !self.has_served
-            && local.waits_for_all()
-            && strategy.vote_when_disconnected(Quorate::Yes, WaitForAll::Yes) == Vote::NoChange
+            && may_others_rely_on_wait(local)
+    }
+
+    /// Whether the quorum of this node may be older than the proof of the others.
+    ///
+    /// votequorum tells a new daemon the quorum of the last formed ring, but not whether the current one has formed.
+    pub fn doubts_quorum(&self, local: &Local) -> bool {
+        !self.is_quorum_current && local.absent_nodes() > 0 && may_others_rely_on_wait(local)
     }
 
     pub(super) const fn next_deadline(&self) -> Option<Time> {
@@ -91,6 +99,12 @@ impl Proof {
             AbsentQuorum::Lost
         };
         self.has_served = false;
+        // The others have a proof only while a single node is absent.
+        self.is_quorum_current |= local.membership.nodes.ids().count() > 1;
+    }
+
+    pub(super) const fn note_current_quorum(&mut self) {
+        self.is_quorum_current = true;
     }
 
     pub(super) const fn note_service(&mut self) {
@@ -109,4 +123,11 @@ impl Proof {
         self.absent_quorum = AbsentQuorum::Lost;
         Some(end)
     }
+}
+
+fn may_others_rely_on_wait(local: &Local) -> bool {
+    let strategy = local.config.strategy;
+    local.agreed.is_some()
+        && local.waits_for_all()
+        && strategy.vote_when_disconnected(Quorate::Yes, WaitForAll::Yes) == Vote::NoChange
 }

@@ -71,6 +71,7 @@ impl Node {
                 return Err(Reason::PollFailed(error));
             }
             Corosync::Group(members) => {
+                guard.on_group();
                 if let Some(agreeing) = &mut parts.agreeing {
                     agreeing.on_group(members);
                 }

@@ -99,9 +99,9 @@ impl Node {
         }
     }
 
-    /// Starts the daemon. corosync accepts no program while its ring forms.
+    /// Starts the daemon, also while its ring forms.
     pub(super) fn start(&mut self, now: Time) {
-        if self.daemon.is_some() || self.votequorum.is_syncing() {
+        if self.daemon.is_some() {
             return;
         }
         let mut local = Local::new(ClientConfig::clone(&self.config.0), 0, 0);
@@ -154,6 +154,9 @@ impl Node {
                 local.set_waiting_for_all(self.votequorum.waits_for_all());
                 local.set_quorum(quorate(self.claims_quorum), nodes);
                 guard.on_quorum(local);
+                if !self.votequorum.is_syncing() {
+                    guard.on_group();
+                }
                 for server in 0..self.links.len() {
                     self.report_quorum(server);
                 }

@@ -1,10 +1,11 @@
 //! The messages that the guard writes.
 
 use super::{Bench, NEXT_RING};
+use crate::base::Heuristics;
 use crate::base::ServerIdentity::Known;
 use crate::client::Action;
 use crate::client::guard::{Permit, Wish};
-use crate::wire::{LeaseUpdate, Message};
+use crate::wire::{LeaseUpdate, Message, Options};
 
 fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
     let action = bench.report(0);
@@ -12,6 +13,7 @@ fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
     let Action::Send(Message::NodeList(list)) = action else {
         panic!("{action:?} is no report");
     };
+    assert_eq!(list.heuristics, Heuristics::Pass);
     list.lease
 }
 
@@ -44,5 +46,20 @@ fn announced_end_stops_wait_in_next_ring() {
     assert_eq!(bench.poll(Wish::NoPoll), None);
     let farewell = bench.guard.announce_end(0, 7);
     assert!(Permit::is_needed_for(farewell.action()));
+    assert!(matches!(farewell.action(), Action::SendLast(message) if message.seq() == Some(7)));
     assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+}
+
+#[test]
+fn policy_needs_no_permit_for_other_actions() {
+    let option = Action::Send(Message::SetOption(Options::default()));
+    assert!(!Permit::is_needed_for(&option));
+    assert!(!Permit::is_needed_for(&Action::Disconnect));
+}
+
+#[test]
+fn report_says_that_vote_is_useless() {
+    let mut bench = Bench::serving(1);
+    bench.local.membership.running.quorum = 3;
+    assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::CannotUse));
 }

@@ -1,19 +1,28 @@
 //! The guard by itself, with wishes that the node's policy never has.
 
+mod facts;
+mod left_vote;
 mod messages;
+mod outbox;
 mod without_lease;
 
-use super::{Greeting, Guard, Lease, Local, Permit, Quorum, Report, Wish};
+use super::{Agreed, Greeting, Guard, Lease, Local, Permit, Quorum, Report, Wish};
 use crate::base::ServerIdentity::{self, Anonymous, Known, Unknown};
-use crate::base::{Heuristics, Millis, NodeList, Quorate, RingId, Time, Vote};
+use crate::base::{Algorithm, Heuristics, Millis, NodeList, Quorate, RingId, Time, Vote};
 use crate::client::Action;
 use crate::client::tests::harness::{OTHER_RING, RING, config, confirmation, running_votes};
-use crate::vote::WaitForAll;
+use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{Message, Relay};
 
 const NEXT_RING: RingId = RingId::new(1, 12);
 /// Its lease lasts 11.2 s, and allows polls for 1.2 s.
 const HEARTBEAT: Millis = Millis(8_000);
+const AGREED: Agreed = Agreed {
+    longest_heartbeat: HEARTBEAT,
+    on_servers: true,
+    with_all_nodes: true,
+    all_wait_for_all: true,
+};
 
 /// The guard of node 1 in a cluster of two nodes.
 struct Bench {
@@ -24,8 +33,8 @@ struct Bench {
 }
 
 impl Bench {
-    /// Returns a node that is quorate with the other one, has voted against, and has reported that ring to all its servers.
-    fn with_servers(count: usize) -> Self {
+    /// Returns a daemon that has just started.
+    fn new(count: usize) -> Self {
         let mut bench = Self {
             guard: Guard::default(),
             local: Local::new(config(), 3, 0),
@@ -36,6 +45,12 @@ impl Bench {
         for _ in 0..count {
             bench.guard.add_server(Unknown);
         }
+        bench
+    }
+
+    /// Returns a node that is quorate with the other one, has voted against, and has reported that ring to all its servers.
+    fn with_servers(count: usize) -> Self {
+        let mut bench = Self::new(count);
         bench.enter(RING, &[1, 2]);
         bench.poll(Wish::Withdraw);
         bench.notify(Quorate::Yes);
@@ -77,7 +92,7 @@ impl Bench {
     fn report(&mut self, server: usize) -> Action {
         let report = Report {
             seq: 3,
-            heuristics: Heuristics::Undefined,
+            heuristics: Heuristics::Pass,
             mentions_grant: true,
         };
         let permit = self.guard.report_ring(server, report, &self.local);
@@ -86,7 +101,25 @@ impl Bench {
 
     fn change_heartbeat(&mut self, heartbeat: Millis, seq: u32) {
         let permit = self.guard.change_heartbeat(0, heartbeat, seq, self.now);
-        assert!(Permit::is_needed_for(permit.unwrap().action()));
+        let action = permit.unwrap().into_action().1;
+        assert!(Permit::is_needed_for(&action));
+        assert!(matches!(action, Action::Send(message) if message.seq() == Some(seq)));
+    }
+
+    /// Reloads corosync.conf with this many nodes.
+    fn configure_nodes(&mut self, count: u32, expected_votes: Option<u32>) {
+        self.local.config.nodes = NodeList::of_ids(1..=count);
+        self.local.config.expected_votes = expected_votes;
+        self.local.votes = self.local.config.configured_votes();
+    }
+
+    /// Changes to `lms`, and lets all nodes wait for all.
+    fn wait_for_all(&mut self) {
+        self.local.config.strategy = Strategy::of(Algorithm::Lms);
+        self.local.config.wait_for_all = WaitForAll::Yes;
+        self.configure_nodes(2, Some(3));
+        self.local.set_running(running_votes(WaitForAll::Yes));
+        self.local.set_agreed(Some(AGREED));
     }
 
     fn enter(&mut self, ring: RingId, members: &[u32]) {
@@ -400,6 +433,7 @@ fn grant_moves_only_within_one_process() {
 fn forced_vote_waits_and_ends_with_ring() {
     let mut bench = Bench::with_servers(1);
     let starts_at = bench.guard.force(bench.now, &bench.local).as_millis();
+    assert_eq!(bench.guard.forced_from(), Some(Time::from_millis(26_400)));
     assert_eq!(bench.at(starts_at - 1).poll(Wish::Cast), None);
     assert_eq!(
         bench.guard.cancel_wait_for_all(bench.now, &bench.local),
@@ -490,4 +524,38 @@ fn forming_ring_waits_after_late_first_report() {
     bench.guard.on_report_answered(0);
     bench.enter(NEXT_RING, &[1]);
     assert_eq!(bench.poll(Wish::NoPoll), None);
+}
+
+#[test]
+fn vote_is_not_cast_in_next_ring() {
+    let mut bench = Bench::serving(1);
+    assert_eq!(bench.guard.polls().cast_at(), Some(bench.now));
+    bench.enter(NEXT_RING, &[1]);
+    assert_eq!(bench.guard.polls().cast_at(), None);
+}
+
+#[test]
+fn withdrawal_in_formed_ring_releases_no_server() {
+    let mut bench = Bench::with_servers(1);
+    assert_eq!(bench.poll(Wish::Withdraw), Some(false));
+    assert!(bench.guard.grant(0).waits());
+}
+
+#[test]
+fn unaware_server_does_not_wait_for_lease() {
+    let mut bench = Bench::with_servers(1);
+    bench.guard.add_server(Unknown);
+    bench.connect(1, Known(6));
+    bench.guard.on_closed(0);
+    bench.guard.on_closed(1);
+    assert!(bench.guard.grant(0).waits());
+    assert!(!bench.guard.grant(1).waits());
+}
+
+#[test]
+fn no_vote_beside_quorate_absent_nodes() {
+    let mut bench = Bench::serving(1);
+    bench.configure_nodes(3, None);
+    assert!(!bench.guard.can_use_vote(&bench.local));
+    assert_eq!(bench.poll(Wish::Cast), Some(false));
 }

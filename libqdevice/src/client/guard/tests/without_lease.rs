@@ -1,11 +1,11 @@
 //! The vote that the proof upholds.
 
-use super::{Bench, HEARTBEAT};
+use super::{AGREED, Bench, NEXT_RING};
 use crate::base::ServerIdentity::Known;
 use crate::base::{Algorithm, Millis, Quorate, Vote};
 use crate::client::guard::{Agreed, Wish};
-use crate::client::tests::harness::{OTHER_RING, config, running_votes};
-use crate::vote::{Strategy, WaitForAll};
+use crate::client::tests::harness::{OTHER_RING, config};
+use crate::vote::Strategy;
 
 /// Returns a node that keeps the vote of a lost server, because its algorithm needs no lease.
 fn without_lease() -> Bench {
@@ -28,10 +28,8 @@ fn other_server_ends_unleased_vote() {
     for on_servers in [false, true] {
         let mut bench = without_lease();
         bench.local.set_agreed(Some(Agreed {
-            longest_heartbeat: HEARTBEAT,
             on_servers,
-            with_all_nodes: true,
-            all_wait_for_all: false,
+            ..AGREED
         }));
         bench.connect(0, Known(6));
         assert_eq!(bench.poll(Wish::Cast), Some(!on_servers));
@@ -48,16 +46,8 @@ fn late_proof_upholds_no_lease() {
         (10_000, 10_000, false),
     ] {
         let mut bench = Bench::with_servers(3);
-        bench.local.config.strategy = Strategy::of(Algorithm::Lms);
-        bench.local.config.wait_for_all = WaitForAll::Yes;
+        bench.wait_for_all();
         bench.local.config.sync_timeout = Millis(sync_timeout);
-        bench.local.set_running(running_votes(WaitForAll::Yes));
-        bench.local.set_agreed(Some(Agreed {
-            longest_heartbeat: HEARTBEAT,
-            on_servers: true,
-            with_all_nodes: true,
-            all_wait_for_all: true,
-        }));
         bench.enter(OTHER_RING, &[1]);
         for server in 0..3 {
             bench.at(renewed_at).connect(server, Known(5));
@@ -67,4 +57,148 @@ fn late_proof_upholds_no_lease() {
         bench.notify(Quorate::Yes);
         assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
     }
+}
+
+/// Returns a node that serves with `lms` and `wait_for_all`, in a ring of these members.
+fn keeper(members: &[u32]) -> Bench {
+    let mut bench = Bench::with_servers(1);
+    bench.wait_for_all();
+    bench.enter(OTHER_RING, members);
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    bench.notify(Quorate::Yes);
+    bench
+}
+
+fn get_vote(bench: &mut Bench) {
+    bench.connect(0, Known(5));
+    let ring = bench.local.membership.ring();
+    bench.guard.on_reply(0, Vote::Ack, ring);
+}
+
+fn has_proof_at(millis: u64, bench: &mut Bench) -> bool {
+    bench.at(millis).poll(Wish::NoPoll);
+    bench.guard.proof().holds(&bench.local)
+}
+
+/// Lets the keeper renew its grant and its vote every 10 s, up to 30 s.
+fn renew(bench: &mut Bench) {
+    for millis in [10_000, 20_000, 30_000] {
+        get_vote(bench.at(millis));
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+    }
+}
+
+#[test]
+fn proof_waits_for_old_quorum_of_absent_node() {
+    let mut bench = keeper(&[1]);
+    let length = u64::from(bench.local.config.ring_time.0) + 30_000;
+    renew(&mut bench);
+    assert!(!has_proof_at(length * 102 / 100 - 1, &mut bench));
+    assert!(has_proof_at(length * 102 / 100, &mut bench));
+}
+
+#[test]
+fn withdrawal_ends_proof_only_with_absent_node() {
+    let mut complete = keeper(&[1, 2]);
+    assert_eq!(complete.poll(Wish::Withdraw), Some(false));
+    assert!(has_proof_at(0, &mut complete));
+
+    let mut alone = keeper(&[1]);
+    assert_eq!(alone.poll(Wish::Withdraw), Some(false));
+    renew(&mut alone);
+    assert!(!has_proof_at(40_000, &mut alone));
+}
+
+#[test]
+fn proof_needs_one_absent_node_that_waits() {
+    for (nodes, all_wait_for_all, holds) in [(2, true, true), (3, true, false), (2, false, false)] {
+        let mut bench = keeper(&[1]);
+        renew(&mut bench);
+        bench.configure_nodes(nodes, Some(5));
+        bench.local.set_agreed(Some(Agreed {
+            all_wait_for_all,
+            ..AGREED
+        }));
+        assert_eq!(has_proof_at(40_000, &mut bench), holds);
+    }
+}
+
+/// Returns a node that is alone without quorum, and has never served in that ring. An old message has ended its wait.
+fn with_lost_wait() -> Bench {
+    let mut bench = keeper(&[1, 2]);
+    bench.enter(NEXT_RING, &[1]);
+    bench.poll(Wish::Withdraw);
+    bench.notify(Quorate::No);
+    bench.local.set_waiting_for_all(false);
+    get_vote(&mut bench);
+    bench
+}
+
+#[test]
+fn node_with_lost_wait_casts_no_vote() {
+    let mut bench = with_lost_wait();
+    assert!(!bench.guard.can_use_vote(&bench.local));
+    assert_eq!(bench.poll(Wish::Cast), None);
+    bench.local.set_waiting_for_all(true);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    bench.local.set_waiting_for_all(false);
+    assert_eq!(bench.poll(Wish::Cast), Some(true), "a cast vote stays");
+}
+
+#[test]
+fn lost_wait_concerns_only_lone_node_without_quorum() {
+    let changes: [fn(&mut Bench); 4] = [
+        |bench| bench.enter(NEXT_RING, &[1, 2]),
+        |bench| bench.notify(Quorate::Yes),
+        |bench| bench.local.config.strategy = config().strategy,
+        |bench| bench.local.set_agreed(None),
+    ];
+    for change in changes {
+        let mut bench = with_lost_wait();
+        assert!(bench.guard.proof().has_lost_wait(&bench.local));
+        change(&mut bench);
+        assert!(!bench.guard.proof().has_lost_wait(&bench.local));
+    }
+}
+
+#[test]
+fn node_that_has_served_may_serve_again() {
+    let mut bench = keeper(&[1]);
+    bench.poll(Wish::Withdraw);
+    bench.notify(Quorate::No);
+    bench.local.set_waiting_for_all(false);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+}
+
+/// Returns a daemon that has started in this ring, and has got an ACK.
+fn started(members: &[u32], quorate: Quorate) -> Bench {
+    let mut bench = Bench::new(1);
+    bench.wait_for_all();
+    bench.enter(OTHER_RING, members);
+    bench.notify(quorate);
+    get_vote(&mut bench);
+    bench
+}
+
+#[test]
+fn new_daemon_alone_waits_for_formed_ring() {
+    let mut bench = started(&[1], Quorate::Yes);
+    assert_eq!(bench.poll(Wish::Cast), None);
+    bench.guard.on_group();
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+}
+
+#[test]
+fn new_daemon_trusts_other_quorum() {
+    assert_eq!(started(&[1], Quorate::No).poll(Wish::Cast), Some(true));
+
+    let mut only_node = started(&[1], Quorate::Yes);
+    only_node.configure_nodes(1, Some(3));
+    assert_eq!(only_node.poll(Wish::Cast), Some(true));
+
+    let mut survivor = started(&[1, 2], Quorate::Yes);
+    survivor.enter(NEXT_RING, &[1]);
+    get_vote(&mut survivor);
+    assert_eq!(survivor.poll(Wish::Cast), Some(true));
 }
