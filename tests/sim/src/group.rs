@@ -37,7 +37,7 @@ impl World {
         }
         let id = NodeId(self.nodes[node].id);
         for index in self.nodes[node].members().collect::<Vec<_>>() {
-            if index != node && self.is_in_group(index) {
+            if self.is_in_group(index) {
                 let text = text.clone();
                 self.notify(index, Corosync::Announced { node: id, text });
             }

@@ -153,8 +153,22 @@ impl Agreeing {
             && quorum.suffice(|server| turn.guard.grant(server).is_held())
     }
 
-    /// Handles the announcement of another node.
-    pub(in crate::client) fn on_text(&mut self, node: NodeId, text: &[u8]) {
+    /// Handles an announcement that the process group has delivered. It may be this node's own.
+    pub(in crate::client) fn on_group_text(
+        &mut self,
+        node: NodeId,
+        text: &[u8],
+        turn: &mut Turn<'_>,
+    ) {
+        if node != turn.local.config.node {
+            self.on_text(node, text);
+        } else if let Some(own) = Announcement::from_text(text) {
+            let heartbeat = self.consensus.longest_heartbeat();
+            self.outsiders.on_delivery(own.number, heartbeat, turn);
+        }
+    }
+
+    fn on_text(&mut self, node: NodeId, text: &[u8]) {
         if let Some(announcement) = Announcement::from_text(text) {
             self.consensus.hear(node, announcement);
         }
@@ -278,7 +292,13 @@ impl Agreeing {
             self.consensus.own().agreement.number() <= self.stored.agreement.number(),
             "a node counts and announces only an agreement that it has stored"
         );
-        self.outsiders.watch(self.unheard_members(turn.local), turn);
+        let unheard = self.unheard_members(turn.local);
+        if self
+            .outsiders
+            .watch(unheard, self.consensus.own().number, turn)
+        {
+            self.consensus.announce_again();
+        }
         if !self.has_lost_arbiters() {
             // The old arbiters have returned before the take-over.
             self.is_replacing = false;

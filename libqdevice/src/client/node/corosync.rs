@@ -78,7 +78,7 @@ impl Node {
             }
             Corosync::Announced { node, text } => {
                 if let Some(agreeing) = &mut parts.agreeing {
-                    agreeing.on_text(node, &text);
+                    agreeing.on_group_text(node, &text, &mut self.shared.turn(now, output));
                 }
             }
             Corosync::DevicesAlive(nodes) if local.is_joining => {

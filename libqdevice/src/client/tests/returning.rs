@@ -1,6 +1,6 @@
 //! Tests of a node that returns with the agreement from before the device was set up again.
 
-use crate::base::{NodeId, NodeList, Quorate, Vote};
+use crate::base::{Millis, NodeId, NodeList, Quorate, Vote};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::{OTHER_RING, quorum_nodes};
 use crate::client::timers::Timer;
@@ -44,22 +44,62 @@ fn other_agreements_are_followed() {
 
 /// Returns a node with an old agreement, in a ring with a node that is not in the process group.
 fn beside_outsider() -> Node {
-    let mut node = Node::new(&["new"], agreed_on(&[&[("old", 5)]]));
+    beside_outsider_with(agreed_on(&[&[("old", 5)]]))
+}
+
+fn beside_outsider_with(stored: StoredAgreement) -> Node {
+    let mut node = Node::new(&["new"], stored);
     let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1, 2]));
     node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
     report_quorum(&mut node, Quorate::Yes);
     node.handle(Event::Corosync(Corosync::Group([NodeId(1)].into())));
     node.alive = [NodeId(1), NodeId(2)].into();
     node.wait(2_000);
+    deliver_own_text(&mut node);
     node
+}
+
+/// Lets corosync deliver the last announcement of the node to that node, as it does while its ring has the token.
+fn deliver_own_text(node: &mut Node) {
+    let text = node.texts.last().unwrap().1.to_text();
+    let own = NodeId(1);
+    node.handle(Event::Corosync(Corosync::Announced { node: own, text }));
 }
 
 #[test]
 fn c_node_ends_agreement_without_any_server() {
     let mut node = beside_outsider();
-    node.wait(11_999);
+    node.wait(12_399);
+    deliver_own_text(&mut node);
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
     node.wait(1);
+    deliver_own_text(&mut node);
+    assert_eq!(node.sets(), []);
+}
+
+/// Without the token, votequorum goes on calling the device of a killed daemon alive.
+#[test]
+fn ring_without_token_keeps_agreement() {
+    let mut node = beside_outsider();
+    let own = NodeId(1);
+    let text = node.texts.last().unwrap().1.to_text();
+    for _ in 0..5 {
+        node.wait(12_400);
+    }
+    node.handle(Event::Corosync(Corosync::Announced { node: own, text }));
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+}
+
+#[test]
+fn outsider_gets_its_own_timeout() {
+    let mut stored = agreed_on(&[&[("old", 5)]]);
+    stored.heartbeats.insert(NodeId(2), Millis(24_000));
+    let mut node = beside_outsider_with(stored);
+    node.wait(33_199);
+    deliver_own_text(&mut node);
+    assert_eq!(node.sets(), [set(&[("old", 5)])]);
+    node.wait(1);
+    deliver_own_text(&mut node);
     assert_eq!(node.sets(), []);
 }
 
@@ -69,7 +109,8 @@ fn killed_daemon_keeps_agreement() {
     let mut node = beside_outsider();
     node.alive.remove(&NodeId(2));
     for _ in 0..5 {
-        node.wait(12_000);
+        node.wait(12_400);
+        deliver_own_text(&mut node);
     }
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
 }
