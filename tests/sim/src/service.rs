@@ -312,3 +312,20 @@ pub(crate) fn are_quorate_at_start(conf: &Conf, is_chosen: impl Fn(u32) -> bool)
     );
     chosen.iter().any(Votequorum::is_quorate)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Flaw, Plan};
+
+    #[test]
+    fn other_server_excuses_for_one_round_trip() {
+        let plan = Plan::quiet(0, Algorithm::Lms, 2);
+        let mut world = World::new(&plan, Flaw::None);
+        world.arbiters[0].heard_of_other_at = Some(1_000);
+        world.now = 1_000 + world.longest_round_trip();
+        assert!(world.has_just_heard_of_other_server());
+        world.now += 1;
+        assert!(!world.has_just_heard_of_other_server());
+    }
+}
