@@ -26,7 +26,8 @@
 //!
 //! - A node reports its configured nodes first, and then its rings in order. Ring numbers grow.
 //! - A node casts the vote only in the ring of its ACK. It confirms a NACK only after it has withdrawn the vote.
-//! - A node renews its lease only on a connection on which it has got an ACK, and reports a kept vote only while that lease lasts.
+//! - A node renews its lease only on a connection on which it has got an ACK, and reports a kept vote only while that lease lasts,
+//!   or while no other partition can become quorate.
 //! - A ring that a member has left cannot begin to use the vote, because it has no token.
 //! - A saved state is loaded only by the next start.
 
