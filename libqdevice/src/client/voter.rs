@@ -32,6 +32,17 @@ enum Choice {
     Wait,
 }
 
+/// The poll that the voter asks for, and the facts behind it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Proposal {
+    pub(super) wish: Wish,
+    choice: Choice,
+    /// Latest time for a poll in favour.
+    limit: Option<Time>,
+    /// Whether corosync has been waiting for a poll with its ring.
+    was_due: bool,
+}
+
 /// Whether the vote was cast within the last quarter of votequorum's timeout.
 pub(super) fn has_cast_recently(turn: &Turn<'_>) -> bool {
     let quarter = Millis(turn.local.config.timeout.0 / 4);
@@ -82,8 +93,13 @@ impl Voter {
         self.has_missed_withdrawal = matches!(turn.guard.polls().last(), Some((_, false)));
     }
 
-    /// Ends a call: asks the guard for the poll, and plans the next one.
-    pub(super) fn settle(&mut self, servers: &Servers, quorum: &Quorum, turn: &mut Turn<'_>) {
+    /// Chooses the poll at the end of a call.
+    pub(super) fn propose(
+        &mut self,
+        servers: &Servers,
+        quorum: &Quorum,
+        turn: &mut Turn<'_>,
+    ) -> Proposal {
         turn.guard.review(turn.now, turn.local, quorum);
         // A reload may have shortened the interval.
         let next_regular = turn.now.after(turn.local.config.cast_interval);
@@ -95,18 +111,34 @@ impl Voter {
 
         let choice = self.choose(servers, quorum, turn);
         let limit = limit(servers, quorum, turn);
-        let was_due = turn.guard.polls().is_due();
-        let wish = self.wish(choice, limit, turn);
-        let settlement = turn.guard.settle(wish, turn.now, turn.local, quorum);
-        turn.output.settle(settlement);
+        Proposal {
+            wish: self.wish(choice, limit, turn),
+            choice,
+            limit,
+            was_due: turn.guard.polls().is_due(),
+        }
+    }
 
+    /// Plans the next poll, after the guard has decided on the proposal.
+    pub(super) fn on_settled(
+        &mut self,
+        proposal: Proposal,
+        servers: &Servers,
+        turn: &mut Turn<'_>,
+    ) {
+        let Proposal {
+            choice,
+            limit,
+            was_due,
+            ..
+        } = proposal;
         let choice = match turn.output.polled_vote() {
             None => choice,
             Some(is_in_favour) => {
                 let limit = if is_in_favour { limit } else { None };
                 // A poll that only repeats the last one does not move the regular one.
                 if was_due || !self.is_repetition(limit, turn.now) {
-                    self.again_at = next_regular;
+                    self.again_at = turn.now.after(turn.local.config.cast_interval);
                 }
                 self.note_poll(limit);
                 if was_due && !is_in_favour {

@@ -43,6 +43,8 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
+    /// Whether the server has got the configured nodes. After a crash, it assumes a grant for each of them.
+    has_nodes: bool,
     /// Ring of INIT or of the last membership report.
     reported: RingId,
     /// Whether the server knows a ring of this node. Only then does it ask the node before others get the vote.
@@ -169,14 +171,14 @@ impl Grant {
     /// Returns the latest time for a poll in favour, by the lease.
     ///
     /// A lease that is shorter than the timeout of votequorum is enough for a partition that is quorate without the vote. It
-    /// must also do if the connected server allows no longer one.
+    /// must also do if the connected server allows no longer one. Otherwise the limit has always passed.
     pub(super) fn limit(&self, local: &Local) -> Option<Time> {
         let lease = self.lease()?;
         let is_longest = !self.is_kept() && lease.is_longest(local.config.heartbeat);
         match lease.limit(local.config.timeout) {
             Some(limit) => Some(limit),
             None if is_longest || !local.needs_device() => Some(super::Guard::UNLIMITED),
-            None => Some(lease.renewed_at()),
+            None => Some(Time::default()),
         }
     }
 
@@ -209,6 +211,7 @@ impl Grant {
         self.connection = Some(Connection {
             lease: greeting.lease,
             has_leases: greeting.has_leases,
+            has_nodes: false,
             reported: greeting.ring,
             is_ring_known: false,
         });
@@ -237,10 +240,19 @@ impl Grant {
         }
     }
 
-    pub(super) const fn report(&mut self, ring: RingId) {
+    pub(super) const fn report_nodes(&mut self) {
         if let Some(open) = &mut self.connection {
-            open.reported = ring;
+            open.has_nodes = true;
         }
+    }
+
+    /// Records the report of a ring. `None` if that must wait for a connection, or for the report of the configured nodes.
+    pub(super) fn report_ring(&mut self, ring: RingId) -> Option<()> {
+        self.connection
+            .as_mut()
+            .filter(|open| open.has_nodes)?
+            .reported = ring;
+        Some(())
     }
 
     pub(super) const fn note_ring_is_known(&mut self) {

@@ -13,7 +13,7 @@ use crate::base::{Millis, Time, vote_times};
 /// Lease that limits how long this node may keep the server's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Lease {
-    /// Heartbeat that the server confirmed last.
+    /// Heartbeat that the server uses if it rejects the pending change.
     confirmed: Millis,
     /// Heartbeat that determines the length of the lease: the shortest one that the server may be
     /// using.
@@ -29,7 +29,9 @@ pub struct Lease {
     /// Heartbeat change that the server has not answered yet.
     change: Option<Change>,
     /// Whether the server has rejected a change of the heartbeat.
-    refused: bool,
+    has_refused: bool,
+    /// Heartbeat that it has rejected last.
+    refused: Option<Millis>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -52,7 +54,8 @@ impl Lease {
             echo_sent: None,
             echo_reply_at: None,
             change: None,
-            refused: false,
+            has_refused: false,
+            refused: None,
         }
     }
 
@@ -78,10 +81,13 @@ impl Lease {
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected a longer one.
+    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected that as too long.
     pub(super) fn is_longest(&self, usual: Millis) -> bool {
         let is_growing = self.announced() > self.heartbeat;
-        !is_growing && (self.refused || self.heartbeat >= usual)
+        let is_capped = self
+            .refused
+            .is_some_and(|refused| self.heartbeat < refused && refused <= usual);
+        !is_growing && (is_capped || self.heartbeat >= usual)
     }
 
     pub const fn renewed_at(&self) -> Time {
@@ -137,13 +143,15 @@ impl Lease {
     ///
     /// `false` while a change is unanswered, and after the server has rejected one.
     pub const fn may_shorten(&self) -> bool {
-        self.change.is_none() && !self.refused
+        self.change.is_none() && !self.has_refused
     }
 
     /// Records that message `seq` has announced the heartbeat `to`.
     ///
     /// A shorter heartbeat applies at once, a longer one only after the server has confirmed it.
     pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
+        // The server may accept an unanswered change, and reject this one.
+        self.confirmed = self.confirmed.min(self.announced());
         self.heartbeat = self.heartbeat.min(to);
         self.change = Some(Change { seq, to, sent: now });
     }
@@ -168,8 +176,9 @@ impl Lease {
         let Some(change) = self.change else {
             return false;
         };
-        self.refused = true;
+        self.has_refused = true;
         if Some(change.seq) == seq {
+            self.refused = Some(change.to);
             self.change = None;
             self.heartbeat = self.confirmed;
         }
@@ -281,6 +290,31 @@ mod tests {
         assert!(lease.is_longest(Millis(8_000)));
         lease.announce(Millis(10_000), 5, at(0));
         assert!(!lease.is_longest(Millis(8_000)));
+    }
+
+    #[test]
+    fn rejection_keeps_overtaken_shorter_heartbeat() {
+        let mut lease = lease(8_000);
+        lease.announce(Millis(2_000), 5, at(0));
+        lease.announce(Millis(10_000), 6, at(0));
+        lease.on_confirmed(Some(5));
+        lease.on_refused(Some(6));
+        assert_eq!(lease.end(), at(2_750));
+    }
+
+    #[test]
+    fn only_rejected_usual_heartbeat_caps_lease() {
+        for (refused, is_longest) in [
+            (1_000, false),
+            (2_000, false),
+            (8_000, true),
+            (10_000, false),
+        ] {
+            let mut lease = lease(2_000);
+            lease.announce(Millis(refused), 5, at(0));
+            lease.on_refused(Some(5));
+            assert_eq!(lease.is_longest(Millis(8_000)), is_longest, "{refused}");
+        }
     }
 
     #[test]

@@ -56,6 +56,8 @@ impl Guard {
     }
 
     /// Continues the grants that the last daemon has left, and its vote if they are enough.
+    ///
+    /// It is too late after the first poll, because a server may have been released since. So the driver uses each record only once.
     pub fn resume(
         &mut self,
         left: &LeftVote,
@@ -64,6 +66,9 @@ impl Guard {
         local: &Local,
         quorum: &Quorum,
     ) {
+        if self.polls.last().is_some() {
+            return;
+        }
         for (grant, host) in self.grants.iter_mut().zip(hosts) {
             if let Some(lease) = left.lease(host, now, local) {
                 grant.resume(left.ring, lease);

@@ -4,9 +4,9 @@
 //! So the guard writes them itself, and records each one before it leaves. Only INIT is written elsewhere: see [`Greeting`](super::Greeting).
 
 use super::{Guard, Local, Permit};
-use crate::base::{Heuristics, Millis, Time};
+use crate::base::{Heuristics, Millis, Time, vote_times};
 use crate::client::event::Action;
-use crate::wire::{Echo, LeaseUpdate, Message, NodeListReport, Options};
+use crate::wire::{Echo, LeaseUpdate, Message, NodeListKind, NodeListReport, Options};
 
 /// The part of a membership report that the policy chooses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,10 +18,33 @@ pub struct Report {
 }
 
 impl Guard {
-    /// Returns the message that reports the current ring to a server.
-    pub fn report_ring(&mut self, server: usize, report: Report, local: &Local) -> Permit {
+    /// Returns the message that reports the configured nodes. `last_server` tells the server who has given the last vote.
+    pub fn report_nodes(
+        &mut self,
+        server: usize,
+        seq: u32,
+        is_first: bool,
+        last_server: Option<LeaseUpdate>,
+        local: &Local,
+    ) -> Permit {
+        self.grants[server].report_nodes();
+        let kind = if is_first {
+            NodeListKind::InitialConfig
+        } else {
+            NodeListKind::ChangedConfig
+        };
+        let list = NodeListReport {
+            about: local.config.about.clone(),
+            lease: last_server,
+            ..NodeListReport::new(seq, kind, local.config.nodes.clone())
+        };
+        Permit::new(server, Action::Send(Message::NodeList(list)))
+    }
+
+    /// Returns the message that reports the current ring. `None` until the server has got the configured nodes.
+    pub fn report_ring(&mut self, server: usize, report: Report, local: &Local) -> Option<Permit> {
         let membership = &local.membership;
-        self.grants[server].report(membership.ring());
+        self.grants[server].report_ring(membership.ring())?;
         let nodes = membership.nodes.ids().collect();
         let mut list = NodeListReport {
             heuristics: report.heuristics,
@@ -38,7 +61,7 @@ impl Guard {
             list.quorate = Some(membership.quorate);
             list.ring_time = Some(local.config.ring_time);
         }
-        Permit::new(server, Action::Send(Message::NodeList(list)))
+        Some(Permit::new(server, Action::Send(Message::NodeList(list))))
     }
 
     /// Returns an echo request, whose reply renews the lease. `None` without a connection, and while a request is pending.
@@ -50,14 +73,20 @@ impl Guard {
         Some(Permit::new(server, Action::Send(request)))
     }
 
-    /// Returns the message that changes the heartbeat, and so the length of the lease. `None` without a connection.
+    /// Returns the message that changes the heartbeat, and so the length of the lease.
+    ///
+    /// `None` without a connection, and for a longer heartbeat than a server assumes after a crash.
     pub fn change_heartbeat(
         &mut self,
         server: usize,
         heartbeat: Millis,
         seq: u32,
         now: Time,
+        local: &Local,
     ) -> Option<Permit> {
+        if heartbeat > vote_times::slow_heartbeat(local.config.heartbeat) {
+            return None;
+        }
         self.grants[server]
             .connection_lease_mut()?
             .announce(heartbeat, seq, now);
@@ -71,7 +100,8 @@ impl Guard {
 
     /// Ends a grant, and returns the message that tells the server. It can then give the vote to others without a delay.
     ///
-    /// No later ACK of this connection counts, because the server does not wait for its lease.
+    /// The driver sends it after the poll of this call, and not if that fails. No later ACK of this connection counts, because
+    /// the server does not wait for its lease.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Permit {
         self.grants[server].release();
         self.grants[server].close();

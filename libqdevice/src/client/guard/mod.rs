@@ -11,9 +11,9 @@
 //!
 //! Two votes need no lease: one with a [`Proof`], and one that an administrator has [forced](Guard::force).
 //!
-//! The rest of the node is policy. It tells the guard what has happened, and what it [wishes](Wish). It may leave out any message
-//! of a server, and may wish anything at any time. The guard relies on it for three things: it invents no event, it passes on
-//! every event of corosync, and it calls [`Guard::settle`] after every event and at [`Guard::next_deadline`].
+//! The rest of the node is policy. It may leave out any message of a server, and may [wish](Wish) anything at any time. The guard
+//! relies on the module `node` for three things: no event is invented, every event of corosync is passed on, and every event and
+//! [deadline](Guard::next_deadline) ends with [`Guard::settle`], for the servers that the agreement counts.
 
 mod grant;
 mod lease;
@@ -212,6 +212,18 @@ impl Guard {
     }
 }
 
+/// Event of an administrator.
+impl Guard {
+    /// Records the word of an administrator that the absent nodes are off. Returns when it begins to back the vote in this ring.
+    ///
+    /// An arbiter may have served an absent node until just before the command, however long this node has lost it.
+    pub fn force(&mut self, now: Time, local: &Local) -> Time {
+        let starts_at = now.after(local.longest_vote());
+        self.forced = Some((local.membership.ring(), starts_at));
+        starts_at
+    }
+}
+
 /// Calls that the policy may make at any time.
 impl Guard {
     /// Stops polling under a grant of the open connection. The grant still covers the last poll.
@@ -232,15 +244,6 @@ impl Guard {
     /// Sends an announcement once votequorum has accepted the poll that fits it.
     pub fn announce(&mut self, server: usize, relay: Relay) {
         self.outbox.hold(server, Message::Relay(relay));
-    }
-
-    /// Records the word of an administrator that the absent nodes are off. Returns when it begins to back the vote in this ring.
-    ///
-    /// An arbiter may have served an absent node until just before the command, however long this node has lost it.
-    pub fn force(&mut self, now: Time, local: &Local) -> Time {
-        let starts_at = now.after(local.longest_vote());
-        self.forced = Some((local.membership.ring(), starts_at));
-        starts_at
     }
 
     pub const fn end_force(&mut self) {

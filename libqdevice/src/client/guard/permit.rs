@@ -40,12 +40,12 @@ impl Permit {
     }
 }
 
-/// Whether a message can give a ring the vote, renew or shorten a lease, or release a server.
+/// Whether a message can give a ring the vote, name the nodes, renew or shorten a lease, or release a server.
 fn is_relied_on(message: &Message) -> bool {
     if let Message::SetOption(options) = message {
         options.lease.is_some() || options.heartbeat.is_some()
     } else if let Message::NodeList(list) = message {
-        list.kind == Some(NodeListKind::Membership)
+        list.kind != Some(NodeListKind::Quorum)
     } else {
         matches!(message, Message::VoteInfoReply(_) | Message::EchoRequest(_))
     }

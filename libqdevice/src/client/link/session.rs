@@ -305,9 +305,9 @@ impl Session {
             });
         }
         let seq = self.seq.next();
-        if let Some(change) = turn
-            .guard
-            .change_heartbeat(turn.server, heartbeat, seq, turn.now)
+        if let Some(change) =
+            turn.guard
+                .change_heartbeat(turn.server, heartbeat, seq, turn.now, turn.local)
         {
             turn.output.add_permitted(change);
         }
@@ -360,12 +360,11 @@ impl Session {
         lease: Option<LeaseUpdate>,
         turn: &mut Turn<'_>,
     ) {
-        let config = &turn.local.config;
-        turn.send(Message::NodeList(NodeListReport {
-            about: config.about.clone(),
-            lease,
-            ..NodeListReport::new(self.seq.next(), kind, config.nodes.clone())
-        }));
+        let is_first = kind == NodeListKind::InitialConfig;
+        let message =
+            turn.guard
+                .report_nodes(turn.server, self.seq.next(), is_first, lease, turn.local);
+        turn.output.add_permitted(message);
     }
 
     pub(super) fn report_membership(&mut self, heuristics: Heuristics, turn: &mut Turn<'_>) {
@@ -432,8 +431,9 @@ impl Session {
 }
 
 fn send_report(report: Report, turn: &mut Turn<'_>) {
-    let message = turn.guard.report_ring(turn.server, report, turn.local);
-    turn.output.add_permitted(message);
+    if let Some(message) = turn.guard.report_ring(turn.server, report, turn.local) {
+        turn.output.add_permitted(message);
+    }
 }
 
 /// Returns the reason for a disconnect after an error of the server.

@@ -251,7 +251,12 @@ impl Parts {
             self.servers[server].refuse(VoteReason::ServerDecision, &mut turn.of(server));
         }
         self.forced.update(&self.servers, &quorum, turn);
-        self.voter.settle(&self.servers, &quorum, turn);
+        let proposal = self.voter.propose(&self.servers, &quorum, turn);
+        let settlement = turn
+            .guard
+            .settle(proposal.wish, turn.now, turn.local, &quorum);
+        turn.output.settle(settlement);
+        self.voter.on_settled(proposal, &self.servers, turn);
         if !turn.local.is_joining {
             self.return_plan.update(&quorum, &mut self.servers, turn);
             self.observer

@@ -14,7 +14,7 @@
 //! step    the size of a cluster, and what can happen in it
 //! ```
 //!
-//! The model leaves out clock drift, the short heartbeat, a vote that a daemon leaves to the next one, a forced vote, changes of
+//! The model leaves out clock drift, a refused heartbeat, a vote that a daemon leaves to the next one, a forced vote, changes of
 //! the arbiters, and the C programs. It does not check the old quorum of a ring that has lost its token.
 
 mod link;

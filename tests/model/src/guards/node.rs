@@ -239,14 +239,17 @@ impl Node {
                     heuristics: Heuristics::Undefined,
                     mentions_grant: true,
                 };
-                let (_, action) = guard.report_ring(server, report, local).into_action();
-                link.send_to_server(ToServer::of(action));
-                self.report_quorum(server);
+                // The server of this model knows the configured nodes.
+                let _nodes = guard.report_nodes(server, 0, true, None, local);
+                if let Some(message) = guard.report_ring(server, report, local) {
+                    link.send_to_server(ToServer::of(message.into_action().1));
+                    self.report_quorum(server);
+                }
             }
             Call::Echo => permit = guard.request_echo(server, now),
             Call::Heartbeat(heartbeat) => {
                 link.seq += 1;
-                permit = guard.change_heartbeat(server, heartbeat, link.seq, now);
+                permit = guard.change_heartbeat(server, heartbeat, link.seq, now, local);
             }
             Call::Goodbye => permit = Some(guard.say_goodbye(server, 0)),
             Call::AnnounceEnd => permit = Some(guard.announce_end(server, 0)),

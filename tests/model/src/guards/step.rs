@@ -6,6 +6,7 @@ use libqdevice::vote::guard::ConnectionEnd;
 
 /// Heartbeat for the default `timeout` of votequorum.
 pub(super) const HEARTBEAT: Millis = Millis(8_000);
+const SHORT_HEARTBEAT: Millis = Millis(2_000);
 const SLOW_HEARTBEAT: Millis = Millis(10_000);
 
 /// A cluster with its servers.
@@ -153,11 +154,12 @@ const SERVER_STEPS: [ServerStep; 5] = [
     ServerStep::Restart,
 ];
 
-const LINK_STEPS: [LinkStep; 20] = [
+const LINK_STEPS: [LinkStep; 21] = [
     LinkStep::Connect,
     LinkStep::Call(Call::Report),
     LinkStep::Call(Call::Echo),
     LinkStep::Call(Call::Heartbeat(HEARTBEAT)),
+    LinkStep::Call(Call::Heartbeat(SHORT_HEARTBEAT)),
     LinkStep::Call(Call::Heartbeat(SLOW_HEARTBEAT)),
     LinkStep::Call(Call::Pause),
     LinkStep::Call(Call::GiveUp),

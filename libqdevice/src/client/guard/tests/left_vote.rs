@@ -83,3 +83,12 @@ fn left_vote_shows_that_quorum_is_current() {
     next.notify(Quorate::Yes);
     assert_eq!(next.poll(Wish::Cast), Some(true));
 }
+
+#[test]
+fn released_grant_is_not_resumed_again() {
+    let left = leave(&Bench::serving(1), &HOSTS).unwrap();
+    let mut next = Bench::new(1);
+    assert_eq!(resume(&mut next, &left, OTHER_RING, &["a"]), [true]);
+    let _goodbye = next.guard.say_goodbye(0, 7);
+    assert_eq!(resume(&mut next, &left, OTHER_RING, &["a"]), [false]);
+}

@@ -1,10 +1,10 @@
 //! The messages that the guard writes.
 
 use super::{Bench, NEXT_RING};
-use crate::base::Heuristics;
 use crate::base::ServerIdentity::Known;
+use crate::base::{Heuristics, Millis};
 use crate::client::Action;
-use crate::client::guard::{Permit, Wish};
+use crate::client::guard::{Permit, Report, Wish};
 use crate::wire::{LeaseUpdate, Message, Options};
 
 fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
@@ -62,4 +62,40 @@ fn report_says_that_vote_is_useless() {
     let mut bench = Bench::serving(1);
     bench.local.membership.running.quorum = 3;
     assert_eq!(reported_lease(&mut bench), Some(LeaseUpdate::CannotUse));
+}
+
+#[test]
+fn ring_is_reported_after_configured_nodes() {
+    let mut bench = Bench::with_servers(1);
+    let report = Report {
+        seq: 3,
+        heuristics: Heuristics::Pass,
+        mentions_grant: false,
+    };
+    assert_eq!(bench.guard.report_ring(0, report, &bench.local), None);
+    let last_server = Some(LeaseUpdate::OtherServer);
+    let permit = bench
+        .guard
+        .report_nodes(0, 2, true, last_server, &bench.local);
+    let Action::Send(Message::NodeList(list)) = permit.action() else {
+        panic!("{permit:?} is no report");
+    };
+    assert_eq!(list.nodes, bench.local.config.nodes);
+    assert_eq!(list.about, bench.local.config.about);
+    assert_eq!(list.lease, last_server);
+    assert!(bench.guard.report_ring(0, report, &bench.local).is_some());
+}
+
+#[test]
+fn heartbeat_is_at_most_the_slow_one() {
+    let Bench {
+        mut guard,
+        local,
+        now,
+        ..
+    } = Bench::serving(1);
+    for (heartbeat, is_allowed) in [(10_001, false), (10_000, true)] {
+        let change = guard.change_heartbeat(0, Millis(heartbeat), 4, now, &local);
+        assert_eq!(change.is_some(), is_allowed);
+    }
 }

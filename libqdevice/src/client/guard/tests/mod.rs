@@ -95,12 +95,16 @@ impl Bench {
             heuristics: Heuristics::Pass,
             mentions_grant: true,
         };
+        let nodes = self.guard.report_nodes(server, 2, true, None, &self.local);
+        assert!(Permit::is_needed_for(nodes.action()));
         let permit = self.guard.report_ring(server, report, &self.local);
-        permit.into_action().1
+        permit.unwrap().into_action().1
     }
 
     fn change_heartbeat(&mut self, heartbeat: Millis, seq: u32) {
-        let permit = self.guard.change_heartbeat(0, heartbeat, seq, self.now);
+        let permit = self
+            .guard
+            .change_heartbeat(0, heartbeat, seq, self.now, &self.local);
         let action = permit.unwrap().into_action().1;
         assert!(Permit::is_needed_for(&action));
         assert!(matches!(action, Action::Send(message) if message.seq() == Some(seq)));
@@ -266,7 +270,7 @@ fn id_follows_new_certificates() {
 #[test]
 fn short_lease_rarely_allows_needed_vote() {
     let mut bench = Bench::serving(1);
-    bench.change_heartbeat(Millis(2_000), 1);
+    bench.at(1).change_heartbeat(Millis(2_000), 1);
     bench.guard.on_heartbeat_accepted(0, Some(1));
     assert_eq!(bench.at(1).poll(Wish::Cast), None);
     bench.change_heartbeat(HEARTBEAT, 2);
