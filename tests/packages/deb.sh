@@ -96,10 +96,10 @@ fresh_installation() {
     check "a reload keeps the connection" sh_inside 'systemctl reload corosync-qnetd && corosync-qnetd-tool -l -c trial | grep -q trial'
     check "the journal has its lines with their priority" \
         sh_inside 'journalctl -u corosync-qnetd -o json | jq -e -s "map(select(.SYSLOG_IDENTIFIER == \"corosync-qnetd\" and .PRIORITY != null)) | length > 0"'
-    check "and none twice" sh_inside 'journalctl -u corosync-qnetd -o json -b | jq -s -e "map(.MESSAGE) | map(select(type == \"string\" and test(\"Cluster trial|cluster trial\"))) | group_by(.) | map(length) | max // 0 < 4"'
+    check "and none twice" sh_inside 'journalctl -u corosync-qnetd -o json -b | jq -s -e "map(.MESSAGE) | map(select(type == \"string\" and test(\"Cluster trial|cluster trial\"))) | group_by(.) | map(length) | max | . > 0 and . < 4"'
     soon "its name is on the bus" is_bus_name org.corosync.Qnetd1
     check "anybody reads there who has the vote" sh_inside 'runuser -u nobody -- busctl get-property org.corosync.Qnetd1 \
-        /org/corosync/Qnetd1/cluster/trial/node/1 org.corosync.Qnetd1.Node Vote | grep ack'
+        /org/corosync/Qnetd1/cluster/trial/node/1 org.corosync.Qnetd1.Node Vote | grep -w ack'
     check "not everybody may disconnect a node" sh_inside '! runuser -u nobody -- busctl call org.corosync.Qnetd1 \
         /org/corosync/Qnetd1 org.corosync.Qnetd1.Manager DisconnectNode su trial 1'
     check "polkit knows the actions" sh_inside 'for action in disconnect-node reload-certificates; do
@@ -113,7 +113,7 @@ fresh_installation() {
     inside systemd-analyze security --no-pager corosync-qnetd | tail -n 1
     check "the doctor's commands repair and start the server" sh_inside 'systemctl stop corosync-qnetd
         chown -R root:root /etc/corosync/qnetd/nssdb
-        corosync-qnetd-tool --doctor | sed -n "s/^ *Fix: run \(chown\|systemctl\)\([^,]*\).*/\1\2/p" | sh -ex
+        corosync-qnetd-tool --doctor | sed -n "s/^ *Fix: run \(chown\|systemctl\)\([^,(]*\).*/\1\2/p" | sh -ex
         systemctl is-active corosync-qnetd'
     soon "and the node has the vote again" is_connected
     check "a server that hangs is noticed" sh_inside 'systemctl kill -s STOP corosync-qnetd'

@@ -242,7 +242,7 @@ stops_in_order() { # MOMENT WORDS...
     local start="systemctl start corosync-qdevice"
     [ "$1" = ready ] || start="$start --no-block"
     shift
-    sh_inside "$start"' && for i in $(seq 100); do pgrep -f /bin/[s]low && break; sleep 0.1; done' || return
+    sh_inside "$start"' && for i in $(seq 100); do pgrep -f /bin/[s]low && exit; sleep 0.1; done; exit 1' || return
     inside systemctl "$@" || return
     sh_inside 'for i in $(seq 300); do
             systemctl show -P ActiveState corosync-qdevice | grep -qx -e inactive -e failed && break; sleep 0.1
@@ -252,5 +252,5 @@ stops_in_order() { # MOMENT WORDS...
             ! pgrep -f /bin/[s]low && ! pgrep -x corosync-qdevic'
 }
 
-is_connected() { sh_inside 'corosync-qnetd-tool -l -c trial -v | grep "Vote:.*ACK"'; }
+is_connected() { sh_inside 'corosync-qnetd-tool -l -c trial -v | grep "Vote:.*(ACK)"'; }
 is_quorate() { sh_inside 'corosync-quorumtool -s | grep "Flags:.*Quorate.*Qdevice"'; }

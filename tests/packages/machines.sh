@@ -107,7 +107,7 @@ init_script_actions() {
     soon "the node has the vote" is_quorate
     for name in corosync-qdevice corosync-qnetd; do
         check "stop ends $name, and status says so" in_container "service $name stop; service $name stop
-            service $name try-restart; service $name status || test \$? = 3"
+            service $name try-restart; service $name status && exit 1; test \$? = 3"
     done
     check "the server has saved its state" inside test -s /var/lib/corosync-qnetd/state.json
 }
