@@ -23,6 +23,8 @@ pub(super) struct Cluster {
     keeps_vote: bool,
     /// Number of configured nodes.
     nodes: usize,
+    /// With leases, a node tells the server that the vote cannot make it quorate. The server then prefers another partition.
+    has_leases: bool,
 }
 
 /// Nodes and servers that still work, and the votes of the servers.
@@ -112,10 +114,12 @@ impl State {
     }
 
     /// Changes the members of the partitions. The servers then decide again.
-    fn set_parts(&mut self, parts: Vec<BTreeSet<NodeId>>) {
+    fn set_parts(&mut self, cluster: &Cluster, parts: Vec<BTreeSet<NodeId>>) {
         self.parts = parts;
         self.devices = self.nodes().filter(|node| self.has_device(*node)).collect();
-        self.simulation.split(&self.parts, &self.devices);
+        let mut competing = self.devices.clone();
+        competing.retain(|node| !cluster.has_leases || cluster.could_use_vote(self, *node));
+        self.simulation.split(&self.parts, &competing);
         let (devices, simulation) = &mut self.elsewhere;
         devices.retain(|node| self.parts.iter().any(|part| part.contains(node)));
         simulation.split(&self.parts, devices);
@@ -153,6 +157,7 @@ impl Cluster {
             servers,
             hosting,
             nodes: status.configured.len(),
+            has_leases: status.link.has_lease != Some(false),
             keeps_vote: status.server.algorithm == Algorithm::Lms
                 && status.keeps_vote.unwrap_or(is_waiting),
         }
@@ -188,7 +193,7 @@ impl Cluster {
                 }
                 parts.retain(|part| !part.is_empty());
                 next.servers = self.servers_without(state, |host| host == *node);
-                next.set_parts(parts);
+                next.set_parts(self, parts);
             }
             SingleFailure::Server { .. } => {
                 next.servers = state.servers.saturating_sub(1);
@@ -206,7 +211,7 @@ impl Cluster {
                     }
                 }
                 let parts = parts.iter().map(|part| part.iter().copied().collect());
-                next.set_parts(parts.collect());
+                next.set_parts(self, parts.collect());
             }
         }
         next
@@ -218,9 +223,7 @@ impl Cluster {
         let mut quorate = BTreeSet::new();
         for part in &state.parts {
             let votes = self.votes_of(part);
-            let is_withheld = self.configured.as_ref().is_some_and(|configured| {
-                configured.are_absent_quorate(|node| part.contains(&node))
-            });
+            let is_withheld = self.is_withheld(part);
             // Each node counts the vote of its own device.
             quorate.extend(part.iter().copied().filter(|node| {
                 let is_backed = backed.contains(node) && !is_withheld;
@@ -233,8 +236,15 @@ impl Cluster {
     /// Whether the partition of a node would be quorate with the vote of the device.
     pub(super) fn could_use_vote(&self, state: &State, node: NodeId) -> bool {
         state.parts.iter().any(|part| {
-            part.contains(&node) && self.votes_of(part) + self.device_votes >= self.quorum
+            let is_enough = self.votes_of(part) + self.device_votes >= self.quorum;
+            part.contains(&node) && is_enough && !self.is_withheld(part)
         })
+    }
+
+    /// Whether a partition casts no vote, because the other nodes could be quorate without it.
+    fn is_withheld(&self, part: &BTreeSet<NodeId>) -> bool {
+        let configured = self.configured.as_ref();
+        configured.is_some_and(|votes| votes.are_absent_quorate(|node| part.contains(&node)))
     }
 
     fn votes_of(&self, part: &BTreeSet<NodeId>) -> u32 {

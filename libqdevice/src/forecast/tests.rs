@@ -348,3 +348,22 @@ fn only_node_with_arbiter_goes_on() {
     assert!(lines[1].starts_with("node 2: go on [] "), "{lines:?}");
     assert!(lines[2].starts_with("[1] | [2]: go on [2] "), "{lines:?}");
 }
+
+#[test]
+fn vote_goes_to_the_half_that_can_use_it() {
+    let mut sample = Sample::new(4, "lms", &["a"]);
+    for (at, votes) in [1, 3, 3, 2].into_iter().enumerate() {
+        sample.quorum["nodes"][at]["votes"] = json!(votes);
+    }
+    let winners = |sample: &Sample| sample.forecast().predictions.pop().unwrap().go_on;
+    sample.quorum["quorum"] = json!(7);
+    assert_eq!(winners(&sample), [NodeId(1), NodeId(2)]);
+    // Nodes 1 and 2 withhold the vote, or it is too little for them.
+    for (at_start, quorum) in [(9, 7), (14, 8)] {
+        sample.status["expected_votes_at_start"] = json!(at_start);
+        sample.quorum["quorum"] = json!(quorum);
+        assert_eq!(winners(&sample), [NodeId(3), NodeId(4)]);
+    }
+    sample.status["link"]["has_lease"] = json!(false);
+    assert_eq!(winners(&sample), []);
+}
