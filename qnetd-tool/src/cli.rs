@@ -45,7 +45,7 @@ impl OneCluster {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show whether each cluster is quorate and survives a failure
+    /// Show whether each cluster is quorate and keeps the vote if a node fails
     Status {
         /// Show only this cluster
         #[arg(value_name = "CLUSTER")]

@@ -106,7 +106,7 @@ pub(crate) const NAME: &str = "corosync-qnetd-tool";
 pub(crate) const EXAMPLES: &str = "\
 # Add a cluster: prints the line to run on each of its nodes
 corosync-qnetd-tool token CLUSTER
-# Is every cluster quorate, and does it survive the next failure?
+# Is every cluster quorate, and does it keep the vote if a node fails?
 corosync-qnetd-tool status
 # What is wrong on the server, and how is it fixed?
 corosync-qnetd-tool doctor

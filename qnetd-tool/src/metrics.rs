@@ -108,12 +108,12 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     for (cluster, verdict) in &verdicts {
         holders.add_of(cluster, &[], verdict.holders);
     }
-    let mut survives = page.gauge(
-        "corosync_qnetd_cluster_survives_node_failure",
-        "Whether the cluster stays quorate if any one node fails. Assumes one vote for each node, and that any further arbiters work.",
+    let mut keeps = page.gauge(
+        "corosync_qnetd_cluster_keeps_vote",
+        "Whether the cluster keeps the vote of this server if any one node fails. Only a node knows whether that is a quorum.",
     );
     for (cluster, verdict) in &verdicts {
-        survives.add_of(cluster, &[], u8::from(verdict.survives_node_failure));
+        keeps.add_of(cluster, &[], u8::from(verdict.keeps_vote));
     }
     let mut configured = page.gauge(
         "corosync_qnetd_cluster_configured_nodes",

@@ -69,7 +69,9 @@ struct Cluster<'a> {
     quorate: Option<bool>,
     /// Whether a node has the vote of this server, and counts it.
     has_vote: bool,
-    /// Whether the cluster stays quorate if any one node fails. Assumes one vote for each node.
+    /// Whether the cluster keeps the vote of this server if any one node fails.
+    keeps_vote: bool,
+    /// An estimate that earlier releases have too. The server cannot check it.
     survives_node_failure: bool,
     connected: Vec<NodeId>,
     missing: Vec<NodeId>,
@@ -87,6 +89,7 @@ impl<'a> Cluster<'a> {
             algorithm: report.algorithm,
             quorate: verdict.quorate,
             has_vote: verdict.holders > 0,
+            keeps_vote: verdict.keeps_vote,
             survives_node_failure: verdict.survives_node_failure,
             connected: report.nodes.iter().map(|node| node.id).collect(),
             missing: words::missing(report),
@@ -98,7 +101,7 @@ impl<'a> Cluster<'a> {
     fn severity(&self) -> Severity {
         if self.quorate == Some(false) {
             Severity::Error
-        } else if self.survives_node_failure {
+        } else if self.keeps_vote {
             Severity::Ok
         } else {
             Severity::Warning
@@ -114,11 +117,17 @@ impl<'a> Cluster<'a> {
             }
             None => "is connected",
         };
-        if self.survives_node_failure {
-            format!("Cluster \"{name}\" {state} and survives the failure of any one node.")
-        } else {
+        if self.keeps_vote {
+            format!(
+                "Cluster \"{name}\" {state}, and keeps the vote of this arbiter if any one node fails."
+            )
+        } else if self.has_vote {
             let more = if self.missing.is_empty() { "" } else { " more" };
-            format!("Cluster \"{name}\" {state}, but the failure of one{more} node can STOP it.")
+            format!(
+                "Cluster \"{name}\" {state}, but can LOSE THE VOTE of this arbiter if one{more} node fails."
+            )
+        } else {
+            format!("Cluster \"{name}\" {state}, but has NO VOTE of this arbiter.")
         }
     }
 
@@ -168,10 +177,10 @@ impl<'a> Cluster<'a> {
             self.algorithm.word().to_owned(),
             format!("{connected} of {}", connected + self.missing.len()),
             quorum.to_owned(),
-            if self.survives_node_failure {
-                "yes"
-            } else {
-                "no"
+            match (self.keeps_vote, self.has_vote) {
+                (true, _) => "stays",
+                (false, true) => "at risk",
+                (false, false) => "none",
             }
             .to_owned(),
         ]
@@ -230,17 +239,17 @@ impl<'a> Summary<'a> {
             [only] => only.node_table(screen.width),
             _ => self.cluster_table(screen.width),
         };
-        let assumption = if self.clusters.iter().any(|one| one.survives_node_failure) {
-            "Assumes the usual votes, and that any further arbiters work. Only status on a node knows that.\n"
-        } else {
+        let of_nodes = if self.clusters.is_empty() {
             ""
+        } else {
+            "To see whether a cluster survives a failure, run corosync-qdevice-tool status on its nodes.\n"
         };
         let sections = [
             screen.tint(severity, &self.verdict()) + "\n",
             problems,
             screen.paint(&details),
             format!(
-                "This arbiter listens on {}.\n{assumption}",
+                "This arbiter listens on {}.\n{of_nodes}",
                 address::shown(listen)
             ),
         ];
@@ -270,17 +279,25 @@ impl<'a> Summary<'a> {
             }
             ([only], ..) => only.verdict(),
             (_, 0, 0) => {
-                format!("All {all} clusters are quorate and survive the failure of any one node.")
+                format!(
+                    "All {all} clusters are quorate, and keep the vote of this arbiter if any one node fails."
+                )
             }
             (_, 0, fragile) => format!(
-                "All {all} clusters are quorate, but the failure of one node can stop {fragile} of them."
+                "All {all} clusters are quorate, but {fragile} of them can be without the vote of this arbiter if one node fails."
             ),
             (_, blocked, _) => format!("There is NO QUORUM in {blocked} of {all} clusters."),
         }
     }
 
     fn cluster_table(&self, width: u16) -> String {
-        let header = ["CLUSTER", "ALGORITHM", "NODES", "QUORUM", "SURVIVES A NODE"];
+        let header = [
+            "CLUSTER",
+            "ALGORITHM",
+            "NODES",
+            "QUORUM",
+            "VOTE IF A NODE FAILS",
+        ];
         let rows = self.clusters.iter().take(MAX_CLUSTERS).map(Cluster::row);
         let text = table_unless_empty(width, &header, rows.collect());
         match self.clusters.len().saturating_sub(MAX_CLUSTERS) {
@@ -292,7 +309,7 @@ impl<'a> Summary<'a> {
 
 /// Limits that keep the text on one screen.
 const MAX_FINDINGS: usize = 2;
-const MAX_CLUSTERS: usize = 10;
+const MAX_CLUSTERS: usize = 9;
 
 #[cfg(test)]
 mod tests {
@@ -312,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn half_of_a_cluster_survives_a_failure_only_with_lms() {
+    fn half_of_a_cluster_keeps_the_vote_only_with_lms() {
         let mut clusters = fixture::list().clusters;
         let half = text(&clusters[..1]);
         assert!(
@@ -321,7 +338,7 @@ mod tests {
         );
         assert!(half.contains("east3, east4  refused"), "{half}");
         clusters[0].algorithm = Algorithm::Lms;
-        assert!(text(&clusters[..1]).contains("is quorate and survives"));
+        assert!(text(&clusters[..1]).contains("is quorate, and keeps the vote"));
     }
 
     #[test]
@@ -349,7 +366,7 @@ mod tests {
             text.starts_with("There is NO QUORUM in 1 of 1000 clusters.\n"),
             "{text}"
         );
-        assert!(text.contains("SURVIVES A NODE\na b "), "{text}");
+        assert!(text.contains("VOTE IF A NODE FAILS\na b "), "{text}");
         assert!(text.lines().count() <= 24, "{text}");
     }
 }

@@ -6,7 +6,7 @@
 //! daemon        checks that the daemon runs, and its options
 //! files         checks that the daemon can use its keys and save its votes
 //! firewall      checks that the firewall accepts nodes
-//! verdict       says whether a cluster survives the failure of a node
+//! verdict       says whether a cluster keeps the vote of this server if a node fails
 //! clusters      finds nodes that fail or keep reconnecting
 //! cluster_names finds clusters that share a name, and clusters with two names
 //! shared_keys   finds nodes that use the key of another node

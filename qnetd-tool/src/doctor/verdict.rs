@@ -1,4 +1,7 @@
-//! The verdict about a cluster, as far as the server can know it. It assumes one vote for each node.
+//! The verdict about a cluster, as far as the server can know it.
+//!
+//! The server knows who gets its own vote. It does not know whether that vote makes a partition quorate: nodes send neither
+//! their votes, nor `expected_votes`, nor the state of their further arbiters.
 
 use libqdevice::base::{Algorithm, NodeId, Vote};
 use libqdevice::report::{ClusterReport, NodeReport};
@@ -13,7 +16,9 @@ pub(crate) struct Verdict {
     pub(crate) holders: usize,
     /// The node that runs on the machine of this server.
     pub(crate) local_node: Option<NodeId>,
-    /// Whether the cluster stays quorate if any one node fails.
+    /// Whether this server still gives its vote to a node after any one node has failed.
+    pub(crate) keeps_vote: bool,
+    /// Estimate of the quorum after that failure. Only the JSON has it, for the scripts of earlier releases.
     pub(crate) survives_node_failure: bool,
 }
 
@@ -26,12 +31,17 @@ impl Verdict {
             .iter()
             .filter(|node| has_vote(cluster, node) && !cluster.awaits_nodes);
         let serving = holders.clone().filter(|node| node.quorate != Some(false));
-        let local_node = local_node(cluster, is_own);
+        let serving = serving.count();
+        let holders = holders.count();
         // That node takes the vote of this server with it.
-        let needed = match (cluster.algorithm, local_node) {
-            (Algorithm::FfSplit, None) => all.div_ceil(2),
-            (Algorithm::FfSplit, Some(_)) => all.div_ceil(2) + 1,
-            (Algorithm::Lms | Algorithm::TwoNodeLms, None) => 1,
+        let local_node = local_node(cluster, is_own);
+        let for_vote = match cluster.algorithm {
+            Algorithm::FfSplit => all.div_ceil(2),
+            Algorithm::Lms | Algorithm::TwoNodeLms | Algorithm::Test => 1,
+        };
+        let for_quorum = match (cluster.algorithm, local_node) {
+            (Algorithm::FfSplit | Algorithm::Lms | Algorithm::TwoNodeLms, None) => for_vote,
+            (Algorithm::FfSplit, Some(_)) => for_vote + 1,
             (Algorithm::Lms | Algorithm::TwoNodeLms, Some(_)) | (Algorithm::Test, _) => all,
         };
         Self {
@@ -41,8 +51,9 @@ impl Verdict {
                 .map(|node| node.quorate)
                 .max()
                 .flatten(),
-            survives_node_failure: serving.count() > needed,
-            holders: holders.count(),
+            keeps_vote: local_node.is_none() && holders > for_vote,
+            survives_node_failure: serving > for_quorum,
+            holders,
             local_node,
         }
     }
@@ -74,7 +85,7 @@ mod tests {
     use super::*;
 
     /// Returns a cluster whose nodes all serve. The first `local` of them connect from this machine.
-    fn verdict(algorithm: Algorithm, nodes: usize, local: usize) -> (bool, Option<NodeId>) {
+    fn verdict(algorithm: Algorithm, nodes: usize, local: usize) -> Verdict {
         let mut cluster = crate::fixture::list().clusters.remove(0);
         cluster.algorithm = algorithm;
         cluster.nodes.truncate(nodes);
@@ -88,22 +99,30 @@ mod tests {
             };
             node.address = format!("{host}:40000");
         }
-        let verdict = Verdict::of(&cluster, |_| false);
-        (verdict.survives_node_failure, verdict.local_node)
+        Verdict::of(&cluster, |_| false)
     }
 
     #[test]
     fn node_on_this_machine_fails_with_the_vote() {
-        let first = Some(NodeId(1));
-        assert_eq!(verdict(Algorithm::FfSplit, 2, 0), (true, None));
-        assert_eq!(verdict(Algorithm::FfSplit, 2, 1), (false, first));
-        assert_eq!(verdict(Algorithm::FfSplit, 3, 1), (false, first));
-        assert_eq!(verdict(Algorithm::FfSplit, 4, 1), (true, first));
-        assert_eq!(verdict(Algorithm::Lms, 4, 1), (false, first));
+        for (algorithm, nodes, survives) in [
+            (Algorithm::FfSplit, 2, false),
+            (Algorithm::FfSplit, 3, false),
+            (Algorithm::FfSplit, 4, true),
+            (Algorithm::Lms, 4, false),
+        ] {
+            assert!(verdict(algorithm, nodes, 0).keeps_vote);
+            let shared = verdict(algorithm, nodes, 1);
+            assert_eq!(shared.local_node, Some(NodeId(1)));
+            assert!(!shared.keeps_vote);
+            assert_eq!(shared.survives_node_failure, survives);
+        }
     }
 
     #[test]
     fn forwarder_is_not_a_node() {
-        assert_eq!(verdict(Algorithm::FfSplit, 2, 2), (true, None));
+        assert_eq!(
+            verdict(Algorithm::FfSplit, 2, 2),
+            verdict(Algorithm::FfSplit, 2, 0)
+        );
     }
 }

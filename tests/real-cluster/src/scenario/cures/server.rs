@@ -79,7 +79,7 @@ fn options(machines: Machines<'_>) -> Result<()> {
         "options -s req -S vote_handover=c; systemctl restart corosync-qnetd",
     )?;
     says(machines, "n1", &[SURVIVES, overlap])?;
-    let status = server_says(machines, &["survives", "Code: early-handover"])?;
+    let status = server_says(machines, &["keeps", "Code: early-handover"])?;
     let remove = hand("remove vote_handover=c", "server", "options -s req");
     cure(machines, &status, &[remove])?;
     let text = says(machines, "n1", &[SURVIVES])?;
@@ -92,7 +92,7 @@ fn keys(machines: Machines<'_>) -> Result<()> {
         "server",
         "corosync-qnetd-tool backup keys.tar; rm -r qnetd/nssdb",
     )?;
-    server_says(machines, &["survives", "Fix: put the database back"])?;
+    server_says(machines, &["keeps", "Fix: put the database back"])?;
     machines.run("server", "systemctl stop corosync-qnetd")?;
     let status = server_says(machines, &["Code: daemon-stopped", "Code: no-database"])?;
     let (status, _) = status

@@ -139,10 +139,10 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
         let token = quick_token(cluster, first, CLUSTER, &address.to_string())?;
         machines.run("nodes", &format!("corosync-qdevice-tool join {token} --yes"))?;
         says(machines, "n1", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
-        let harm = ["the failure of one node can STOP it", "n1 of cluster \"test\" connects from this machine"];
+        let harm = ["can LOSE THE VOTE of this arbiter", "n1 of cluster \"test\" connects from this machine"];
         until_printed(machines, "n1", "corosync-qnetd-tool status", &harm)?;
         until_printed(machines, "n1", &format!("{NAGIOS} --qnetd"), &["WARNING: ", harm[1]])?;
-        until_printed(machines, "n1", "corosync-qnetd-tool metrics", &["survives_node_failure{cluster=\"test\"} 0"])?;
+        until_printed(machines, "n1", "corosync-qnetd-tool metrics", &["keeps_vote{cluster=\"test\"} 0"])?;
         // The other node sees it only if the name of n1 leads to that address.
         cluster.node(2)?.host().set_names(&format!("{address} n1\n"))?;
         says(machines, "n2", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
