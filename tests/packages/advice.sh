@@ -52,3 +52,51 @@ verdict_reboots() { # [ROOT]
     loses_node1 Yes
     lan_down
 }
+
+# Only the journal shows that corosync has read a new key, so this trial needs systemd.
+verdict_key_file() { # [ROOT]
+    local commands=0 token name key=/etc/corosync/authkey
+    local server_root=${1:-$work/root} node_root=${1:-$work/root}
+    say "What status says about the key of corosync"
+    installed_machines "$node_root" || return
+    step node1 corosync-keygen
+    copies_key node1 node2
+    for name in node1 node2; do
+        step $name "sed -i 's/^totem {/&\n    secauth: on/' $conf && systemctl restart corosync"
+    done
+    tries=120 soon "the nodes are one cluster" are_together
+    all_join
+    soon "node1 survives any single failure" survives node1
+
+    step node1 corosync-keygen
+    step node1 "$tool status"
+    says 'It is unknown whether the cluster survives the next failure, because the key file of corosync has changed'
+    reboots node1
+    tries=120 soon "after its reboot, node1 stays alone" are_apart No Yes
+    copies_key node2 node1
+    step node1 'systemctl restart corosync'
+    tries=120 soon "with the old key, node1 survives any single failure" survives node1
+
+    step node1 "rm $key"
+    step node1 "$tool status"
+    says 'Fix: copy this key file from another node'
+    copies_key node2 node1
+    step node1 "$tool status"
+    says "Fix: give every node the same $key, and only then run corosync-cfgtool -R"
+    step node1 'corosync-cfgtool -R'
+    soon "after the reload, node1 survives any single failure" survives node1
+
+    # The same fix completes the change to a new key.
+    step node1 corosync-keygen
+    copies_key node1 node2
+    step node2 "$tool status"
+    says "Fix: give every node the same $key"
+    step node2 'corosync-cfgtool -R'
+    for name in node1 node2; do
+        soon "with the new key, $name survives any single failure" survives $name
+    done
+    reboots node1
+    tries=120 soon "after its reboot, node1 survives any single failure" survives node1
+    lan_down
+}
+copies_key() { check "$2 gets the key of $1" on "$2" "echo $(on "$1" "base64 -w 0 $key") | base64 -d >$key"; }

@@ -43,7 +43,7 @@ words! {
         ConfValue = "conf-value";
         /// A setting in corosync.conf contradicts the quorum device.
         ConfConflict = "conf-conflict";
-        /// corosync runs with other votes or nodes than corosync.conf has.
+        /// corosync has not loaded a change of corosync.conf or of its key file.
         ConfNotLoaded = "conf-not-loaded";
         /// The cluster needs a quorum device and has none.
         NoDevice = "no-device";

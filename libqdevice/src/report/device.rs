@@ -306,6 +306,15 @@ pub struct LinkFailure {
     pub cause: Option<FailureCause>,
 }
 
+impl LinkFailure {
+    /// Whether the server has answered, but TLS has failed.
+    pub fn is_of_tls(&self) -> bool {
+        // With TLS 1.3, a node reads the alert of the server only after its handshake. So only the text shows it.
+        let alerts = ["the server aborted the handshake", "the server rejected"];
+        self.cause == Some(FailureCause::Tls) || alerts.iter().any(|one| self.text.contains(one))
+    }
+}
+
 words! {
     /// Reason why a running server and this node do not work together.
     pub enum FailureCause {

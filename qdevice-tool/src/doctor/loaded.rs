@@ -2,7 +2,7 @@
 //!
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
-use crate::site::{Corosync, TWO_NODE};
+use crate::site::{AUTHKEY, Corosync, TWO_NODE};
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
 };
@@ -28,6 +28,40 @@ pub(super) fn check(
 ///
 /// After a reboot, this node could stay alone, or be quorate beside the others.
 pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
+    check_links(conf, corosync).or_else(|| check_keys(conf, corosync))
+}
+
+/// Finds an edit of the port or the protocol of a link. A reload applies neither. [C: exec/totemconfig.c, `get_interface_params`]
+fn check_links(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
+    for link in 0..MAX_LINKS {
+        // A reload does add a new link, with any port.
+        if link > 0
+            && corosync
+                .key(&format!("nodelist.node.0.ring{link}_addr"))
+                .is_none()
+        {
+            continue;
+        }
+        let port = (FIRST_PORT + link).to_string();
+        for (key, default) in [("mcastport", port.as_str()), ("knet_transport", "udp")] {
+            let name = format!("totem.interface.{link}.{key}");
+            let loaded = corosync.key(&name).unwrap_or(default);
+            let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
+            if wanted != loaded {
+                let remedy = format!(
+                    "undo this edit of corosync.conf. If you want it, give every node the same file. Then {RESTART_CLUSTER}"
+                );
+                return Some(not_loaded(&name, &wanted, loaded, remedy));
+            }
+        }
+    }
+    None
+}
+
+const MAX_LINKS: u16 = 8;
+const FIRST_PORT: u16 = 5405;
+
+fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
     // corosync may add these keys to cmap by itself, so only those in the file are compared.
     let mut keys = Vec::from(IDENTITY.map(|(name, default)| (name.to_owned(), default)));
     let of_nodes = conf.keys().map(|key| key.name.clone()).filter(|name| {
@@ -64,28 +98,44 @@ pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option
              corosync refuses that, {RESTART_CLUSTER}"
         )
     };
-    Some(Finding::error(
+    Some(not_loaded(&name, &wanted, loaded, remedy))
+}
+
+fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: String) -> Finding {
+    let (wanted, loaded) = (wanted.escape_debug(), loaded.escape_debug());
+    let text = format!("corosync.conf has {name} {wanted}, but corosync runs with {loaded}");
+    Finding::error(Code::ConfNotLoaded, text, remedy)
+}
+
+/// Describes a key file that corosync has not read since its last change. It may still have the same contents.
+pub(super) fn changed_key(file: &str) -> Finding {
+    let file = file.escape_debug();
+    Finding::warning(
         Code::ConfNotLoaded,
         format!(
-            "corosync.conf has {name} {}, but corosync runs with {}",
-            wanted.escape_debug(),
-            loaded.escape_debug()
+            "{file} has changed since corosync has read it. If the other nodes use another key, this node stays alone after a \
+             reboot"
         ),
-        remedy,
-    ))
+        format!(
+            "give every node the same {file}, and only then run corosync-cfgtool -R. If corosync does not log to the journal, \
+             this warning stays until its next start"
+        ),
+    )
 }
 
 /// Keys that must be the same on all nodes, with their defaults.
-const IDENTITY: [(&str, &str); 3] = [
+const IDENTITY: [(&str, &str); 4] = [
     ("totem.crypto_cipher", "none"),
     ("totem.crypto_hash", "none"),
+    ("totem.interface.0.mcastaddr", "none"),
     ("totem.transport", "knet"),
 ];
 
 /// More of them. cmap has these only if a file had them, so a deletion shows too.
-const NEVER_ADDED: [(&str, &str); 4] = [
+const NEVER_ADDED: [(&str, &str); 5] = [
     ("totem.cluster_name", "none"),
-    ("totem.keyfile", "/etc/corosync/authkey"),
+    ("totem.ip_version", "the default"),
+    ("totem.keyfile", AUTHKEY),
     ("totem.secauth", "off"),
     (VERSION, "0"),
 ];

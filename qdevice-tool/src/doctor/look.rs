@@ -4,7 +4,8 @@ use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach};
 use crate::site::{
     Addresses, CONF, COROSYNC, QDEVICE, SHARED_CONF, SbdFiles, Site, Unknown, Votequorum,
-    corosync_log, has_changed_since, is_own_address, is_pacemaker_stopped, resolve,
+    changed_key_file, corosync_log, has_changed_since, is_own_address, is_pacemaker_stopped,
+    resolve,
 };
 use libqdevice::base::NodeId;
 use libqdevice::client::ClientConfig;
@@ -116,6 +117,7 @@ fn machine(site: &Site, file: Option<&CorosyncConf>) -> Machine {
         is_daemon_masked: QDEVICE.is_masked(),
         last_versions: BTreeMap::new(),
         is_conf_newer_than_sbd: has_changed_since(Path::new(CONF), &SbdFiles::default().pid),
+        changed_key_file: corosync.and_then(changed_key_file),
         is_pacemaker_stopped: corosync.is_some() && is_pacemaker_stopped(),
         has_proxmox_ha: resources.is_ok_and(|text| has_guest(&text)),
         file_tests: Vec::new(),

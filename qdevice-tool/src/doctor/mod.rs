@@ -87,14 +87,14 @@ pub(crate) enum Names {
 
 /// Diagnoses this node without waiting for a network that has failed.
 ///
-/// It makes the test connections of `doctor` only before it would call the cluster safe.
+/// It makes the test connections of `doctor` only before it would call the cluster safe, or to explain a failure of TLS.
 pub(crate) fn diagnose_quickly(
     socket: &Path,
     votequorum: Votequorum,
     names: Names,
 ) -> (Situation, Diagnosis) {
     let mut situation = Situation::look(socket, votequorum);
-    if diagnose(&situation).needs_test_connections() {
+    if diagnose(&situation).needs_test_connections() || situation.fails_only_at_tls() {
         situation.test_network(CERTIFICATE_PROGRAM.as_ref());
     } else if names == Names::Always {
         situation.look_up_names();
@@ -208,6 +208,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
             doctor::no_permission("the shared corosync.conf")
         });
     }
+    findings.extend(machine.changed_key_file.as_deref().map(loaded::changed_key));
     findings.extend(machine.file_tests.iter().cloned());
     findings.extend(corosync);
     state::add(situation, &mut findings);
@@ -240,8 +241,8 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         Code::ConfNotLoaded,
         format!("{CONF} has lost the quorum device with which this node and {other} still run"),
         format!(
-            "copy corosync.conf from {other} to this node. If that file has lost the device too, undo the change on every \
-             node: corosync-cmapctl quorum shows the running keys. If a template has replaced the file, also put the device into \
+            "copy corosync.conf from {other} to this node. If that file has lost the device too, run corosync-cmapctl \
+             quorum, and give section quorum exactly these keys on every node. If a template has replaced the file, also put the device into \
              that template"
         ),
     )

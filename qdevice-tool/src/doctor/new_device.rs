@@ -107,7 +107,7 @@ pub(super) fn beside_device(conf: &CorosyncConf, other: &str, device_votes: u32)
         format!(
             "run corosync-qnetd-tool token {} --add on the server, and the command that it prints on this node{option}. If a \
              template has replaced the file, also put the device into that template. If you are removing the device, run \
-             corosync-qdevice-tool remove on {other} instead",
+             corosync-qdevice-tool remove on every node instead",
             cluster_word(conf)
         ),
     )

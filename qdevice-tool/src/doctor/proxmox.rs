@@ -1,6 +1,6 @@
 use super::conf::Edit;
 use super::situation::Situation;
-use crate::site::{CONF, SHARED_CONF, arbiters_of};
+use crate::site::{CONF, Conf, Corosync, SHARED_CONF, arbiters_of};
 use libqdevice::base::shell_word;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
@@ -46,7 +46,10 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         .and_then(|report| report.agreement.as_ref())
         .is_some_and(|agreement| agreement.servers == own);
     // A take-over without quorum could change only the local file. The shared one still names the lost arbiter.
-    let remedy = if counts_own && own != arbiters_of(&conf.text) {
+    let remedy = if has_device_only_in_copy(situation) {
+        // A reload of the shared file would take the device from this node alone.
+        Edit::Proxmox.remedy("make the same edit")
+    } else if counts_own && own != arbiters_of(&conf.text) {
         format!("run corosync-qdevice-tool arbiters set {}", own.join(" "))
     } else {
         format!(
@@ -67,6 +70,13 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         ),
         remedy,
     ))
+}
+
+/// Whether corosync runs with a device that the shared file does not have.
+pub(super) fn has_device_only_in_copy(situation: &Situation) -> bool {
+    let is_in_copy = |conf: &Conf| conf.local.has_device() && !conf.text.has_device();
+    situation.conf().is_some_and(is_in_copy)
+        && situation.corosync().is_some_and(Corosync::has_device)
 }
 
 /// Finds hooks that `pvecm qdevice remove` would delete.

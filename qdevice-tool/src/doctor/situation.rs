@@ -7,7 +7,7 @@ use libqdevice::client::{self, ClientConfig, CmapSnapshot, ConfigFault};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{DeviceReport, HeuristicsRun, QuorumView};
+use libqdevice::report::{DeviceReport, HeuristicsRun, LinkFailure, QuorumView};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -42,6 +42,8 @@ pub(crate) struct Machine {
     /// The `config_version` that each node has last sent.
     pub(crate) last_versions: BTreeMap<NodeId, u64>,
     pub(crate) is_conf_newer_than_sbd: bool,
+    /// The key file of corosync, if it has changed since corosync has last read it.
+    pub(crate) changed_key_file: Option<String>,
     pub(crate) is_pacemaker_stopped: bool,
     /// Whether Proxmox VE manages guests with HA.
     pub(crate) has_proxmox_ha: bool,
@@ -116,6 +118,14 @@ impl Situation {
     /// Whether the cluster has a quorum device, or may have one.
     pub(crate) fn has_device(&self) -> bool {
         self.report().is_some() || self.file.as_ref().map_or(true, CorosyncConf::has_device)
+    }
+
+    /// Whether the daemon lacks an arbiter, although each one answers.
+    pub(super) fn fails_only_at_tls(&self) -> bool {
+        let mut lost = self.report().map_or(Vec::new(), DeviceReport::all_servers);
+        lost.retain(|server| !server.is_connected());
+        let mut failures = lost.iter().map(|server| server.link.last_failure.as_ref());
+        !lost.is_empty() && failures.all(|failure| failure.is_some_and(LinkFailure::is_of_tls))
     }
 
     pub(crate) fn names(&self) -> NodeNames {

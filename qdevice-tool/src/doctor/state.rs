@@ -128,7 +128,8 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
     };
     let mut of_daemon = silence.clone();
     if silence.code == Code::DaemonStopped {
-        if let Some(finding) = not_joined(situation).or_else(|| joining(situation)) {
+        let causes = [removing, not_joined, joining];
+        if let Some(finding) = causes.iter().find_map(|cause| cause(situation)) {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
             let cause = format!("{DAEMON} does not run");
@@ -137,6 +138,21 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
         }
     }
     [of_daemon].into_iter().chain(of_quorum).collect()
+}
+
+/// Finds a daemon that the first round of `remove` has disabled. Starting it would bring no vote.
+fn removing(situation: &Situation) -> Option<Finding> {
+    let daemon = &situation.site.daemon;
+    // Only `remove` holds back the vote of a daemon that has voted, and disables it.
+    let is_held_back = daemon.is_joining && daemon.has_voted && daemon.start == Ok(Start::ByHand);
+    // A `join` has kept a copy of the file.
+    (is_held_back && situation.conf()?.before_join.is_none()).then(|| {
+        Finding::error(
+            Code::DaemonStopped,
+            format!("{DAEMON} does not run, because the removal of the device is not finished"),
+            "run corosync-qdevice-tool remove on every node",
+        )
+    })
 }
 
 /// Finds a daemon that cannot start, because the device has come with the file of another node.

@@ -1,6 +1,7 @@
 //! The verdict: whether every single failure, and a reboot of this node, leaves exactly one half serving without a reset.
 
 use super::machines::arbiters_on_nodes;
+use super::proxmox::has_device_only_in_copy;
 use super::situation::Situation;
 use super::state::prevents_connection;
 use libqdevice::base::{NodeId, NodeNames};
@@ -11,7 +12,7 @@ use libqdevice::report::{
     BackingServer, Code, DeviceReport, Forecast, Heading, QuorumView, SingleFailure,
 };
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tool_common::words;
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -50,6 +51,7 @@ impl Verdict {
             let failures = describe(&situation.names(), fatal);
             harms.push(format!("The cluster does NOT survive {failures}."));
         }
+        harms.extend(stopping_members(situation));
         if has_flag(view, "two-node") {
             harms.push("After a split, both nodes are quorate (two_node). Only fence devices then prevent split brain.".to_owned());
         } else if rows.iter().flatten().any(|(_, serving)| *serving > 1) {
@@ -208,6 +210,27 @@ fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
     vec![left, right]
 }
 
+/// Names the nodes that the failure of another machine stops, although their partition goes on.
+fn stopping_members(situation: &Situation) -> Option<String> {
+    let mut rows = forecast(situation)?.predictions;
+    rows.retain(|row| {
+        let is_split = matches!(row.failure, SingleFailure::Split { .. });
+        !is_split && !row.go_on.is_empty() && !row.stop.is_empty()
+    });
+    let stopping: BTreeSet<NodeId> = rows.iter().flat_map(|row| row.stop.clone()).collect();
+    let stopping = Vec::from_iter(stopping);
+    let failures: Vec<SingleFailure> = rows.into_iter().map(|row| row.failure).collect();
+    let names = situation.names();
+    (!failures.is_empty()).then(|| {
+        format!(
+            "After {}, the cluster goes on, but {} {} NO QUORUM.",
+            describe(&names, &failures),
+            words::nodes(&names, &stopping),
+            words::verb(&stopping, "has", "have")
+        )
+    })
+}
+
 /// A node without a device may have another corosync.conf. votequorum does not show its rules to the other node.
 fn node_without_device(situation: &Situation, view: &QuorumView) -> Option<String> {
     let (true, &[one, other]) = (view.has_vote(view.node), &situation.members()[..]) else {
@@ -235,6 +258,7 @@ enum Effect {
 )]
 fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     const NO_VOTE: Effect = Effect::Harm("After a reboot, this node has NO VOTE of the device.");
+    const NO_DEVICE: Effect = Effect::Harm("After a reboot, this node has NO DEVICE.");
     const NO_START: Effect = Effect::Harm("After a reboot, corosync does NOT START on this node.");
     const OTHER_SETTINGS: Effect =
         Effect::Doubt("a reboot would load other settings than this node runs with");
@@ -254,11 +278,13 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
             "After a reboot, corosync does NOT START on a node with an outdated corosync.conf.",
         ),
         Code::ConfValue if is_error => NO_VOTE,
+        Code::ConfNotLoaded if !is_error => Effect::Doubt("the key file of corosync has changed"),
         Code::ConfNotLoaded if report.is_some() && !file.is_some_and(CorosyncConf::has_device) => {
-            Effect::Harm("After a reboot, this node has NO DEVICE.")
+            NO_DEVICE
         }
         Code::ConfNotLoaded | Code::RestartDaemon => OTHER_SETTINGS,
         Code::RestartCorosync if is_error => OTHER_SETTINGS,
+        Code::ProxmoxCopy if has_device_only_in_copy(situation) => NO_DEVICE,
         Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
         Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
         Code::PacemakerStopped => Effect::Doubt("Pacemaker does not run on this node"),

@@ -7,6 +7,7 @@
 //! conf       corosync.conf as the daemon parses it, and the file that Proxmox VE shares
 //! corosync   votequorum with the other nodes, and the keys that corosync has loaded
 //! unloaded   the keys in which the file differs from those
+//! key_file   whether corosync has read its present authkey
 //! daemon     corosync-qdevice: its report, its files, and when it starts
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
@@ -18,6 +19,7 @@ mod conf;
 mod corosync;
 mod daemon;
 mod fencing;
+mod key_file;
 mod names;
 mod sbd;
 mod unloaded;
@@ -29,6 +31,7 @@ pub(crate) use conf::{
 pub(crate) use corosync::{COROSYNC, Corosync, corosync_log};
 pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
+pub(crate) use key_file::{AUTHKEY, changed_key_file};
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
 pub(crate) use tool_common::address::is_own_address;

@@ -3,7 +3,7 @@
 use super::{Case, Problem};
 use crate::report::checks::{Finding, Severity};
 use crate::report::code::Code;
-use crate::report::device::{BackingServer, FailureCause};
+use crate::report::device::{BackingServer, FailureCause, LinkFailure};
 use crate::report::health::HealthState;
 
 /// Why servers are not connected, and the fix.
@@ -78,13 +78,13 @@ impl Case<'_> {
                     "{RENAME_CLUSTER}. If this node has just restarted, wait some seconds instead"
                 ),
             },
-            Some(FailureCause::Tls) => Lost {
+            _ if failure.is_some_and(LinkFailure::is_of_tls) => Lost {
                 code: unexplained,
                 text: not_connected,
                 remedy: "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server"
                     .to_owned(),
             },
-            Some(FailureCause::Unknown) | None => Lost {
+            Some(FailureCause::Tls | FailureCause::Unknown) | None => Lost {
                 code: unexplained,
                 text: not_connected,
                 remedy: format!(

@@ -312,6 +312,12 @@ impl<'a> Case<'a> {
                 format!("This node has the vote, but {} (wait_for_all)", self.down()),
                 format!("start {}. {CANCEL_WAIT}", self.nodes(&self.absent)),
             )
+        } else if self.votequorum.is_some_and(has_lost_wait) {
+            let text = format!(
+                "This node withholds the vote, because {} and may have kept it (wait_for_all)",
+                self.down()
+            );
+            Finding::error(Code::NoQuorum, text, self.start_absent())
         } else {
             let text = format!("This node has the vote, but {}", self.down());
             Finding::error(Code::NoQuorum, text, self.start_absent())
@@ -466,6 +472,11 @@ impl<'a> Case<'a> {
             self.nodes(&self.absent)
         )
     }
+}
+
+/// Whether a node that the arbiter has chosen casts no vote, because votequorum has ended its wait for all nodes too early.
+fn has_lost_wait(view: &QuorumView) -> bool {
+    view.flags.iter().any(|flag| flag == "wait-for-all") && !view.has_vote(view.node)
 }
 
 const TAKE_OVER: &str = "run corosync-qdevice-tool take-over";

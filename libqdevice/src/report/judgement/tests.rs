@@ -271,3 +271,24 @@ fn take_over_needs_no_agreement() {
     expect(&changes, HealthState::Waiting, "take-over");
     assert_eq!(check_take_over(&report(&changes)), Ok(()));
 }
+
+#[test]
+fn withheld_vote_is_not_called_cast() {
+    let alone = report(&json!({"quorate": false, "membership": [1]}));
+    let view = QuorumView {
+        total_votes: 1,
+        ..votequorum("wait-for-all")
+    };
+    let text = judge(&alone, Some(&view)).finding.text;
+    assert!(text.contains("withholds the vote, because n2"), "{text}");
+}
+
+#[test]
+fn alert_after_the_handshake_is_not_a_stopped_server() {
+    let text =
+        "Unhandled error when reading from server (the server aborted the handshake (alert 40))";
+    let mut lost = link("disconnected");
+    lost["last_failure"] = json!({"at_ms": 1, "text": text});
+    let changes = json!({"link": lost, "cast": cast("nack")});
+    expect(&changes, HealthState::NoArbiter, "checks the certificates");
+}

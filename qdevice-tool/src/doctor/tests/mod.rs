@@ -36,6 +36,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
             is_daemon_masked: false,
             last_versions: BTreeMap::new(),
             is_conf_newer_than_sbd: false,
+            changed_key_file: None,
             is_pacemaker_stopped: false,
             has_proxmox_ha: false,
             file_tests: Vec::new(),

@@ -49,6 +49,7 @@ fn masked_unit_and_unloaded_edit_end_the_verdict() {
         ("192.0.2.2", "192.0.2.9"),
         ("version: 2", "version: 2\nsecauth: on"),
         ("version: 2", "version: 2\ntransport: udpu"),
+        ("version: 2", "version: 2\nip_version: ipv6"),
     ] {
         let mut edited = healthy.clone();
         edited.file = Ok(CorosyncConf::parse(conf().replace(from, to).as_bytes()));
@@ -222,4 +223,40 @@ fn missing_key_file_is_not_a_wrong_line() {
     let reason = "Could not open /etc/corosync/authkey: No such file or directory";
     situation.machine.corosync_test = TestResult::Rejected(reason.to_owned());
     assert!(status(&situation).contains("Fix: copy this key file"));
+}
+
+#[test]
+fn edit_of_a_link_is_not_reloaded() {
+    let with = |lines: &str| {
+        let links = conf().replace("nodeid:", "ring1_addr: other\nnodeid:");
+        links.replace(
+            "version: 2",
+            &format!("version: 2\ninterface {{\n{lines}\n}}"),
+        )
+    };
+    for (loaded, edited, is_found) in [
+        ("", "mcastport: 5415", true),
+        ("mcastport: 5415", "", true),
+        ("", "linknumber: 1\nknet_transport: sctp", true),
+        ("", "linknumber: 1\nmcastport: 5405", true),
+        ("", "linknumber: 1\nmcastport: 5406", false),
+        ("", "linknumber: 2\nmcastport: 5415", false),
+        ("", "knet_link_priority: 5", false),
+    ] {
+        let mut situation = Node::new(&with(loaded)).running(|_, _| {});
+        situation.file = Ok(CorosyncConf::parse(with(edited).as_bytes()));
+        let text = status(&situation);
+        assert_eq!(text.contains("Fix: undo"), is_found, "{edited}: {text}");
+        assert_eq!(text.starts_with("It is unknown"), is_found, "{text}");
+        assert!(!text.contains("cfgtool"), "{text}");
+    }
+}
+
+#[test]
+fn changed_key_is_a_doubt_but_no_error() {
+    let mut situation = Node::new(&conf()).running(|_, _| {});
+    situation.machine.changed_key_file = Some("/key".to_owned());
+    let diagnosis = diagnose(&situation);
+    assert_eq!(diagnosis.verdict.survives, None);
+    assert_eq!(worst(&diagnosis.findings), Severity::Warning);
 }
