@@ -127,6 +127,7 @@ impl Reader<'_> {
             ("the server", "server"),
             ("n1", "n1"),
             ("n2", "n2"),
+            ("n3", "n3"),
             ("that node", "n1"),
         ];
         let is_named = |words| {

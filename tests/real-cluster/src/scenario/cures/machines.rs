@@ -157,6 +157,12 @@ pub(super) fn printed_command(output: &str) -> Result<&str> {
     }
 }
 
+/// Gives a host an `/etc` whose changes the real machine does not see.
+pub(super) const PRIVATE_ETC: &str = "mkdir /run/etc /run/upper /run/work
+    mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /run/etc
+    for own in corosync hosts; do mount --bind /etc/$own /run/etc/$own; done
+    mount --rbind /run/etc /etc";
+
 /// Shell functions for the steps in `cures.txt`.
 const FUNCTIONS: &str = r#"set -e; export EDITOR='sed -i d'
 add() { after=$1; shift; sed -i "/$after/a $*" corosync.conf; }

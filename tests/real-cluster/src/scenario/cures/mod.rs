@@ -4,11 +4,14 @@
 
 mod follow;
 mod list;
+mod lost_votes;
 mod machines;
 mod server;
 mod status;
 mod two_halves;
+mod unloaded;
 mod verdicts;
+mod watchdog;
 
 pub(super) use machines::Machines;
 
@@ -55,6 +58,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         verdicts::scenarios(),
         two_halves::scenarios(),
         server::scenarios(),
+        unloaded::scenarios(),
+        lost_votes::scenarios(),
+        watchdog::scenarios(),
     ];
     groups.chain(verdicts.into_iter().flatten()).collect()
 }

@@ -4,9 +4,10 @@ use super::follow::Reader;
 use super::list::Line;
 use super::machines::Machines;
 use super::status::{
-    NAGIOS, SURVIVES, expect_content, hand, lose_first_node, says, server_says, until_printed,
-    with_device,
+    KEEPS_VOTE, NAGIOS, SURVIVES, expect_content, hand, lose_first_node, says, server_says,
+    until_printed, with_device,
 };
+use crate::scenario::commands::{STOP, expect_partitions};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Context as _, Result, ensure};
 
@@ -25,6 +26,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "verdict-server-keys",
             "the server loses its keys, and then moves away",
             keys,
+        ),
+        scenario(
+            "verdict-server-votes",
+            "corosync expects too many votes, which the server cannot see",
+            too_many_votes,
         ),
     ]
 }
@@ -79,7 +85,7 @@ fn options(machines: Machines<'_>) -> Result<()> {
         "options -s req -S vote_handover=c; systemctl restart corosync-qnetd",
     )?;
     says(machines, "n1", &[SURVIVES, overlap])?;
-    let status = server_says(machines, &["keeps", "Code: early-handover"])?;
+    let status = server_says(machines, &[KEEPS_VOTE, "Code: early-handover"])?;
     let remove = hand("remove vote_handover=c", "server", "options -s req");
     cure(machines, &status, &[remove])?;
     let text = says(machines, "n1", &[SURVIVES])?;
@@ -92,7 +98,7 @@ fn keys(machines: Machines<'_>) -> Result<()> {
         "server",
         "corosync-qnetd-tool backup keys.tar; rm -r qnetd/nssdb",
     )?;
-    server_says(machines, &["keeps", "Fix: put the database back"])?;
+    server_says(machines, &[KEEPS_VOTE, "Fix: put the database back"])?;
     machines.run("server", "systemctl stop corosync-qnetd")?;
     let status = server_says(machines, &["Code: daemon-stopped", "Code: no-database"])?;
     let (status, _) = status
@@ -125,4 +131,33 @@ fn keys(machines: Machines<'_>) -> Result<()> {
     let restore = [Line::Word("FILE with the backup", "moved.tar --yes")];
     cure(machines, &status, &restore)?;
     lose_first_node(machines.0, &[2])
+}
+
+fn too_many_votes(machines: Machines<'_>) -> Result<()> {
+    machines.run("nodes", "add provider: expected_votes: 4")?;
+    machines.run("n1", "corosync-cfgtool -R")?;
+    says(machines, "n1", &["does NOT survive the failure of n1"])?;
+    lose_first_node_beside_vote(machines)
+}
+
+/// Stops node 1 of a cluster that does not survive that. The server must have promised only its own vote, and keep that promise.
+pub(super) fn lose_first_node_beside_vote(machines: Machines<'_>) -> Result<()> {
+    let ask_node = "To see whether a cluster survives a failure, run corosync-qdevice-tool status on its nodes.";
+    let status = server_says(machines, &[KEEPS_VOTE, ask_node])?;
+    let metrics = "corosync-qnetd-tool metrics";
+    let page = until_printed(
+        machines,
+        "server",
+        metrics,
+        &["keeps_vote{cluster=\"test\"} 1"],
+    )?;
+    let nagios = machines.run("server", &format!("{NAGIOS} --qnetd || true"))?;
+    let all = status.replace(ask_node, "") + &page + &nagios;
+    ensure!(!all.contains("surviv"), "{all}");
+
+    machines.run("n1", STOP)?;
+    expect_partitions(machines.0, &[2], &[], &[])?;
+    let vote = "client_has_vote{cluster=\"test\",node_id=\"2\"} 1";
+    until_printed(machines, "server", metrics, &[vote])?;
+    server_says(machines, &["has NO QUORUM"]).map(drop)
 }

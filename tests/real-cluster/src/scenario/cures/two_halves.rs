@@ -3,15 +3,17 @@
 use super::follow::Reader;
 use super::list::Line;
 use super::machines::{Machines, printed_command};
-use super::status::{cure, expect_content, hand, says};
+use super::status::{SURVIVES, cure, expect_content, first_fix, hand, says};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::overlap::overlaps;
 use crate::scenario::administrator::edit;
-use crate::scenario::commands::{STOP, heal, places, start_without_device};
-use crate::scenario::{Outcome, Scenario, Stage, only_ours};
-use anyhow::{Result, ensure};
+use crate::scenario::commands::{STOP, heal, places, reboot, start_without_device};
+use crate::scenario::isolation::wait_for_winner;
+use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, only_ours, total_overlap};
+use anyhow::{Context as _, Result, ensure};
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
 use std::time::Duration;
 
@@ -44,6 +46,16 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "verdict-template-loaded",
             "the same, but a reload on node 1 loads that file",
             loaded_template,
+        ),
+        scenario(
+            "verdict-template-all",
+            "a template puts two_node back on all nodes, so no file has the device",
+            template_on_all_nodes,
+        ),
+        scenario(
+            "verdict-early-handover",
+            "the server has vote_handover=c, and the device with the vote is killed in a split",
+            early_handover,
         ),
     ]
 }
@@ -123,19 +135,19 @@ fn configured(cluster: &Cluster) -> Result<()> {
     safe_split(cluster)
 }
 
-/// Gives node 2 the file from before `join`.
-fn apply_template(cluster: &Cluster) -> Result<()> {
+/// Gives a node the file from before `join`.
+fn apply_template(cluster: &Cluster, id: u32) -> Result<()> {
     let conf = cluster.conf();
     let two_node = conf
         .to_string()
         .replace(&conf.device.to_string(), " two_node: 1\n");
-    edit(cluster, 2, |_| two_node.clone())
+    edit(cluster, id, |_| two_node.clone())
 }
 
 fn template(cluster: &Cluster) -> Result<()> {
     let machines = Machines::set_up(cluster)?;
     expect_content(machines)?;
-    apply_template(cluster)?;
+    apply_template(cluster, 2)?;
     says(machines, "n2", &["After a reboot, this node has NO DEVICE"])?;
     let copy = hand(
         "copy corosync.conf from n1",
@@ -144,7 +156,7 @@ fn template(cluster: &Cluster) -> Result<()> {
     );
     cure(machines, "n2", Code::ConfNotLoaded, &[copy])?;
 
-    apply_template(cluster)?;
+    apply_template(cluster, 2)?;
     machines.run("n2", &format!("{STOP} && systemctl start corosync"))?;
     says(machines, "n2", &[BOTH])?;
     says(machines, "n1", &[OF_PEER])?;
@@ -156,7 +168,7 @@ fn template(cluster: &Cluster) -> Result<()> {
 fn loaded_template(cluster: &Cluster) -> Result<()> {
     let machines = Machines::set_up(cluster)?;
     expect_content(machines)?;
-    apply_template(cluster)?;
+    apply_template(cluster, 2)?;
     machines.run(
         "n1",
         "sed -i 's/host: arbiter/host: one/' corosync.conf; corosync-cfgtool -R; systemctl restart corosync-qdevice",
@@ -172,4 +184,89 @@ fn loaded_template(cluster: &Cluster) -> Result<()> {
     .follow(fix)?;
     expect_content(machines)?;
     safe_split(cluster)
+}
+
+fn template_on_all_nodes(cluster: &Cluster) -> Result<()> {
+    let machines = Machines::set_up(cluster)?;
+    expect_content(machines)?;
+    for id in cluster.ids() {
+        apply_template(cluster, id)?;
+    }
+    for node in ["n1", "n2"] {
+        says(machines, node, &["After a reboot, this node has NO DEVICE"])?;
+    }
+    let fix = first_fix(machines, "n1", Code::ConfNotLoaded)?;
+    let (_, rest) = fix
+        .split_once("If that file has lost the device too, run ")
+        .context("no alternative")?;
+    let (command, _) = rest
+        .split_once(", and give section quorum exactly these keys on every node")
+        .context("no edit")?;
+    let running = machines.run("n1", command)?;
+    for id in cluster.ids() {
+        edit(cluster, id, |text| with_quorum_keys(&text, &running))?;
+    }
+    expect_content(machines)?;
+    for id in cluster.ids() {
+        reboot(cluster, id)?;
+        heal(cluster)?;
+    }
+    expect_content(machines)?;
+    safe_split(cluster)
+}
+
+/// Replaces the keys of section `quorum` by those that `corosync-cmapctl` has printed.
+fn with_quorum_keys(text: &str, printed: &str) -> String {
+    let mut conf = CorosyncConf::parse(text.as_bytes());
+    let old: Vec<String> = conf.keys().map(|key| key.name).collect();
+    for key in old.into_iter().filter(|key| key.starts_with("quorum.")) {
+        conf.apply(&Remedy::Remove(key.leak()));
+    }
+    for line in printed.lines() {
+        if let (Some((key, _)), Some((_, value))) = (line.split_once(" ("), line.split_once(") = "))
+        {
+            conf.apply(&Remedy::Set(key.to_owned().leak(), value.to_owned()));
+        }
+    }
+    String::from_utf8_lossy(&conf.bytes()).into_owned()
+}
+
+/// Splits the cluster, and kills the device that has the vote. Returns for how long both nodes were quorate.
+fn kill_holder(machines: Machines<'_>) -> Result<Duration> {
+    let cluster = machines.0;
+    let before = total_overlap(cluster);
+    cluster.cut(&places(&[1]), &places(&[2]))?;
+    wait_for_winner(cluster, 1, 2)?;
+    let kill = "kill -KILL $(cat /run/corosync-qdevice/corosync-qdevice.pid)";
+    machines.run("n1", kill)?;
+    let goal = "node 2 serves, and node 1 does not";
+    cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
+        now.node(2).in_service() && !now.node(1).in_service()
+    })?;
+    let overlap = total_overlap(cluster).saturating_sub(before);
+    machines.run("n1", "systemctl start corosync-qdevice")?;
+    heal(cluster)?;
+    Ok(overlap)
+}
+
+fn early_handover(cluster: &Cluster) -> Result<()> {
+    let machines = Machines::set_up(cluster)?;
+    let restart = "options -s req -S vote_handover=c; systemctl restart corosync-qnetd";
+    machines.run("server", restart)?;
+    let warning = "both halves can be quorate for some seconds";
+    says(machines, "n1", &[SURVIVES, warning])?;
+    let overlap = kill_holder(machines)?;
+    ensure!(
+        overlap > Duration::from_secs(1),
+        "both for only {overlap:?}"
+    );
+
+    expect_content(machines)?;
+    let remove = hand("remove vote_handover=c", "server", "options -s req");
+    cure(machines, "server", Code::EarlyHandover, &[remove])?;
+    let text = says(machines, "n1", &[SURVIVES])?;
+    ensure!(!text.contains(warning), "{text}");
+    let overlap = kill_holder(machines)?;
+    ensure!(overlap < TOLERANCE, "both for {overlap:?}");
+    Ok(())
 }

@@ -3,6 +3,7 @@
 use super::follow::Reader;
 use super::list::Line;
 use super::machines::{Machines, printed_command};
+use super::server::lose_first_node_beside_vote;
 use super::status::{
     NAGIOS, SURVIVES, cure, expect_content, first_fix, lose_first_node, says, until_printed,
     with_device,
@@ -62,16 +63,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "verdict-last-arbiter",
             "the last of three arbiters is lost",
             last_arbiter,
-        ),
-        scenario(
-            "verdict-proxmox",
-            "the local file differs from the shared one, and a node has not joined",
-            edited_copy,
-        ),
-        scenario(
-            "verdict-watchdog",
-            "the timeout of SBD is too short, and then has a unit",
-            watchdog,
         ),
         scenario(
             "verdict-pacemaker",
@@ -245,7 +236,8 @@ fn replaced_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
                 text.contains("leave arbiter off") || !text.contains("start corosync-qnetd");
             ensure!(!text.is_empty() && is_safe, "{command}: {text}");
         }
-        says(machines, "n1", &[&address.to_string()])?;
+        lose_first_node(cluster, &[])?;
+        says(machines, "n1", &[&address.to_string(), "granted"])?;
         let (_, command) = fix.split_once("off: run ").context("no command")?;
         let (command, _) = command.split_once(" on ").context("no place")?;
         let printed = run_tool(cluster, &second, command)?;
@@ -330,71 +322,16 @@ fn last_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
             last("State:").ends_with("\tConnected") && !is_lost,
             "{text}"
         );
-        lose_first_node(cluster, &[2])
-    })
-}
+        lose_first_node(cluster, &[2])?;
 
-/// Gives a host an `/etc` whose changes the real machine does not see.
-const PRIVATE_ETC: &str = "mkdir /run/etc /run/upper /run/work
-    mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /run/etc
-    for own in corosync hosts; do mount --bind /etc/$own /run/etc/$own; done
-    mount --rbind /run/etc /etc";
-
-fn edited_copy(stage: &Stage<'_>) -> Result<Outcome> {
-    with_device(stage, |machines| {
-        machines.run("nodes", PRIVATE_ETC)?;
-        machines.run("nodes", "mkdir /etc/pve && cp corosync.conf /etc/pve")?;
-        expect_content(machines)?;
-        machines.run(
-            "n1",
-            "add cluster_name token_retransmits_before_loss_const: 5",
-        )?;
+        // The last arbiter cannot know that its vote is too little.
+        run_tool(cluster, &others[0], "systemctl stop corosync-qnetd")?;
         says(
             machines,
             "n1",
-            &[
-                "It is unknown",
-                "a reboot changes corosync.conf",
-                "Code: proxmox-copy",
-            ],
+            &["does NOT survive the failure of n1 or n2"],
         )?;
-        cure(machines, "n1", Code::ProxmoxCopy, &[])?;
-
-        // A node gets the device with the shared file, but no certificate.
-        machines.run("n2", "systemctl stop corosync-qdevice; systemctl disable corosync-qdevice; rm -r qdevice/net/nssdb")?;
-        let text = says(
-            machines,
-            "n2",
-            &["has not joined", "corosync-qnetd-tool token"],
-        )?;
-        let (_, fix) = text.split_once("Fix: ").context("no fix")?;
-        Reader {
-            machines,
-            here: "n2",
-            lines: &[],
-        }
-        .follow(fix)?;
-        expect_content(machines)?;
-        lose_first_node(machines.0, &[2])
-    })
-}
-
-/// sbd only starts with corosync here. The scenarios `sbd-…` show the reset.
-fn watchdog(stage: &Stage<'_>) -> Result<Outcome> {
-    with_device(stage, |machines| {
-        machines.run("n1", PRIVATE_ETC)?;
-        let folder = "/etc/systemd/system/corosync.service.requires";
-        machines.run("n1", &format!("mkdir -p {folder} && ln -sf unit {folder}/sbd.service && echo SBD_WATCHDOG_TIMEOUT=5 >/etc/default/sbd"))?;
-        says(
-            machines,
-            "n1",
-            &[
-                "SBD can RESET this node",
-                "set SBD_WATCHDOG_TIMEOUT=35 in /etc/default/sbd",
-            ],
-        )?;
-        machines.run("n1", "echo SBD_WATCHDOG_TIMEOUT=35s >/etc/default/sbd")?;
-        expect_content(machines)
+        lose_first_node_beside_vote(machines)
     })
 }
 
