@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn half_of_a_cluster_keeps_the_vote_only_with_lms() {
+    fn half_keeps_the_vote_only_with_lms() {
         let mut clusters = fixture::list().clusters;
         let half = text(&clusters[..1]);
         assert!(

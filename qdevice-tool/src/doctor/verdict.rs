@@ -210,7 +210,7 @@ fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
     vec![left, right]
 }
 
-/// Names the nodes that the failure of another machine stops, although their partition goes on.
+/// Names the nodes that the failure of another machine stops, although others in their partition stay quorate.
 fn stopping_members(situation: &Situation) -> Option<String> {
     let mut rows = forecast(situation)?.predictions;
     rows.retain(|row| {
@@ -223,7 +223,7 @@ fn stopping_members(situation: &Situation) -> Option<String> {
     let names = situation.names();
     (!failures.is_empty()).then(|| {
         format!(
-            "After {}, the cluster goes on, but {} {} NO QUORUM.",
+            "After {}, the cluster stays quorate, but {} {} NO QUORUM.",
             describe(&names, &failures),
             words::nodes(&names, &stopping),
             words::verb(&stopping, "has", "have")

@@ -284,7 +284,7 @@ fn withheld_vote_is_not_called_cast() {
 }
 
 #[test]
-fn alert_after_the_handshake_is_not_a_stopped_server() {
+fn late_alert_is_not_a_stopped_server() {
     let text =
         "Unhandled error when reading from server (the server aborted the handshake (alert 40))";
     let mut lost = link("disconnected");

@@ -62,7 +62,8 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 3, |machines| {
         let cluster = machines.0;
         machines.run("n3", "systemctl stop corosync-qdevice")?;
-        let harm = "After the failure of n1 or n2, the cluster goes on, but n3 has NO QUORUM.";
+        let harm =
+            "After the failure of n1 or n2, the cluster stays quorate, but n3 has NO QUORUM.";
         says(machines, "n1", &[harm, "Code: node-apart"])?;
         server_says(machines, &[KEEPS_VOTE, "Code: node-apart"])?;
         lose_first_node(cluster, &[2])?;
