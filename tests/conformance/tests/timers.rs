@@ -42,9 +42,10 @@ impl Client {
             heartbeat: Some(HEARTBEAT),
             ..Init::ffsplit(2, NodeId(node), RingId::new(node, 1))
         }));
-        client.until(
+        let reply = client.until(
             |message| matches!(message, Message::InitReply(reply) if reply.error == Some(0)),
         );
+        assert!(reply.is_some(), "the server has not admitted the client");
         client
     }
 

@@ -33,7 +33,7 @@ fn split(at: u64, parts: &[u8]) -> (u64, u64, FaultKind) {
 
 /// Runs a plan in which no limit excuses a split brain.
 fn run(plan: &Plan) -> Outcome {
-    let outcome = World::new(plan, Flaw::None).run();
+    let outcome = World::new(plan, Flaw::None).traced().run();
     assert_eq!(outcome.violation, None, "{plan}");
     // With `two_node`, both nodes are quorate until their first ring has formed.
     let mut untouched = plan.clone();
@@ -41,6 +41,10 @@ fn run(plan: &Plan) -> Outcome {
     let at_boot = World::new(&untouched, Flaw::None).run().times.two_serve;
     assert_eq!(outcome.times.two_serve, at_boot, "{plan}");
     outcome
+}
+
+fn happens(outcome: &Outcome, text: &str) -> bool {
+    outcome.trace.iter().any(|line| line.contains(text))
 }
 
 #[test]
@@ -51,7 +55,15 @@ fn different_arbiters_give_no_split_brain() {
             join(20_000, 1, 1),
             split(split_at, &[0, 1]),
         ];
-        run(&plan(split_at, 2, faults));
+        let outcome = run(&plan(split_at, 2, faults));
+        assert!(happens(
+            &outcome,
+            "node 1: Connected to qnetd server 192.0.2.100"
+        ));
+        assert!(happens(
+            &outcome,
+            "node 2: Connected to qnetd server 192.0.2.101"
+        ));
     }
 }
 
@@ -118,6 +130,7 @@ fn node_joins_c_node_only_at_its_arbiter() {
 
 #[test]
 fn random_joins_give_no_split_brain() {
+    let mut with_vote = 0;
     for seed in 0..60 {
         let mut random = SplitMix64::new(seed);
         let mut below = |end: u32| u64::from(random.below(end));
@@ -143,6 +156,7 @@ fn random_joins_give_no_split_brain() {
         // The wait ends only when all nodes meet.
         faults.push((10_000 + below(50_000), 40_000, Partition(parts.clone())));
         faults.push(split(129_000, &parts));
-        run(&plan(seed, nodes, faults));
+        with_vote += usize::from(happens(&run(&plan(seed, nodes, faults)), "casts true"));
     }
+    assert!(with_vote > 30, "{with_vote}");
 }

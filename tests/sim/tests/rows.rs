@@ -4,7 +4,7 @@
 
 use libqdevice::base::{Algorithm, TieBreaker};
 use sim::invariants::Rule;
-use sim::{Fault, FaultKind, Flaw, Plan, Votes, World, simulate};
+use sim::{Fault, FaultKind, Flaw, Outcome, Plan, Votes, World, simulate};
 
 const FOR_EVER: u64 = 1_000_000;
 
@@ -24,19 +24,35 @@ fn cut(node: usize) -> FaultKind {
     FaultKind::Cut { node, up, down }
 }
 
-/// Returns the broken rule, if any. Prints the last events before the violation.
-fn broken(plan: &Plan) -> Option<Rule> {
-    let outcome = World::new(plan, Flaw::None).traced().run();
-    let (at, violation) = outcome.violation?;
-    let last = outcome.trace.len().saturating_sub(12);
-    println!("{}\n{at}: {violation}", outcome.trace[last..].join("\n"));
-    Some(violation.rule)
+/// Returns the events of a plan that must break no rule.
+fn events(plan: &Plan) -> Vec<String> {
+    let Outcome {
+        violation, trace, ..
+    } = World::new(plan, Flaw::None).traced().run();
+    let last = &trace[trace.len().saturating_sub(12)..];
+    assert_eq!(violation, None, "{plan}{}", last.join("\n"));
+    trace
+}
+
+/// Returns the nodes that are quorate after the split, one after the other. The plan must break no rule.
+fn winners(plan: &Plan) -> Vec<usize> {
+    let events = events(plan).into_iter();
+    let mut winners: Vec<usize> = events
+        .skip_while(|line| !line.contains("begins: Partition"))
+        .filter_map(|line| {
+            (1..=2).find(|node| line.contains(&format!("node {node} is quorate: true")))
+        })
+        .collect();
+    winners.dedup();
+    winners
 }
 
 #[test]
 fn partition_alone_breaks_no_rule() {
     for algorithm in Algorithm::ALL {
-        assert_eq!(broken(&split(algorithm, vec![])), None, "{algorithm:?}");
+        let count = if algorithm == Algorithm::Test { 2 } else { 1 };
+        let winners = winners(&split(algorithm, vec![]));
+        assert_eq!(winners.len(), count, "{algorithm:?}");
     }
 }
 
@@ -46,7 +62,7 @@ fn vote_holder_loses_server() {
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms] {
         for at in (20_000..29_000).step_by(250) {
             let plan = split(algorithm, vec![(at, 60_000, cut(0))]);
-            assert_eq!(broken(&plan), None, "{algorithm:?}, cut at {at}");
+            assert_eq!(winners(&plan), [1, 2], "{algorithm:?}, cut at {at}");
         }
     }
 }
@@ -57,7 +73,7 @@ fn qdevice_of_vote_holder_dies_or_hangs() {
         for kind in [FaultKind::KillDevice(0), FaultKind::StopDevice(0)] {
             for at in (20_000..29_000).step_by(500) {
                 let plan = split(algorithm, vec![(at, 40_000, kind.clone())]);
-                assert_eq!(broken(&plan), None, "{algorithm:?}, {kind:?} at {at}");
+                assert_eq!(winners(&plan), [1, 2], "{algorithm:?}, {kind:?} at {at}");
             }
         }
     }
@@ -70,7 +86,7 @@ fn c_node_with_vote_loses_server() {
         for at in (20_000..29_000).step_by(500) {
             let mut plan = split(algorithm, vec![(at, 60_000, cut(0))]);
             plan.c_nodes = 2;
-            assert_eq!(broken(&plan), None, "{algorithm:?}, cut at {at}");
+            assert_eq!(winners(&plan), [1, 2], "{algorithm:?}, cut at {at}");
         }
     }
 }
@@ -83,7 +99,7 @@ fn c_node_with_vote_loses_server_and_restarts() {
             let restarts = (at + 14_500, 3_000, FaultKind::KillDevice(0));
             let mut plan = split(algorithm, vec![(at, 60_000, cut(0)), restarts]);
             plan.c_nodes = 1;
-            assert_eq!(broken(&plan), None, "{algorithm:?}, cut at {at}");
+            assert_eq!(winners(&plan), [1, 2], "{algorithm:?}, cut at {at}");
         }
     }
 }
@@ -97,7 +113,7 @@ fn qdevice_of_vote_holder_dies_after_longer_timeout() {
             let longer = (20_000, 90_000, FaultKind::Timeout(12_000));
             let dies = (at, 40_000, kind.clone());
             let plan = split(Algorithm::FfSplit, vec![longer, dies]);
-            assert_eq!(broken(&plan), None, "{kind:?} at {at}");
+            assert_eq!(winners(&plan), [1, 2], "{kind:?} at {at}");
         }
     }
 }
@@ -110,7 +126,7 @@ fn timeout_grows_while_vote_holder_is_cut_off() {
         let longer = (at, 90_000, FaultKind::Timeout(12_000));
         let dies = (at + 4_900, 60_000, FaultKind::KillDevice(0));
         let plan = split(Algorithm::FfSplit, vec![cut_off, longer, dies]);
-        assert_eq!(broken(&plan), None, "timeout grows at {at}");
+        assert_eq!(winners(&plan), [1, 2], "timeout grows at {at}");
     }
 }
 
@@ -122,7 +138,7 @@ fn timeout_grows_while_qdevice_connects() {
         let short = (15_000, at - 15_000, FaultKind::Timeout(5_000));
         let dies = (34_000, 60_000, FaultKind::KillDevice(0));
         let plan = split(Algorithm::FfSplit, vec![short, restarts, dies]);
-        assert_eq!(broken(&plan), None, "timeout grows at {at}");
+        assert_eq!(winners(&plan), [1, 2], "timeout grows at {at}");
     }
 }
 
@@ -132,7 +148,7 @@ fn vote_holder_loses_server_and_other_node() {
         for at in (20_000..29_000).step_by(500) {
             let mut plan = split(algorithm, vec![(at, 60_000, cut(0))]);
             plan.faults[0].at = at;
-            assert_eq!(broken(&plan), None, "{algorithm:?}, cut at {at}");
+            assert_eq!(winners(&plan), [2], "{algorithm:?}, cut at {at}");
         }
     }
 }
@@ -143,7 +159,7 @@ fn server_restarts_during_partition() {
         for wait_for_all in [false, true] {
             let mut plan = split(algorithm, vec![(30_000, 3_000, FaultKind::KillServer)]);
             plan.wait_for_all = wait_for_all;
-            assert_eq!(broken(&plan), None, "{algorithm:?}, {wait_for_all}");
+            assert_eq!(winners(&plan), [1], "{algorithm:?}, {wait_for_all}");
         }
     }
 }
@@ -152,16 +168,18 @@ fn server_restarts_during_partition() {
 /// quorate, because its corosync waits for the killed qdevice.
 #[test]
 fn others_wait_for_vote_kept_without_server() {
-    for returns in [3_000, 5_000, 7_000] {
-        let mut plan = split(
-            Algorithm::Lms,
-            vec![
-                (9_500, returns, FaultKind::KillDevice(0)),
-                (12_200, 60_000, cut(1)),
-            ],
-        );
-        plan.wait_for_all = true;
-        assert_eq!(broken(&plan), None, "back after {returns} ms");
+    // Node 2 gets the vote after 21 s. It keeps it only if its lease outlasts the quorum of node 1, which ends after 41 s.
+    for (cut_at, is_kept) in [(25_000, false), (38_000, true)] {
+        for returns in [17_000, 25_000, 30_000] {
+            let kill = (9_500, returns, FaultKind::KillDevice(0));
+            let mut plan = split(Algorithm::Lms, vec![kill, (cut_at, 60_000, cut(1))]);
+            plan.wait_for_all = true;
+            let events = events(&plan);
+            let happens = |text| events.iter().any(|line| line.contains(text));
+            assert!(happens("node 2 is quorate: true (2.d"), "{plan}");
+            assert_eq!(happens("node 2 is quorate: false (2.d"), !is_kept, "{plan}");
+            assert!(happens("node 1 casts true in 1.9"), "{plan}");
+        }
     }
 }
 
@@ -212,7 +230,7 @@ fn server_restart_costs_no_quorum() {
 fn only_breaks_with(flaw: Flaw, moments: impl Iterator<Item = u64>, plan: impl Fn(u64) -> Plan) {
     let plans: Vec<Plan> = moments.map(plan).collect();
     for plan in &plans {
-        assert_eq!(broken(plan), None, "{plan}");
+        assert_eq!(simulate(plan, Flaw::None).violation, None, "{plan}");
     }
     let rule = |plan| Some(simulate(plan, flaw).violation?.1.rule);
     assert!(
@@ -288,11 +306,15 @@ fn killed_qdevice_leaves_vote() {
 fn server_returns_during_token_loss() {
     let algorithms = [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms];
     for (first, algorithm) in [30_000, 30_100, 30_200].into_iter().zip(algorithms) {
+        let mut is_restored = false;
         for at in (first..40_000).step_by(300) {
             let mut plan = split(algorithm, vec![(20_000, 12_000, cut(1))]);
             plan.faults[0].at = at;
-            assert_eq!(broken(&plan), None, "{algorithm:?}, split at {at}");
+            let restores =
+                |line: &String| line.contains("node 2: an old message restores vote true");
+            is_restored |= events(&plan).iter().any(restores);
         }
+        assert!(is_restored, "{algorithm:?}");
     }
 }
 
@@ -300,7 +322,7 @@ fn server_returns_during_token_loss() {
 fn resumed_node_does_not_use_old_vote() {
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms] {
         let plan = split(algorithm, vec![(30_000, 40_000, FaultKind::Suspend(0))]);
-        assert_eq!(simulate(&plan, Flaw::None).violation, None, "{algorithm:?}");
+        assert_eq!(winners(&plan), [1, 2], "{algorithm:?}");
     }
 }
 

@@ -31,7 +31,11 @@ fn node_keeps_quorum_while_one_server_is_lost() {
         ] {
             let log = log(duration, server, kind.clone());
             let from = log.iter().position(|line| line.contains("fault 1 begins"));
-            let later = &log[from.expect("the fault begins")..];
+            let (earlier, later) = log.split_at(from.expect("the fault begins"));
+            let state = earlier
+                .iter()
+                .rfind(|line| line.contains("node 1 is quorate"));
+            assert!(state.is_some_and(|line| line.contains("quorate: true")));
             let lost = later.iter().find(|line| line.contains("is quorate: false"));
             assert_eq!(lost, None, "server {server}, {kind:?}");
         }
