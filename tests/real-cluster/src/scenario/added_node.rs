@@ -41,7 +41,8 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.configure(three)?;
         let new = cluster.add_node(NodeId(NEW))?;
         new.host().succeed("hostname", &["n3"])?;
-        follow(cluster, &steps(&section("tasks.md", "Add a node")?)?)?;
+        let splits = follow(cluster, &steps(&section("tasks.md", "Add a node")?)?)?;
+        ensure!(splits > 0, "no split has followed a step");
         cluster.wait_for_all_votes()?;
 
         let guide = steps(&section("tasks.md", "Remove a node")?)?;
@@ -69,9 +70,10 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Runs commands of a guide. While the third node runs, a split follows each of them.
-fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<()> {
+/// Runs commands of a guide. While the third node runs, a split follows each of them. Returns the number of splits.
+fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<usize> {
     let mut token = String::new();
+    let mut splits = 0;
     for step in guide {
         let command = step
             .command
@@ -95,7 +97,8 @@ fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<()> {
             cluster.cut(&OLD, &[Place::Node(NEW), Place::Qnetd])?;
             watch_for_split_brain(cluster)?;
             cluster.heal()?;
+            splits += 1;
         }
     }
-    Ok(())
+    Ok(splits)
 }

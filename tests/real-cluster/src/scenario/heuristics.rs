@@ -77,6 +77,7 @@ fn hang(stage: &Stage<'_>) -> Result<Outcome> {
         let cut = cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
         outcome.add("node 2 in", wait_for_winner(cluster, 2, 1)?.since(cut));
         expect_status(cluster, 1, "Heuristics result:\tFail")?;
+        shell(cluster, 1, &format!("test -s {PIDS}"))?;
         let left = format!("for p in $(cat {PIDS}); do test ! -e /proc/$p || exit 1; done");
         interrupt::until("end of all hanging processes", EVENT_TIMEOUT, || {
             let host = cluster.node(1)?.host();

@@ -103,6 +103,7 @@ fn split_and_join(
 ) -> Result<()> {
     let began = Moment::now();
     let before = lines(cluster)?;
+    ensure!(before > 0, "no line of the logs has a known level");
     let (left, right) = ([Place::Node(1)], [Place::Node(2)]);
     cluster.cut(&left, &right)?;
     let goal = "both nodes are alone and not quorate";

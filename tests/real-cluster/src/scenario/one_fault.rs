@@ -61,7 +61,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .by_name_only(),
         Scenario::new(
             "fault-kept-without-server",
-            "lms, wait_for_all: node 1 has no qdevice when the network splits, then node 2 loses qnetd, but keeps its vote",
+            "lms, wait_for_all: node 1 has no qdevice when the network splits, and gets it back when node 2 has the vote but loses qnetd",
             kept_without_server,
         )
         .by_name_only(),
@@ -115,7 +115,9 @@ fn reset_connection(cluster: &mut Cluster) -> Result<()> {
     };
     drop_resets("-A")?;
     let host = cluster.node(1)?.host();
-    host.succeed("ss", &["--kill", "--tcp", "dport", "=", ":5403"])?;
+    // `ss` also succeeds if it finds no connection, or the kernel cannot end it.
+    let ended = host.succeed("ss", &["--kill", "--tcp", "dport", "=", ":5403"])?;
+    ensure!(ended.contains(":5403"), "no connection was reset: {ended}");
     interrupt::pause(Duration::from_millis(100))?;
     drop_resets("-D")?;
     Ok(())

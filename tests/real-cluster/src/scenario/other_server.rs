@@ -14,7 +14,8 @@ use crate::interrupt;
 use crate::keys::enrol;
 use crate::process::Finished;
 use crate::program::Side;
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use std::fs;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
@@ -64,6 +65,11 @@ fn second_address(stage: &Stage<'_>) -> Result<Outcome> {
         arbiters.cut(cluster, 2, OLD)?;
         interrupt::pause(STALL)?;
         cluster.heal()?;
+        let log = fs::read_to_string(cluster.node(2)?.qdevice()?.output())?;
+        ensure!(
+            log.contains("Another server replies at the other address"),
+            "node 2 has not tried the other address"
+        );
         split(cluster, &[1], &[2])?;
         wait_for_service(cluster, &[1])?;
         outlast_handover(cluster)

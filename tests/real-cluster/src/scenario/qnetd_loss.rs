@@ -2,6 +2,7 @@
 
 use super::isolation::{pause_randomly, wait_for_winner};
 use super::lease::time_without_quorum;
+use super::restart::wait_for_all_nodes;
 use super::{Outcome, Scenario, Stage, total_overlap};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place, QNETD_NAME};
@@ -50,35 +51,45 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Splits the nodes just after node 2 has reconnected to qnetd.
+/// Lets node 2 reconnect to qnetd just after a split.
 ///
 /// Node 2 gets the vote while the token is lost, so votequorum restores this vote in the new ring.
-/// Our qdevice must correct it at once. If it waited for its next periodic poll, both halves would
-/// be quorate for 4.8 s.
+/// Our qdevice must correct it at once, and not only with its next periodic poll.
 fn return_in_split(stage: &Stage<'_>) -> Result<Outcome> {
-    let device = Device::with_default_times();
-    stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
+    let conf = Conf {
+        // The new rings form after 11 s. That leaves time for several attempts to connect.
+        token: Duration::from_secs(5),
+        ..Conf::of_nodes(2, Device::default())
+    };
+    let timeout = conf.device.timeout;
+    let tolerated = match stage.pairing.qdevice {
+        Side::Ours => Duration::from_millis(50),
+        Side::C => timeout,
+    };
+    stage.with_cluster_tolerating(tolerated, conf, |cluster, outcome| {
         cluster.boot()?;
         cluster.cut(&[Place::Node(2)], &[Place::Qnetd])?;
-        interrupt::pause(WITHOUT_QNETD)?;
-        cluster.join(&[Place::Node(2)], &[Place::Qnetd])?;
+        let goal = "node 2 has lost the vote";
+        cluster
+            .votes()
+            .settle(goal, EVENT_TIMEOUT, |now| now.node(2).total == 2)?;
         let split = cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
+        cluster.join(&[Place::Node(2)], &[Place::Qnetd])?;
         let decided = wait_for_winner(cluster, 1, 2)?;
         outcome.add("decided", decided.since(split));
-        // Longer than the interval of qdevice's periodic poll.
-        interrupt::pause(cluster.conf().device.timeout / 2)?;
-        let both = total_overlap(cluster);
-        outcome.add("both for", both);
+        let cast = cluster
+            .votes()
+            .last(2, |s| s.members.len() == 2 && s.has(Flag::Cast));
         ensure!(
-            stage.pairing.qdevice == Side::C || both < Duration::from_millis(50),
-            "both halves were quorate for {both:?}"
+            cast.is_some_and(|cast| cast > split),
+            "node 2 has not got the vote without the token"
         );
+        // Longer than the interval of qdevice's periodic poll.
+        interrupt::pause(timeout / 2)?;
+        outcome.add("both for", total_overlap(cluster));
         Ok(())
     })
 }
-
-/// Time for which node 2 cannot reach qnetd. It is long enough for the node to detect the loss.
-const WITHOUT_QNETD: Duration = Duration::from_millis(7_200);
 
 /// Times for which qnetd is stopped.
 const ABSENCES: [Duration; 3] = [
@@ -138,6 +149,7 @@ fn restart(stage: &Stage<'_>) -> Result<Outcome> {
         }
         let started = Moment::now();
         cluster.start_qnetd(&[])?;
+        wait_for_all_nodes(cluster)?;
         outcome.add("back", cluster.wait_for_all_votes()?.since(started));
         Ok(())
     })

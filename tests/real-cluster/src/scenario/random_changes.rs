@@ -64,6 +64,8 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
         let mut arbiters = Arbiters::start(cluster, POOL)?;
         cluster.start_cluster()?;
         cluster.wait_for_all_votes()?;
+        // A short run might otherwise draw no change at all.
+        list.change(cluster, &mut rng);
         let end = Moment::now() + stage.random.length.unwrap_or(DURATION);
         let mut longest = Duration::ZERO;
         while !end.left().is_zero() {

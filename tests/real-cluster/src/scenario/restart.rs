@@ -112,7 +112,7 @@ fn restart(cluster: &mut Cluster) -> Result<Moment> {
 }
 
 /// Waits until qnetd lists a vote for every node.
-fn wait_for_all_nodes(cluster: &Cluster) -> Result<()> {
+pub(super) fn wait_for_all_nodes(cluster: &Cluster) -> Result<()> {
     let nodes = cluster.ids().len();
     interrupt::until("all nodes are connected", EVENT_TIMEOUT, || {
         let shown = cluster.qnetd_tool(cluster.pairing().qnetd, &["-l"])?.stdout;

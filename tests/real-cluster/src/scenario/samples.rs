@@ -37,6 +37,10 @@ fn compare_all(stage: &Stage<'_>) -> Result<Outcome> {
             "unknown situation: {sample:?}"
         );
     }
+    for situation in SITUATIONS {
+        let is_shown = samples()?.iter().any(|one| one.situation == situation);
+        ensure!(is_shown, "no sample shows the situation {situation}");
+    }
     let conf = Conf {
         token: Duration::from_secs(3),
         ..Conf::of_nodes(2, Device::with_default_times())
