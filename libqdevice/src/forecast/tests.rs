@@ -260,6 +260,7 @@ fn blocked_partition_has_no_predictions() {
 
 #[test]
 fn at_most_one_part_goes_on() {
+    let mut splits = 0;
     for nodes in 1..=5 {
         for algorithm in ["ffsplit", "lms"] {
             for servers in [&["a"][..], &["a", "b"], &["a", "b", "c"]] {
@@ -271,11 +272,13 @@ fn at_most_one_part_goes_on() {
                         };
                         let goes_on = |part: &&Vec<NodeId>| prediction.go_on.contains(&part[0]);
                         assert!(parts.iter().filter(goes_on).count() <= 1, "{prediction:?}");
+                        splits += 1;
                     }
                 }
             }
         }
     }
+    assert_ne!(splits, 0);
 }
 
 #[test]

@@ -62,7 +62,9 @@ fn later_ack_replaces_held_confirmation() {
     bench.receive(vote_info(2, Vote::Nack, OTHER_RING));
     bench.receive(vote_info(3, Vote::Ack, OTHER_RING));
     bench.quorum(Quorate::No);
-    assert!(!confirms(&mut bench, 2));
+    let actions = bench.actions();
+    assert!(actions.contains(&Action::Send(confirmation(3))));
+    assert!(!actions.contains(&Action::Confirm(confirmation(2))));
 }
 
 #[test]

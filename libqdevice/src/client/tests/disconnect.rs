@@ -186,6 +186,7 @@ fn server_without_leases_gets_no_goodbye() {
     let is_farewell =
         |action: &Action| matches!(action, Action::SendGoodbye(_) | Action::SendLast(_));
     assert!(!bench.actions().iter().any(is_farewell));
+    assert!(bench.has_ended());
 }
 
 #[test]

@@ -149,6 +149,7 @@ fn slow_network_keeps_long_heartbeat() {
         bench.echo(seq);
     }
     assert_eq!(announced(&mut bench), []);
+    assert!(bench.server().is_running());
 }
 
 #[test]

@@ -130,6 +130,8 @@ fn kept_vote_of_other_server_never_counts() {
     node.link(0, Link::Down(LinkFault::Closed));
     node.connect(0, 5);
     assert!(!node.votes.contains(&true));
+    node.vote(0, Vote::Ack);
+    assert!(casts(&node));
 }
 
 /// With `lms` and `wait_for_all`, the vote needs no lease. It is kept both before and after its lease has ended.

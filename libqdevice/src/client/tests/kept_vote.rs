@@ -240,6 +240,7 @@ fn new_ring_ends_kept_vote() {
     bench.cast();
     bench.membership(OTHER_RING, &[1]);
     assert_eq!(reconnect(&mut bench), None);
+    assert!(bench.server().is_running());
 }
 
 /// A vote against would end the quorum. Nobody else gets the vote before the lease ends.

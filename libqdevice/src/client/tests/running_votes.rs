@@ -119,6 +119,7 @@ fn voting_with_lms(expected_votes: Option<u32>) -> Bench {
 
 /// Ends the connection, and returns whether the node still casts the vote a minute later.
 fn keeps_vote(bench: &mut Bench) -> bool {
+    assert!(bench.node.view().is_cast(), "there is no vote to keep");
     bench.link(Link::Down(LinkFault::Closed));
     bench.wait(60_000);
     bench.node.view().is_cast()

@@ -50,6 +50,7 @@ fn vote_for_ring_of_init_ends_with_that_ring() {
     bench.membership(OTHER_RING, &[1]);
     bench.receive(vote_info(1, Vote::Ack, RING));
     assert!(!bench.cast().contains(&(OTHER_RING, true)));
+    assert!(bench.server().session().is_some());
 }
 
 /// The confirmation lets the server give the vote to others, while the heuristics still delay the report of the new ring.
