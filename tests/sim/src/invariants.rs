@@ -243,6 +243,8 @@ struct PeerState {
     test: bool,
     /// Sequence number of the last NACK, until it is confirmed.
     pending_nack: Option<u32>,
+    /// Whether the client has confirmed a NACK, and has got no vote since.
+    has_lost: bool,
 }
 
 impl ServerWatch {
@@ -271,16 +273,19 @@ impl ServerWatch {
             Message::PreInit(preinit) => state.requested_cluster.clone_from(&preinit.cluster),
             Message::Init(init) if !state.admitted => state.test = init.algorithm == Some(0),
             Message::VoteInfoReply(Plain { seq }) if *seq == state.pending_nack => {
-                state.pending_nack = None;
+                state.has_lost |= state.pending_nack.take().is_some();
             }
             _ => {}
         }
     }
 
     /// Checks that the actions of the server obey [`Rule::LosersFirst`].
+    ///
+    /// One call can end a round by a timer, and then begin the next. So a NACK may follow the ACK if its client has confirmed one before.
     pub fn check_actions(&mut self, actions: &[server::Action]) -> Checked {
         // Clusters of the clients whose last vote is ACK.
         let mut acks = BTreeMap::new();
+        let mut of_next_round = Vec::new();
         for action in actions {
             match action {
                 server::Action::Close { peer } => {
@@ -300,8 +305,12 @@ impl ServerWatch {
                         Message::VoteInfo(info) if !state.test => {
                             let nack = info.vote == Some(Vote::Nack);
                             state.pending_nack = if nack { info.seq } else { None };
+                            let had_lost = std::mem::take(&mut state.has_lost);
                             if nack {
                                 acks.remove(peer);
+                                if had_lost && acks.values().any(|name| *name == state.cluster) {
+                                    of_next_round.push(*peer);
+                                }
                             } else {
                                 acks.insert(*peer, state.cluster.clone());
                             }
@@ -312,9 +321,12 @@ impl ServerWatch {
                 _ => {}
             }
         }
-        let pending_nack = |(_, state): &(&PeerId, &PeerState)| {
+        let pending_nack = |(peer, state): &(&PeerId, &PeerState)| {
             let ack_sent = acks.values().any(|cluster| *cluster == state.cluster);
-            state.admitted && state.pending_nack.is_some() && ack_sent
+            state.admitted
+                && state.pending_nack.is_some()
+                && ack_sent
+                && !of_next_round.contains(*peer)
         };
         match self.peers.iter().find(pending_nack) {
             Some((peer, _)) => broken(
@@ -385,5 +397,46 @@ pub fn vote_is_settled(
             wrong("the tie-breaker's half does not have the vote")
         }
         Some(_) | None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::wire::VoteReply;
+
+    fn push(peer: u64, vote: Vote) -> server::Action {
+        server::Action::Send {
+            peer: PeerId(peer),
+            message: Message::VoteInfo(VoteReply {
+                seq: Some(1),
+                vote: Some(vote),
+                ring: None,
+                server_id: None,
+            }),
+        }
+    }
+
+    /// Returns whether these votes are allowed after client 2 has had a NACK.
+    fn allows(votes: [server::Action; 2], is_confirmed: bool) -> bool {
+        let state = PeerState {
+            admitted: true,
+            ..PeerState::default()
+        };
+        let mut watch = ServerWatch {
+            peers: [(PeerId(1), state.clone()), (PeerId(2), state)].into(),
+        };
+        watch.check_actions(&[push(2, Vote::Nack)]).unwrap();
+        if is_confirmed {
+            watch.received(PeerId(2), &Message::VoteInfoReply(Plain { seq: Some(1) }));
+        }
+        watch.check_actions(&votes).is_ok()
+    }
+
+    #[test]
+    fn only_next_round_may_follow_ack() {
+        assert!(allows([push(1, Vote::Ack), push(2, Vote::Nack)], true));
+        assert!(!allows([push(1, Vote::Ack), push(2, Vote::Nack)], false));
+        assert!(!allows([push(2, Vote::Nack), push(1, Vote::Ack)], true));
     }
 }
