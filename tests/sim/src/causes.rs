@@ -130,7 +130,9 @@ pub(crate) fn c_programs(plan: &mut Plan) {
 }
 
 /// Every step that restarts the daemon is a cause too.
+/// The last cause is the first start of the daemons, after the device has been added to a running cluster.
 pub(crate) fn dead_daemons(plan: &mut Plan) {
+    let faults = plan.faults.len();
     remove(plan, |kind| {
         matches!(
             kind,
@@ -146,8 +148,34 @@ pub(crate) fn dead_daemons(plan: &mut Plan) {
                 | FaultKind::TakeOverOn(_)
         )
     });
+    if plan.faults.len() == faults {
+        old_quorum(plan);
+    }
 }
 
 pub(crate) fn no_dead_peer_detection(plan: &mut Plan) {
     plan.server_settings = plan.server_settings.replace("dpd_enabled=off", "");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::Fault;
+
+    #[test]
+    fn first_start_is_last_cause_of_dead_daemon() {
+        let add_device = FaultKind::Edit(Key::AddDevice(None, None));
+        let mut plan = Plan::quiet(0, Algorithm::Lms, 2);
+        plan.faults = [FaultKind::KillServer, add_device, FaultKind::KillDevice(0)]
+            .map(|kind| Fault {
+                at: 30_000,
+                duration: 1_000,
+                kind,
+            })
+            .into();
+        for left in [2, 1, 1] {
+            dead_daemons(&mut plan);
+            assert_eq!(plan.faults.len(), left);
+        }
+    }
 }
