@@ -272,6 +272,14 @@ fn short_lease_rarely_allows_needed_vote() {
     let mut bench = Bench::serving(1);
     bench.at(1).change_heartbeat(Millis(2_000), 1);
     bench.guard.on_heartbeat_accepted(0, Some(1));
+    assert!(
+        !bench
+            .guard
+            .grant(0)
+            .connection_lease()
+            .unwrap()
+            .is_changing()
+    );
     assert_eq!(bench.at(1).poll(Wish::Cast), None);
     bench.change_heartbeat(HEARTBEAT, 2);
     assert_eq!(bench.poll(Wish::Cast), None);
