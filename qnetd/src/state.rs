@@ -351,6 +351,7 @@ mod tests {
     fn ignores_state_of_another_boot() {
         let dir = Dir::new();
         dir.state_file().save(&memory("another boot".into()));
+        assert!(dir.0.path().join("state.json").exists());
         assert!(dir.state_file().take(None).is_none());
     }
 

@@ -100,8 +100,8 @@ fn concurrent_writes_keep_all_keys() {
         writers.join().unwrap()
     });
     assert_eq!(count_successes(&answers), RUNS, "{answers:?}");
-    let keys = host.run("certutil", &["-K", "-d", NODE_DB]);
-    if keys.exit == Some(0) {
-        assert_eq!(keys.out.matches("(orphan)").count(), RUNS, "{keys:?}");
+    if !test_support::skip::without(&["certutil"]) {
+        let keys = host.run_ok("certutil", &["-K", "-d", NODE_DB]);
+        assert_eq!(keys.matches("(orphan)").count(), RUNS, "{keys}");
     }
 }

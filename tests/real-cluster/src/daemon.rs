@@ -117,6 +117,22 @@ impl Daemon {
         Ok(())
     }
 
+    /// Returns whether the process has exited with an error of its own.
+    ///
+    /// # Errors
+    ///
+    /// It has ended otherwise, as after a panic.
+    pub fn has_given_up(&mut self) -> Result<bool> {
+        if self
+            .child
+            .try_wait()?
+            .is_some_and(|status| status.code() == Some(1))
+        {
+            return Ok(true);
+        }
+        self.check().map(|()| false)
+    }
+
     fn signal(&self, signal: Signal) -> Result<()> {
         // The process id cannot have been reused: it stays reserved until the test program reaps the child.
         self.child

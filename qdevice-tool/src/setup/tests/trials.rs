@@ -361,6 +361,7 @@ fn commands_reach_their_goal_or_change_nothing() {
 
 #[test]
 fn judge_finds_mistakes_beside_sbd() {
+    let mut removals = 0;
     for (running_seconds, configured_seconds) in [(35, 35), (35, 5), (5, 35)] {
         let sbd = SbdModel {
             has_disk: false,
@@ -374,8 +375,10 @@ fn judge_finds_mistakes_beside_sbd() {
         if trial.world.can_vote(0) {
             trial.run_on(&[0, 1], &Wish::Remove);
             trial.check_goal(&Wish::Remove);
+            removals += 1;
         }
     }
+    assert_ne!(removals, 0);
 }
 
 #[test]

@@ -109,11 +109,10 @@ fn lose_node_two(cluster: &Cluster, sbd: &Sbd<'_>) -> Result<()> {
 }
 
 fn doctor(cluster: &Cluster) -> Result<String> {
-    run_tool(
-        cluster,
-        cluster.node(1)?.host(),
-        "corosync-qdevice-tool doctor --json || true",
-    )
+    let command = "corosync-qdevice-tool doctor --json || true";
+    let report = run_tool(cluster, cluster.node(1)?.host(), command)?;
+    ensure!(report.contains("\"findings\""), "{report}");
+    Ok(report)
 }
 
 fn old_timeout(stage: &Stage<'_>) -> Result<Outcome> {

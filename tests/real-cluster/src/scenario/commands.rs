@@ -179,6 +179,12 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
         heal(cluster)?;
         split_before(cluster, "corosync-cfgtool", "-R", 3, &[1, 2])?;
         on_node(cluster, 3, "remove --yes")?;
+        // The wrapper removes itself when it splits the network.
+        shell(
+            cluster,
+            cluster.node(3)?.host(),
+            "test ! -e /run/bin/corosync-cfgtool",
+        )?;
         heal(cluster)?;
         on_node(cluster, 1, "remove --yes")?;
         expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")?;

@@ -163,15 +163,15 @@ pub(super) fn running_nodes(cluster: &Cluster) -> Vec<u32> {
     cluster.ids().into_iter().filter(is_running).collect()
 }
 
-/// Restarts each qdevice that has exited, as systemd does.
+/// Restarts each qdevice that has given up, as systemd does. Fails if one has crashed.
 pub(super) fn restart_ended_qdevices(cluster: &mut Cluster) -> Result<()> {
     for id in running_nodes(cluster) {
         let mut qdevice = cluster.node_mut(id)?.take_qdevice()?;
-        if qdevice.check().is_ok() {
-            cluster.node_mut(id)?.put_qdevice(qdevice);
-        } else {
+        if qdevice.has_given_up()? {
             cluster.note(format!("qdevice of node {id} has ended"));
             cluster.start_qdevice(id)?;
+        } else {
+            cluster.node_mut(id)?.put_qdevice(qdevice);
         }
     }
     Ok(())
