@@ -13,6 +13,8 @@ pub(super) struct Output {
     /// First, because the vote must be withdrawn before any server can notice that.
     poll: Option<Permit>,
     steps: Actions,
+    /// Number of steps that the guard knew when it decided on the poll.
+    settled_steps: usize,
     confirmations: Vec<Permit>,
     /// Whether the daemon exits without a failure. `None` if it keeps running.
     exit: Option<bool>,
@@ -34,6 +36,7 @@ impl Output {
 
     pub(super) fn settle(&mut self, settlement: Settlement) {
         self.poll = settlement.poll;
+        self.settled_steps = self.steps.len();
         self.confirmations = settlement.confirmations;
     }
 
@@ -58,9 +61,15 @@ impl Output {
         })
     }
 
-    pub(super) fn append_to(mut self, out: &mut Actions) {
+    pub(super) fn append_to(self, out: &mut Actions) {
         out.extend(self.poll.map(Permit::into_action));
-        out.append(&mut self.steps);
+        for (index, step) in self.steps.into_iter().enumerate() {
+            if index >= self.settled_steps && matches!(step, (_, Action::SendGoodbye(_))) {
+                debug_assert!(false, "no withdrawal precedes {step:?}");
+            } else {
+                out.push(step);
+            }
+        }
         out.extend(self.confirmations.into_iter().map(Permit::into_action));
         out.extend(self.exit.map(|ok| (0, Action::Exit { ok })));
     }
@@ -69,12 +78,23 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::RingId;
+    use crate::base::{RingId, ServerIdentity};
+    use crate::client::guard::Guard;
 
     #[test]
     #[should_panic = "the policy has no permit"]
     fn policy_cannot_poll() {
         let ring = RingId::new(1, 4);
         Output::default().add(0, Action::Cast { ring, vote: true });
+    }
+
+    #[test]
+    #[should_panic = "no withdrawal precedes"]
+    fn goodbye_needs_decision_on_poll() {
+        let mut guard = Guard::default();
+        guard.add_server(ServerIdentity::Unknown);
+        let mut output = Output::default();
+        output.add_permitted(guard.say_goodbye(0, 1));
+        output.append_to(&mut Vec::new());
     }
 }

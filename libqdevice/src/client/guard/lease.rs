@@ -81,13 +81,10 @@ impl Lease {
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected that as too long.
+    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected that one.
     pub(super) fn is_longest(&self, usual: Millis) -> bool {
         let is_growing = self.announced() > self.heartbeat;
-        let is_capped = self
-            .refused
-            .is_some_and(|refused| self.heartbeat < refused && refused <= usual);
-        !is_growing && (is_capped || self.heartbeat >= usual)
+        !is_growing && (self.refused == Some(usual) || self.heartbeat >= usual)
     }
 
     pub const fn renewed_at(&self) -> Time {

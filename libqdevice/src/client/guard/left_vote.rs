@@ -76,7 +76,7 @@ impl Guard {
         }
         if !local.withholds_vote() && quorum.suffice(|server| self.backs(server, local)) {
             self.polls.record(left.cast_at, Vote::Ack);
-            self.proof.note_current_quorum();
+            self.proof.note_formed_at_start();
         }
     }
 }

@@ -75,7 +75,8 @@ impl Guard {
 
     /// Returns the message that changes the heartbeat, and so the length of the lease.
     ///
-    /// `None` without a connection, and for a longer heartbeat than a server assumes after a crash.
+    /// `None` without a connection, and for a longer heartbeat than a server assumes after a crash. Also for a shorter
+    /// one while an earlier lease runs, because the server would not wait for that lease.
     pub fn change_heartbeat(
         &mut self,
         server: usize,
@@ -84,7 +85,10 @@ impl Guard {
         now: Time,
         local: &Local,
     ) -> Option<Permit> {
-        if heartbeat > vote_times::slow_heartbeat(local.config.heartbeat) {
+        let earlier = self.grants[server].earlier_lease();
+        if heartbeat > vote_times::slow_heartbeat(local.config.heartbeat)
+            || earlier.is_some_and(|lease| heartbeat < lease.terms().0)
+        {
             return None;
         }
         self.grants[server]

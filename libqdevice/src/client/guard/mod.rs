@@ -144,7 +144,10 @@ impl Guard {
         let confirmation = Message::VoteInfoReply(Plain { seq: Some(seq) });
         // A server counts only the confirmation of its latest vote.
         self.outbox.forget_confirmation(server);
-        if vote == Vote::Nack && self.grants[server].is_reported(ring) {
+        let grant = &self.grants[server];
+        // The confirmation ends every grant at the server, whichever ring the NACK names.
+        let has_current_grant = grant.ring().is_some_and(|held| grant.is_reported(held));
+        if vote == Vote::Nack && (grant.is_reported(ring) || has_current_grant) {
             self.give_up(server);
             self.releasing.push(server);
             self.outbox.hold(server, confirmation);
@@ -187,17 +190,16 @@ impl Guard {
     }
 
     pub fn on_quorum(&mut self, local: &Local) {
-        if local.membership.quorate == Quorate::No {
-            self.proof.note_current_quorum();
-        } else if self.polls.cast_at().is_some() {
+        self.proof.on_quorum(local);
+        if local.membership.quorate == Quorate::Yes && self.polls.cast_at().is_some() {
             self.proof.note_service();
         }
         self.polls.on_quorum(local);
     }
 
     /// Records that this daemon is in a process group. corosync admits it only while its ring is formed.
-    pub const fn on_group(&mut self) {
-        self.proof.note_current_quorum();
+    pub fn on_group(&mut self) {
+        self.proof.note_formed_at_start();
     }
 
     /// Records that corosync was too busy for the last poll.

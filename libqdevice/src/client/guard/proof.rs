@@ -5,8 +5,8 @@
 //! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
 //! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
 //! - This node has held the vote without a gap, and under leases until the absent node must have lost its old quorum.
-//! - The old quorum of the absent node lasts longer if its daemon is dead and its corosync forms ring after ring. So a daemon that
-//!   starts alone [casts no vote](Proof::doubts_quorum) until it knows that its ring has formed.
+//! - The old quorum of the absent node lasts longer if its corosync forms ring after ring. It then [casts no vote](Proof::doubts_quorum),
+//!   and neither does a daemon that starts alone, until it knows that its ring has formed.
 //! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
 //!   another's wait while their ring forms, and nothing would show that.
 //!
@@ -22,8 +22,19 @@ pub struct Proof {
     absent_quorum: AbsentQuorum,
     /// Whether this node has been quorate while it cast the vote.
     has_served: bool,
-    /// Whether the quorum that this daemon has found at its start cannot be left over from before a split.
-    is_quorum_current: bool,
+    own_quorum: OwnQuorum,
+}
+
+/// Age of the quorum of this node, on which the proof of the others relies while it is alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+enum OwnQuorum {
+    /// The daemon has found it at its start. votequorum does not tell whether the ring has formed.
+    #[default]
+    Inherited,
+    Current,
+    /// The node is alone, and no ring has formed since. The others expect its quorum to end at this time.
+    Until(Time),
+    Outdated,
 }
 
 /// Quorum of the nodes outside the ring, as far as this node knows it.
@@ -68,10 +79,10 @@ impl Proof {
     }
 
     /// Whether the quorum of this node may be older than the proof of the others.
-    ///
-    /// votequorum tells a new daemon the quorum of the last formed ring, but not whether the current one has formed.
     pub fn doubts_quorum(&self, local: &Local) -> bool {
-        !self.is_quorum_current && local.absent_nodes() > 0 && may_others_rely_on_wait(local)
+        matches!(self.own_quorum, OwnQuorum::Inherited | OwnQuorum::Outdated)
+            && local.absent_nodes() > 0
+            && may_others_rely_on_wait(local)
     }
 
     pub(super) const fn next_deadline(&self) -> Option<Time> {
@@ -100,11 +111,25 @@ impl Proof {
         };
         self.has_served = false;
         // The others have a proof only while a single node is absent.
-        self.is_quorum_current |= local.membership.nodes.ids().count() > 1;
+        if local.membership.nodes.ids().count() > 1 {
+            self.own_quorum = OwnQuorum::Current;
+        } else if self.own_quorum == OwnQuorum::Current {
+            self.own_quorum = OwnQuorum::Until(now.after(sync_timeout));
+        }
     }
 
-    pub(super) const fn note_current_quorum(&mut self) {
-        self.is_quorum_current = true;
+    /// Records a quorum notification. It shows a formed ring, except that a new daemon gets one in any case.
+    pub(super) fn on_quorum(&mut self, local: &Local) {
+        if self.own_quorum != OwnQuorum::Inherited || local.membership.quorate == Quorate::No {
+            self.own_quorum = OwnQuorum::Current;
+        }
+    }
+
+    /// Records that the ring in which this daemon has started was formed, or has formed without its vote.
+    pub(super) fn note_formed_at_start(&mut self) {
+        if self.own_quorum == OwnQuorum::Inherited {
+            self.own_quorum = OwnQuorum::Current;
+        }
     }
 
     pub(super) const fn note_service(&mut self) {
@@ -117,8 +142,11 @@ impl Proof {
         }
     }
 
-    /// Ends the wait for the absent node if it is over. Returns when that was.
+    /// Ends the times that are over. Returns when the wait for the absent node has ended, if that is one of them.
     pub(super) fn expire(&mut self, now: Time) -> Option<Time> {
+        if matches!(self.own_quorum, OwnQuorum::Until(end) if end <= now) {
+            self.own_quorum = OwnQuorum::Outdated;
+        }
         let end = self.next_deadline().filter(|end| *end <= now)?;
         self.absent_quorum = AbsentQuorum::Lost;
         Some(end)

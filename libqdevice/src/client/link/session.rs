@@ -182,10 +182,13 @@ impl Session {
         };
         let is_pushed = kind == MsgType::VoteInfo;
         let had_grant = turn.grant().is_held();
+        let sent = vote;
         let vote = self.current_vote(vote, ring, turn);
+        // The guard must know of every NACK that it confirms.
+        let pushed = if sent == Vote::Nack { sent } else { vote };
         if !is_pushed {
             turn.guard.on_reply(turn.server, vote, ring);
-        } else if let Some(confirmation) = turn.guard.on_push(turn.server, vote, ring, seq) {
+        } else if let Some(confirmation) = turn.guard.on_push(turn.server, pushed, ring, seq) {
             turn.output.add_permitted(confirmation);
         }
         Ok(Some(News::Vote {

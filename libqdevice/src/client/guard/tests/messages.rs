@@ -99,3 +99,19 @@ fn heartbeat_is_at_most_the_slow_one() {
         assert_eq!(change.is_some(), is_allowed);
     }
 }
+
+#[test]
+fn heartbeat_stays_while_earlier_lease_runs() {
+    let mut bench = Bench::serving(1);
+    bench.connect(0, Known(5));
+    let Bench {
+        mut guard,
+        local,
+        now,
+        ..
+    } = bench;
+    for (heartbeat, is_allowed) in [(7_999, false), (8_000, true), (9_000, true)] {
+        let change = guard.change_heartbeat(0, Millis(heartbeat), 4, now, &local);
+        assert_eq!(change.is_some(), is_allowed);
+    }
+}

@@ -336,9 +336,18 @@ fn ack_in_reply_replaces_held_confirmation() {
 #[test]
 fn nack_for_earlier_report_is_confirmed_at_once() {
     let mut bench = Bench::serving(1);
-    let permit = bench.guard.on_push(0, Vote::Nack, RING, 7).unwrap();
+    bench.enter(NEXT_RING, &[1]);
+    let _report = bench.report(0);
+    let permit = bench.guard.on_push(0, Vote::Nack, OTHER_RING, 7).unwrap();
     assert_eq!(permit.into_action(), (0, Action::Send(confirmation(7))));
-    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    assert_eq!(bench.poll(Wish::Cast), None);
+}
+
+#[test]
+fn nack_for_earlier_report_ends_current_grant() {
+    let mut bench = Bench::serving(1);
+    assert_eq!(bench.guard.on_push(0, Vote::Nack, RING, 7), None);
+    assert_eq!(bench.settle(Wish::Cast), (Some(false), vec![]));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{AGREED, Bench, NEXT_RING};
 use crate::base::ServerIdentity::Known;
-use crate::base::{Algorithm, Millis, Quorate, Vote};
+use crate::base::{Algorithm, Millis, Quorate, RingId, Vote};
 use crate::client::guard::{Agreed, Wish};
 use crate::client::tests::harness::{OTHER_RING, config};
 use crate::vote::Strategy;
@@ -49,12 +49,14 @@ fn late_proof_upholds_no_lease() {
         bench.wait_for_all();
         bench.local.config.sync_timeout = Millis(sync_timeout);
         bench.enter(OTHER_RING, &[1]);
-        for server in 0..3 {
-            bench.at(renewed_at).connect(server, Known(5));
-            bench.guard.on_reply(server, Vote::Ack, OTHER_RING);
+        for millis in [0, renewed_at / 3, renewed_at / 3 * 2, renewed_at] {
+            for server in 0..3 {
+                bench.at(millis).connect(server, Known(5));
+                bench.guard.on_reply(server, Vote::Ack, OTHER_RING);
+            }
+            assert_eq!(bench.poll(Wish::Cast), Some(true));
+            bench.notify(Quorate::Yes);
         }
-        assert_eq!(bench.poll(Wish::Cast), Some(true));
-        bench.notify(Quorate::Yes);
         assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
     }
 }
@@ -201,4 +203,25 @@ fn new_daemon_trusts_other_quorum() {
     survivor.enter(NEXT_RING, &[1]);
     get_vote(&mut survivor);
     assert_eq!(survivor.poll(Wish::Cast), Some(true));
+}
+
+/// Each ring restarts the `sync_timeout` of votequorum, but the others do not see those rings.
+#[test]
+fn quorum_is_outdated_after_ring_upon_ring() {
+    for (millis, has_formed, vote) in [
+        (29_999, false, Some(true)),
+        (30_000, false, None),
+        (30_000, true, Some(true)),
+    ] {
+        let mut bench = keeper(&[1, 2]);
+        bench.enter(NEXT_RING, &[1]);
+        bench.guard.on_group();
+        get_vote(bench.at(10_000));
+        if has_formed {
+            bench.notify(Quorate::Yes);
+        }
+        bench.at(20_000).enter(RingId::new(1, 16), &[1]);
+        get_vote(bench.at(millis));
+        assert_eq!(bench.poll(Wish::Cast), vote);
+    }
 }
