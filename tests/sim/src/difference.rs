@@ -111,6 +111,8 @@ impl Difference {
 pub(crate) struct Outage {
     first_cause: Option<Difference>,
     next_search_at: u64,
+    /// Whether votequorum has failed to count a vote. Its next count begins the wait for all nodes, which hides that.
+    has_missed_vote: bool,
 }
 
 impl World {
@@ -126,7 +128,7 @@ impl World {
     /// Returns the difference by which a node has the vote of its servers, but no quorum.
     fn difference_of_unused_ack(&self) -> Option<Difference> {
         let may_have_vote = |members: &Vec<usize>| self.may_have_vote(members);
-        if self.nodes.iter().any(has_uncounted_vote) {
+        if self.outage.has_missed_vote || self.nodes.iter().any(has_uncounted_vote) {
             Some(Difference::LateWithdrawal)
         } else if self.withholds_ack() && !self.partitions.iter().any(may_have_vote) {
             Some(Difference::AbsentQuorate)
@@ -142,6 +144,11 @@ impl World {
             self.outage = Outage::default();
             return;
         }
+        self.outage.has_missed_vote |= self.nodes.iter().any(|node| {
+            node.device.has_withdrawn_without_token
+                && !node.votequorum.has_messages()
+                && has_uncounted_vote(node)
+        });
         let is_waiting = |node: &Node| node.runs() && node.votequorum.waits_for_all();
         if self.outage.first_cause.is_none()
             && self.now >= self.outage.next_search_at

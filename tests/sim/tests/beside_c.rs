@@ -251,6 +251,24 @@ fn lease_that_ends_without_token_costs_quorum() {
     assert_shows(&with_outage(4_000), Difference::LateWithdrawal);
     let within_lease = judge(&with_outage(100), Flaw::None);
     assert_eq!(within_lease.end.quorate, [1], "{within_lease:?}");
+
+    // A later gap in the polls begins the wait for all nodes. It is explained only if the quorum was lost before.
+    for (duration, is_explained) in [(4_000, true), (100, false)] {
+        let mut plan = with_outage(duration);
+        plan.faults.push(Fault {
+            at: 100_000,
+            duration: 12_000,
+            kind: FaultKind::KillDevice(0),
+        });
+        plan.faults_end = 112_001;
+        let end = World::new(&plan, Flaw::None).run().end;
+        assert!(!end.is_served);
+        assert_eq!(
+            end.difference == Some(Difference::LateWithdrawal),
+            is_explained,
+            "{end:?}"
+        );
+    }
 }
 
 /// Node 1 adds a node while the daemon of node 2 is away, and removes it again after a split. Node 2 may have the longer list.
