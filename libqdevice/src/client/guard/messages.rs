@@ -75,8 +75,11 @@ impl Guard {
 
     /// Returns the message that changes the heartbeat, and so the length of the lease.
     ///
-    /// `None` without a connection, and for a longer heartbeat than a server assumes after a crash. Also for a shorter
-    /// one while an earlier lease runs, because the server would not wait for that lease.
+    /// `None` without a connection, and for a heartbeat after which the server would not wait long enough:
+    ///
+    /// - a longer one than it assumes after a crash,
+    /// - a shorter one than that of an earlier lease that still runs, or
+    /// - a short one whose lease is just enough for a poll.
     pub fn change_heartbeat(
         &mut self,
         server: usize,
@@ -86,7 +89,11 @@ impl Guard {
         local: &Local,
     ) -> Option<Permit> {
         let earlier = self.grants[server].earlier_lease();
-        if heartbeat > vote_times::slow_heartbeat(local.config.heartbeat)
+        let config = &local.config;
+        let is_usable = heartbeat >= config.heartbeat
+            || heartbeat == vote_times::usable_heartbeat(heartbeat, config.timeout);
+        if !is_usable
+            || heartbeat > vote_times::slow_heartbeat(config.heartbeat)
             || earlier.is_some_and(|lease| heartbeat < lease.terms().0)
         {
             return None;

@@ -22,7 +22,7 @@ impl<'a> Access<'a> {
         self.guard.cancel();
         self.guard.note_ended_rings(self.view);
         self.guard.expire(self.now);
-        self.guard.assume_unknown_grants(self.view);
+        self.guard.assume_unknown_grants(self.view, winner.as_ref());
         let Some(winner) = winner else { return };
         if self.guard.awaits_nodes() {
             return;

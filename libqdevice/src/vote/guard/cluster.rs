@@ -54,6 +54,8 @@ struct Recovery {
     until: Time,
     /// Nodes that have no such grant: they have got an ACK, confirmed a NACK or said goodbye.
     known: BTreeSet<NodeId>,
+    /// Ring in which a node has kept a vote of that process.
+    kept: Option<Grant>,
 }
 
 /// Server that has arbitrated the cluster before, as its nodes report it.
@@ -163,7 +165,7 @@ impl Guard {
         if is_vote_elsewhere {
             return false;
         }
-        self.end_recovery(node, &kept);
+        self.learn_kept_ring(node, &kept);
         match self.holders.get_mut(&node) {
             Some(holder) if holder.until.is_some() && holder.grant.ring == kept.ring => {
                 holder.grant = kept;
@@ -296,28 +298,44 @@ impl Guard {
         }
     }
 
-    /// Assumes a grant for an unknown ring for exactly those configured nodes that may have one.
-    pub(super) fn assume_unknown_grants(&mut self, view: View<'_>) {
+    /// Assumes a grant for an unknown ring for exactly those configured nodes that may have one beside `winner`.
+    ///
+    /// The earlier process has kept the invariant too. So beside a kept vote, it can have given the vote only to a ring that a
+    /// member of the kept one has formed. The kept ring then has no token, and its own grants do no harm.
+    pub(super) fn assume_unknown_grants(&mut self, view: View<'_>, winner: Option<&Grant>) {
         let Some(recovery) = &self.recovery else {
             return;
         };
-        let configured = view.members().flat_map(|(_, member)| member.config.ids());
-        let configured: BTreeSet<NodeId> = configured.copied().collect();
+        let kept = recovery.kept.as_ref();
+        let is_intact = kept.is_some_and(|kept| is_reported_by_all(kept, view));
+        let mut suspects = BTreeSet::new();
+        if kept.is_none() || !is_intact && winner.is_some() && winner != kept {
+            suspects.extend(view.members().flat_map(|(_, member)| member.config.ids()));
+        }
         self.holders
-            .retain(|node, holder| !holder.grant.is_unknown() || configured.contains(node));
-        recovery.assume(&configured, &Grant::default(), &mut self.holders);
+            .retain(|node, holder| !holder.grant.is_unknown() || suspects.contains(node));
+        recovery.assume(&suspects, &Grant::default(), &mut self.holders);
+        if is_intact {
+            self.recovery = None;
+        }
     }
 
     /// Learns from the vote that `node` has `kept` which ring has got the vote of the earlier server process.
-    ///
-    /// That process has kept the invariant too, so only the nodes of this ring may have its grants.
-    fn end_recovery(&mut self, node: NodeId, kept: &Grant) {
-        let recovery = &mut self.recovery;
-        if let Some(recovery) = recovery.take_if(|recovery| !recovery.known.contains(&node)) {
-            self.holders.retain(|_, holder| !holder.grant.is_unknown());
-            recovery.assume(&kept.nodes, kept, &mut self.holders);
+    fn learn_kept_ring(&mut self, node: NodeId, kept: &Grant) {
+        match &mut self.recovery {
+            Some(recovery) if recovery.kept.is_none() && !recovery.known.contains(&node) => {
+                recovery.kept = Some(kept.clone());
+                self.holders.retain(|_, holder| !holder.grant.is_unknown());
+                recovery.assume(&kept.nodes, kept, &mut self.holders);
+            }
+            Some(_) | None => {}
         }
     }
+}
+
+fn is_reported_by_all(grant: &Grant, view: View<'_>) -> bool {
+    let mut members = grant.nodes.iter().map(|node| view.member(*node));
+    members.all(|member| member.is_some_and(|member| member.ring == grant.ring))
 }
 
 impl Recovery {

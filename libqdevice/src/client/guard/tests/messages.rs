@@ -87,14 +87,19 @@ fn ring_is_reported_after_configured_nodes() {
 }
 
 #[test]
-fn heartbeat_is_at_most_the_slow_one() {
+fn only_safe_heartbeats_are_announced() {
     let Bench {
         mut guard,
         local,
         now,
         ..
     } = Bench::serving(1);
-    for (heartbeat, is_allowed) in [(10_001, false), (10_000, true)] {
+    for (heartbeat, is_allowed) in [
+        (10_001, false),
+        (10_000, true),
+        (7_001, false),
+        (7_000, true),
+    ] {
         let change = guard.change_heartbeat(0, Millis(heartbeat), 4, now, &local);
         assert_eq!(change.is_some(), is_allowed);
     }
@@ -110,7 +115,7 @@ fn heartbeat_stays_while_earlier_lease_runs() {
         now,
         ..
     } = bench;
-    for (heartbeat, is_allowed) in [(7_999, false), (8_000, true), (9_000, true)] {
+    for (heartbeat, is_allowed) in [(7_000, false), (8_000, true), (9_000, true)] {
         let change = guard.change_heartbeat(0, Millis(heartbeat), 4, now, &local);
         assert_eq!(change.is_some(), is_allowed);
     }

@@ -53,6 +53,30 @@ fn kept_vote_limits_unknown_grants_to_its_ring() {
     assert!(bench.keep(2, &ring(8, &[1, 2])));
 }
 
+/// Node 2 may have left the kept ring, and have got the vote together with node 3 just before the crash.
+#[test]
+fn kept_ring_must_be_intact_to_end_recovery() {
+    let kept = ring(8, &[1, 2]);
+    for (of_second, blocked_until) in [(&kept, None), (&ring(12, &[2, 3]), Some(15_000))] {
+        let mut bench = Bench::crashed();
+        bench.report(2, of_second);
+        assert!(bench.keep(1, &kept));
+        bench.act(|access| access.propose(None));
+        assert_eq!(bench.holders(), [1, 2]);
+        bench.withdraw(2);
+        bench.report(1, &ring(16, &[1]));
+        assert_eq!(bench.blocked_until(&ring(16, &[1])), blocked_until);
+    }
+}
+
+#[test]
+fn only_first_kept_vote_names_the_ring() {
+    let mut bench = Bench::crashed();
+    assert!(bench.keep(1, &ring(8, &[1, 2])));
+    bench.lose(1);
+    assert!(!bench.keep(3, &ring(12, &[3, 4])));
+}
+
 /// Returns a cluster in recovery, in which the disconnected `node` has a known grant for `ring` until 17 s.
 fn with_known_grant(node: u32, ring: &Grant) -> Bench {
     let mut bench = Bench::new();
