@@ -225,3 +225,11 @@ fn quorum_is_outdated_after_ring_upon_ring() {
         assert_eq!(bench.poll(Wish::Cast), vote);
     }
 }
+
+#[test]
+fn restored_vote_is_no_service() {
+    let mut bench = with_lost_wait();
+    bench.notify(Quorate::Yes);
+    bench.notify(Quorate::No);
+    assert_eq!(bench.poll(Wish::Cast), None);
+}
