@@ -59,8 +59,8 @@ fn report_result(status: &DeviceReport, change: &mut Change) -> anyhow::Result<(
     change.detail("forced", status.forced.is_some());
     match (status.forced, status.quorate) {
         (Some(_), true) => change.note(
-            "This node is quorate. The forced vote ends by itself when a node joins or leaves, when corosync-qdevice \
-             stops, or when an arbiter decides.",
+            "This node is quorate. The forced vote ends by itself when a node joins, leaves or stalls, when \
+             corosync-qdevice stops, or when an arbiter decides.",
         ),
         (Some(_), false) => bail!(
             "The device casts its vote, but votequorum reports no quorum. Fix: run corosync-quorumtool -s, and compare \

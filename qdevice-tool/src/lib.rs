@@ -26,6 +26,7 @@ pub use site::Votequorum;
 
 use cli::Command;
 use libqdevice::client::QdeviceSettings;
+use libqdevice::ipc;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -73,10 +74,15 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Join(options) => setup::commands::join(context, votequorum, &options),
         Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),
         Command::Remove(options) => setup::commands::remove(context, votequorum, options),
-        Command::TakeOver(options) => take_over::run(context, options),
+        Command::TakeOver(options) => take_over::run(context, votequorum, options),
         Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
-        Command::Text(request) => tool.ask_for_text(daemon, &request),
+        Command::Text(request) => {
+            if request.command == ipc::Command::TakeOver {
+                tool.complain(&take_over::WARNING);
+            }
+            tool.ask_for_text(daemon, &request)
+        }
     }
 }
 

@@ -1,15 +1,19 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
 use crate::outcome::{self, problem};
+use crate::site::Votequorum;
 use crate::{order, setup};
 use anyhow::bail;
 use libqdevice::base::Vote;
-use libqdevice::report::{NoTakeOver, check_take_over};
+use libqdevice::report::{NoTakeOver, check_take_over, judge};
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
 
-pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
+/// The command asks this. The option `--take-over` only says it, because scripts use that.
+pub(crate) const WARNING: &str = "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.";
+
+pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
         let status = setup::status_unless_joining(daemon)?;
@@ -25,9 +29,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
             ),
             Err(why) => return Err(why.into()),
         }
-        change.confirm(
-            "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.",
-        )?;
+        change.confirm(WARNING)?;
         let action = "Count the arbiters in corosync.conf without the missing nodes";
         let Some(_connection) = change.step(action, || order::give(daemon, "take-over"))? else {
             return Ok(());
@@ -35,15 +37,19 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         change.note(
             "Waiting until the votes of the earlier arbiter must have ended. Ctrl-C cancels the command.",
         );
+        let waits_for_all = || {
+            let view = votequorum.view();
+            view.is_ok_and(|view| view.has_vote(view.node) && !view.quorate && view.waits_for_all())
+        };
         // A forced vote must not end the wait, because the order would end with it.
         let status = outcome::wait(daemon, |now| {
-            now.quorate && now.cast.vote == Vote::Ack && check_take_over(now).is_err()
+            now.cast.vote == Vote::Ack
+                && check_take_over(now).is_err()
+                && (now.quorate || waits_for_all())
         })?;
         if !status.quorate || status.cast.vote != Vote::Ack {
-            bail!(
-                "The take-over has not brought the vote. {}",
-                problem(&status)
-            );
+            let health = judge(&status, votequorum.view().ok().as_ref());
+            bail!("The take-over has not brought the quorum. {health}");
         }
         change.note("This node has the vote and is quorate.");
         Ok(())

@@ -8,7 +8,7 @@ use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::Heuristics;
-use crate::hub::{Ended, Hub};
+use crate::hub::{Ended, Hub, Order};
 use crate::joining;
 use crate::keys::{KeySource, Keys};
 use crate::last_servers::LastServers;
@@ -180,7 +180,8 @@ impl Start<'_> {
             settings,
             readiness: self.readiness,
             resolving: None,
-            order: None,
+            force_order: Order::default(),
+            take_over_order: Order::default(),
         };
         let limit = Duration::from_secs(settings.max_cs_try_again.into());
         let ended = match timeout(limit, hub.wait_for_membership()).await {

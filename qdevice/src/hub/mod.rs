@@ -61,8 +61,23 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) readiness: &'a mut Option<Readiness>,
     /// New configuration while its host names are being resolved.
     pub(crate) resolving: Option<Pin<Box<dyn Future<Output = CmapSnapshot>>>>,
-    /// Connection of the last `force-quorum` or `take-over`, and the event for its end. Nothing is sent on it.
-    pub(crate) order: Option<(mpsc::Sender<String>, Event)>,
+    pub(crate) force_order: Order,
+    pub(crate) take_over_order: Order,
+}
+
+/// Connection of the command that has given the last order of one kind. Nothing is sent on it.
+#[derive(Debug, Default)]
+pub(crate) struct Order(Option<mpsc::Sender<String>>);
+
+impl Order {
+    /// Waits until the command has ended. Returns once for each order.
+    async fn ended(&mut self) {
+        match &self.0 {
+            Some(connection) => connection.closed().await,
+            None => std::future::pending().await,
+        }
+        self.0 = None;
+    }
 }
 
 /// How the daemon ended.
@@ -83,8 +98,8 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// The command that has given the last order has ended.
-    OrderEnded,
+    /// A command that has given an order has ended. The node gets this event.
+    OrderEnded(Event),
     Link(usize, FromLink),
     Keys(Connector),
     Request(Incoming<HubRequest>),
@@ -127,10 +142,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Corosync(event) => self.on_corosync(event).await,
                 Wakeup::Resolved(snapshot) => self.on_config(&snapshot).await,
                 Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
-                Wakeup::OrderEnded => match self.order.take() {
-                    Some((_, on_end)) => self.handle(on_end).await,
-                    None => None,
-                },
+                Wakeup::OrderEnded(event) => self.handle(event).await,
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
                     self.event_publisher
                         .publish(|builder, events| builder.heuristics(result, events));
@@ -174,12 +186,6 @@ impl<C: Corosync> Hub<'_, C> {
                 None => std::future::pending().await,
             }
         };
-        let order_ended = async {
-            match &self.order {
-                Some((connection, _)) => connection.closed().await,
-                None => std::future::pending().await,
-            }
-        };
         // Not a timer of the runtime: it would wake the process more often than needed.
         let deadlines = [
             self.node.next_deadline(),
@@ -190,7 +196,8 @@ impl<C: Corosync> Hub<'_, C> {
         tokio::select! {
             biased;
             () = self.signals.received() => Wakeup::Signal,
-            () = order_ended => Wakeup::OrderEnded,
+            () = self.force_order.ended() => Wakeup::OrderEnded(Event::ForceAbandoned),
+            () = self.take_over_order.ended() => Wakeup::OrderEnded(Event::TakeOverAbandoned),
             result = self.alarm.reached(deadline) => Wakeup::Timer(result),
             event = self.corosync.next_event() => Wakeup::Corosync(event),
             snapshot = resolved => Wakeup::Resolved(snapshot),

@@ -1,6 +1,6 @@
 //! Requests of administrators, from the local socket and from D-Bus.
 
-use super::{Ended, Hub};
+use super::{Ended, Hub, Order};
 use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
 use crate::ipc::{self, Answer, State};
@@ -57,13 +57,6 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Accepts an order, and keeps its connection open. The node gets `on_end` when the client closes it.
-    fn attach(&mut self, question: Question, on_end: Event) {
-        let (connection, lines) = mpsc::channel(1);
-        question.answer_lines(lines);
-        self.order = Some((connection, on_end));
-    }
-
     pub(super) async fn answer(&mut self, question: Question) -> Option<Ended> {
         match ipc::answer(self.state(), question.line()) {
             Answer::Reply(reply, then) => question.answer(reply, then),
@@ -82,14 +75,21 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Answer::TakeOverAttached => {
                 tell!(Notice, "An administrator requested a take-over");
-                self.attach(question, Event::TakeOverAbandoned);
+                self.take_over_order = attach(question);
                 return self.handle(Event::TakeOver).await;
             }
             Answer::ForceQuorumAttached => {
-                self.attach(question, Event::ForceAbandoned);
+                self.force_order = attach(question);
                 return self.handle(Event::ForceQuorum).await;
             }
         }
         None
     }
+}
+
+/// Accepts an order, and keeps its connection open.
+fn attach(question: Question) -> Order {
+    let (connection, lines) = mpsc::channel(1);
+    question.answer_lines(lines);
+    Order(Some(connection))
 }

@@ -1,5 +1,6 @@
 //! Tests a node that reaches another server than its partner does. The two servers must not both back a partition.
 
+use super::administrator::shell;
 use super::partitions::{
     outlast_handover, split, wait_for_no_quorum, wait_for_service, wait_for_status,
 };
@@ -9,12 +10,13 @@ use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::{self, Arbiters, addresses};
 use crate::clock::Moment;
 use crate::cluster::Cluster;
-use crate::conf::{CLUSTER, Tls};
+use crate::conf::{CLUSTER, Conf, Tls};
 use crate::interrupt;
 use crate::keys::enrol;
 use crate::process::Finished;
 use crate::program::Side;
 use anyhow::{Result, ensure};
+use libqdevice::vote::WaitForAll;
 use std::fs;
 use std::time::Duration;
 
@@ -35,6 +37,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with --take-over on the new server",
             only_ours(|stage| take_over(stage, ask_server)),
         ),
+        Scenario::new(
+            "other-take-over-wait-for-all",
+            "take-over names the step that ends wait_for_all; a force-quorum that is interrupted beside it casts nothing",
+            only_ours(take_over_with_wait_for_all),
+        )
+        .by_name_only(),
     ]
 }
 
@@ -102,8 +110,44 @@ fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result
     })
 }
 
+fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = |arbiter| Conf {
+        wait_for_all: WaitForAll::Yes,
+        ..with_arbiter(arbiter, Tls::Off)
+    };
+    stage.with_cluster(conf(OLD), |cluster, _| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        boot(cluster)?;
+        arbiters.kill(OLD)?;
+        cluster.kill_node(2)?;
+        wait_for_no_quorum(cluster, &[1])?;
+        cluster.node(1)?.configure(&conf(NEW))?;
+        // A reload would lower the expected votes, which ends the wait.
+        let load = format!("corosync-cmapctl -s quorum.device.net.host str {}", addresses(2)[NEW]);
+        shell(cluster, cluster.node(1)?.host(), &load)?;
+        interrupt::pause(Duration::from_secs(1))?;
+        cluster.restart_qdevice(1, Duration::ZERO)?;
+        wait_for_status(cluster, 1, "reaches the new arbiter", |now| {
+            now["servers"][0]["link"]["state"] == "connected"
+        })?;
+
+        let both = "timeout -s INT 3 corosync-qdevice-tool force-quorum --yes 2>&1 & sleep 1; corosync-qdevice-tool take-over --yes 2>&1; wait";
+        let output = shell(cluster, cluster.node(1)?.host(), both)?;
+        let fix = "corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
+        ensure!(output.contains("until the leases") && output.contains(fix), "{output}");
+        shell(cluster, cluster.node(1)?.host(), fix)?;
+        wait_for_service(cluster, &[1])?;
+        wait_for_status(cluster, 1, "has never been forced", |now| {
+            now["forced"].is_null() && !now["history"].to_string().contains("forced")
+        })
+        .map(drop)
+    })
+}
+
 fn ask_node(cluster: &Cluster) -> Result<Finished> {
-    cluster.qdevice_tool(1, Side::Ours, &["--take-over"])
+    let asked = cluster.qdevice_tool(1, Side::Ours, &["--take-over"])?;
+    ensure!(asked.stderr.contains("causes split brain"), "{asked:?}");
+    Ok(asked)
 }
 
 fn ask_server(cluster: &Cluster) -> Result<Finished> {
