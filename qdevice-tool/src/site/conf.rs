@@ -1,7 +1,8 @@
 //! corosync.conf: the file of this node, and on Proxmox VE the file that all nodes share.
 
-use super::Known;
 use super::names::resolve;
+use super::other_file::other_file;
+use super::{Known, Unknown};
 use anyhow::{Context as _, Result, bail};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::client::{
@@ -29,7 +30,7 @@ pub(crate) enum ConfFile {
     Own,
     /// The shared file of Proxmox VE, while all nodes are up. Its `config_version` rises.
     Shared,
-    /// The shared file, while a node is down. Its `config_version` stays, so that this node can return and get the file.
+    /// The shared file, while a node or its pmxcfs is down. Its `config_version` stays, so that this node can return and get the file.
     SharedWithoutAllNodes,
     /// The local copy on Proxmox VE, while the shared file is read-only for lack of quorum.
     CopyOfShared,
@@ -81,14 +82,25 @@ impl Conf {
         if !exists(CONF)? {
             return Ok(None);
         }
+        if let Some(other) = other_file(Path::new(CONF)) {
+            return Err(Unknown(format!(
+                "corosync has the option -c {0}, but this program works only with {CONF}. Fix: move {0} there, and take the \
+                 option out of COROSYNC_OPTIONS or the unit. Then restart corosync",
+                other.display()
+            )));
+        }
         let text = ConfFile::Own.read()?;
         let addresses = node_addresses(&text);
         let mut conf = Self::new(text, addresses)?;
         conf.before_join = before_join();
         if is_shared {
+            let members = fs::read("/etc/pve/.members").unwrap_or_default();
+            let has_all = |view: &QuorumView| {
+                conf.nodes.iter().all(|id| view.is_member(*id)) && !has_offline_pmxcfs(&members)
+            };
             conf.file = match view {
                 Some(view) if !view.quorate => ConfFile::CopyOfShared,
-                Some(view) if conf.nodes.iter().all(|id| view.is_member(*id)) => ConfFile::Shared,
+                Some(view) if has_all(view) => ConfFile::Shared,
                 Some(_) => ConfFile::SharedWithoutAllNodes,
                 None => ConfFile::CopyOfShared,
             };
@@ -224,7 +236,33 @@ fn has_shared_conf() -> Result<bool> {
     Ok(false)
 }
 
+/// Whether `/etc/pve/.members` lists a node that gets no change of the shared file, although its corosync may run.
+fn has_offline_pmxcfs(members: &[u8]) -> bool {
+    let Ok(members) = serde_json::from_slice::<serde_json::Value>(members) else {
+        return false;
+    };
+    let mut nodes = members["nodelist"].as_object().into_iter().flatten();
+    nodes.any(|(_, node)| node["online"] == 0)
+}
+
 fn exists(path: &str) -> Result<bool> {
     let found = Path::new(path).try_exists();
     found.with_context(|| format!("Cannot read {path}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_node_whose_pmxcfs_is_stopped() {
+        let members = |online| {
+            format!(
+                r#"{{"nodelist": {{"a": {{"id": 1, "online": 1}}, "b": {{"id": 2, "online": {online}}}}}}}"#
+            )
+        };
+        assert!(has_offline_pmxcfs(members(0).as_bytes()));
+        assert!(!has_offline_pmxcfs(members(1).as_bytes()));
+        assert!(!has_offline_pmxcfs(b""));
+    }
 }

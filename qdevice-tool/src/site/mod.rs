@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! conf       corosync.conf as the daemon parses it, and the file that Proxmox VE shares
+//! other_file the file that corosync reads instead, with its option -c
 //! corosync   votequorum with the other nodes, and the keys that corosync has loaded
 //! unloaded   the keys in which the file differs from those
 //! key_file   whether corosync has read its present authkey
@@ -21,6 +22,7 @@ mod daemon;
 mod fencing;
 mod key_file;
 mod names;
+mod other_file;
 mod sbd;
 mod unloaded;
 mod votequorum;
