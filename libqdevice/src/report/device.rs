@@ -85,6 +85,9 @@ pub struct DeviceReport {
     /// Connected nodes that run the C program or an earlier release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_programs: Vec<NodeId>,
+    /// Nodes in this partition or at this node's servers that have another `nodelist`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_node_list: Vec<NodeId>,
     pub heuristics: HeuristicsReport,
     /// Certificates that this node uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,

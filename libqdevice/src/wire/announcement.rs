@@ -65,9 +65,16 @@ pub struct Announcement {
     /// Random numbers of the server processes that judge the node. Only while another node may be judged elsewhere.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
-    /// Random number of the server process behind each connected name in corosync.conf. Only until these arbiters are agreed.
+    /// Random number of the server process behind each connected name in corosync.conf. Only until these arbiters are agreed,
+    /// and while a node is joining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, u64>,
+    /// Whether the node waits after `join`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_joining: bool,
+    /// Whether a joining node must wait for a later value of `processes`. Earlier releases have none to wait for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_processes: bool,
 }
 
 impl Arbiter {

@@ -150,7 +150,14 @@ impl NodeCertificates {
     }
 
     /// Returns the random number of the server process at an address. It shows whether two addresses lead to one server.
-    pub fn process_of_server(&self, host: &str, port: u16, cluster: &ClusterName) -> Option<u64> {
+    ///
+    /// The C program has no such number.
+    pub fn process_of_server(
+        &self,
+        host: &str,
+        port: u16,
+        cluster: &ClusterName,
+    ) -> Result<Option<u64>, ServerFault> {
         let target = Target {
             host: host.to_owned(),
             port,
@@ -159,7 +166,7 @@ impl NodeCertificates {
         let connector = self.identity().ok().and_then(|identity| {
             Connector::new(identity.own.as_ref().ok(), &identity.anchors, SERVER_NAME).ok()
         });
-        probe::process(&target, connector.as_ref()).ok()?
+        Ok(probe::process(&target, connector.as_ref())?)
     }
 
     fn identity(&self) -> Result<Identity, CertError> {

@@ -20,7 +20,11 @@ pub(crate) fn of(cluster: &str) -> Terms {
             algorithm: report.algorithm,
             tie_breaker: report.tie_breaker,
         }),
-        connected: nodes.map(|node| node.id).collect(),
+        connected: nodes.clone().map(|node| node.id).collect(),
+        node_lists: nodes
+            .filter(|node| !node.configured.is_empty())
+            .map(|node| node.configured.iter().map(|one| one.id).collect())
+            .collect(),
         is_node: is_node_of(cluster),
     }
 }

@@ -6,6 +6,7 @@ use libqdevice::certs::TokenFault;
 use openssl::ssl::SslRef;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -45,6 +46,8 @@ pub struct Terms {
     pub rules: Option<Rules>,
     /// Nodes that are connected under the name of the cluster.
     pub connected: Vec<NodeId>,
+    /// The lists of configured nodes that they have reported.
+    pub node_lists: BTreeSet<BTreeSet<NodeId>>,
     /// Whether the server runs on a node of the cluster.
     pub is_node: bool,
 }

@@ -1,12 +1,12 @@
 //! Asks the arbiters whether they accept this node, and finds out where they run. That changes nothing on either side.
 
-use super::plan::arbiters_to_ask;
+use super::plan::{addresses, arbiters_to_ask};
 use super::wish::{Address, Answer, Answers, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::ClusterName;
 use libqdevice::certs::JoinToken;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use tool_common::service::Service;
 
@@ -45,26 +45,43 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     answers
 }
 
-/// Looks up the arbiters that a wish names.
-fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
-    let (names, port) = match wish {
-        Wish::Join(join) => (
-            Vec::from_iter(join.arbiter.clone().map(|one| one.host)),
-            None,
-        ),
-        Wish::SetArbiters(set) => {
-            let present = || Some(node.present_device().ok()?.port);
-            (set.hosts.clone(), set.port.or_else(present))
+/// Returns the arbiters that a wish makes this node use.
+fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
+    let at = |hosts: &[String], port| hosts.iter().map(|host| Address::new(host, port)).collect();
+    let present = node.present_device().ok();
+    match wish {
+        Wish::Join(join) => {
+            let mut arbiters = match node
+                .conf
+                .config(&node.conf.text, &node.site.daemon.settings)
+            {
+                Ok(config) if !node.has_used_device() || !node.runs_with(&config) => {
+                    addresses(&config)
+                }
+                Ok(_) | Err(_) => Vec::new(),
+            };
+            arbiters.extend(join.arbiter.clone());
+            arbiters
         }
-        Wish::Configure(hosts, port) => (hosts.clone(), Some(*port)),
-        Wish::Remove => (Vec::new(), None),
-    };
-    if names.is_empty() {
+        Wish::SetArbiters(set) => match set.port.or(present.map(|config| config.port)) {
+            Some(port) => at(&set.hosts, port),
+            None => Vec::new(),
+        },
+        Wish::Configure(hosts, port) => at(hosts, *port),
+        Wish::Remove => Vec::new(),
+    }
+}
+
+/// Looks up the arbiters that a wish makes this node use.
+fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
+    let arbiters = new_arbiters(node, wish);
+    if arbiters.is_empty() {
         return BTreeMap::new();
     }
     let links = node.conf.links();
     let of_links = links.iter().map(|(_, name)| name);
-    let found = resolve(names.iter().chain(of_links).cloned().collect());
+    let names = arbiters.iter().map(|one| &one.host);
+    let found = resolve(names.chain(of_links).cloned().collect());
     let cluster = node
         .conf
         .text
@@ -74,29 +91,44 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         ClusterName::new(cluster.as_bytes()),
         node.site.daemon.certificates(),
     );
-    let describe = |name: &String| {
-        let addresses = addresses_of(name, &found);
+    // A token may name an arbiter of the file by another name.
+    let compares_names = arbiters.len() > 1 && !matches!(wish, Wish::Join(_));
+    let describe = |arbiter: &Address| {
+        let addresses = addresses_of(&arbiter.host, &found);
         let has_address = |link: &str| {
             let mut of_link = addresses_of(link, &found).into_iter();
             of_link.any(|one| addresses.contains(&one))
         };
         let mut others = links.iter().filter(|(_, link)| has_address(link));
-        let process_at = |address: &IpAddr| {
-            let port = port.filter(|_| names.len() > 1 || addresses.len() > 1)?;
-            certificates.process_of_server(&address.to_string(), port, &cluster)
-        };
-        let host = Host {
-            processes: addresses.iter().filter_map(process_at).collect(),
+        let mut host = Host {
             node: if addresses.iter().copied().any(leads_to_this_machine) {
                 Some("this node".to_owned())
             } else {
                 others.next().map(|(id, _)| node.conf.phrase(&[*id]))
             },
             addresses,
+            ..Host::default()
         };
-        (name.clone(), host)
+        if compares_names || host.addresses.len() > 1 {
+            for address in &host.addresses {
+                match certificates.process_of_server(&address.to_string(), arbiter.port, &cluster) {
+                    Ok(process) => host.processes.extend(process),
+                    Err(ServerFault::Unreachable(_)) => host.silent.push(*address),
+                    // Such a server gives this node no vote.
+                    Err(
+                        ServerFault::Rejected(_)
+                        | ServerFault::NoTls
+                        | ServerFault::Certificates(_),
+                    ) => {}
+                }
+            }
+        }
+        (arbiter.host.clone(), host)
     };
-    names.iter().map(describe).collect()
+    BTreeSet::from_iter(&arbiters)
+        .into_iter()
+        .map(describe)
+        .collect()
 }
 
 fn addresses_of(name: &str, found: &Addresses) -> Vec<IpAddr> {

@@ -71,7 +71,8 @@ impl Procedure<'_> {
             if takes_over && matches!(now, State::NeedsTakeOver(_)) {
                 now = wait.take_over(self.change)?;
             }
-            if matches!(now, State::VotingApart(_)) {
+            // Only the start of the daemon has shown that it endangers the other nodes.
+            if matches!(now, State::OtherNodeList(_)) {
                 let stop = [Step::Disable, Step::StopDaemon];
                 self.machine(&before).apply(&stop, self.change)?;
                 return result::report_vote(&before, &self.look(), &now, self.change);

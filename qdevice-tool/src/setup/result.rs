@@ -34,8 +34,8 @@ pub(super) enum State {
     NeedsTakeOver(Vec<NodeId>),
     /// The new arbiters do not count, because one of their names leads these nodes to another server.
     OtherServer(Vec<NodeId>),
-    /// The daemon that the command has started gets its vote from other servers than these nodes.
-    VotingApart(Vec<NodeId>),
+    /// This node is new, and these nodes at its arbiters have another list of nodes.
+    OtherNodeList(Vec<NodeId>),
 }
 
 /// Returns the status of the daemon. One of an earlier release has no socket while it waits for nodes to join.
@@ -101,7 +101,7 @@ impl<'a> Wait<'a> {
                 | State::JoiningWithout(_)
                 | State::Behind(_)
                 | State::OtherServer(_)
-                | State::VotingApart(_)) => Ok(other),
+                | State::OtherNodeList(_)) => Ok(other),
             })
         })?;
         state.context("A dry run has no result")
@@ -114,6 +114,9 @@ impl<'a> Wait<'a> {
         let report = reports::status(Source::at(&self.socket)).map_err(|fault| {
             anyhow!("corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice")
         })?;
+        if !node.has_used_device() && !report.other_node_list.is_empty() {
+            return Ok(State::OtherNodeList(report.other_node_list));
+        }
         let missing = not_joined(&report);
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
@@ -150,17 +153,6 @@ fn at_other_server(report: &DeviceReport) -> Vec<NodeId> {
     let awaited = report.joining.iter().flatten().chain(in_change);
     let elsewhere = awaited.filter(|one| one.reason == AwaitedFor::OtherServer);
     elsewhere.map(|one| one.node).collect()
-}
-
-/// Returns the state of a partition in which all nodes have a vote. `None` while a node may still be connecting.
-///
-/// The nodes compare their servers only before they agree on them. A node that comes later must find the others there.
-fn state_with_votes(before: Node<'_>, report: &DeviceReport) -> Option<State> {
-    if report.apart.is_empty() || before.site.daemon.process.answers() {
-        return Some(State::Voting);
-    }
-    let apart = report.long_apart();
-    (!apart.is_empty()).then_some(State::VotingApart(apart))
 }
 
 /// Whether the command has given the daemon another port.
@@ -211,11 +203,7 @@ fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -
             .is_some_and(|agreement| !agreement.is_configured);
     if !is_changing {
         let all_vote = view.has_vote(view.node) && peers.iter().all(|peer| view.has_vote(*peer));
-        if all_vote && view.quorate {
-            state_with_votes(before, report)
-        } else {
-            None
-        }
+        (all_vote && view.quorate).then_some(State::Voting)
     } else if absent.is_empty() {
         None
     } else if check_take_over(report).is_ok() {
@@ -245,7 +233,8 @@ pub(super) fn report_vote(
         | State::Behind(nodes)
         | State::Down(nodes) => ("waiting", &nodes[..]),
         State::NeedsTakeOver(nodes) => ("needs-take-over", &nodes[..]),
-        State::OtherServer(nodes) | State::VotingApart(nodes) => ("other-server", &nodes[..]),
+        State::OtherServer(nodes) => ("other-server", &nodes[..]),
+        State::OtherNodeList(nodes) => ("other-node-list", &nodes[..]),
     };
     tell_state(change, word, awaited);
     let who = node.conf.phrase(awaited);
@@ -276,11 +265,13 @@ pub(super) fn report_vote(
         ),
         State::OtherServer(_) => bail!(
             "The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different \
-             servers. Fix: {USE_ONE_SERVER}. Then run systemctl restart corosync-qdevice on the nodes for which it has changed"
+             servers. Fix: let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS. Then \
+             run systemctl restart corosync-qdevice on the nodes for which it has changed"
         ),
-        State::VotingApart(_) => bail!(
-            "This node does not find {who} at its arbiters, so both halves of a split could get a vote. corosync-qdevice is \
-             now stopped and disabled here. Fix: {USE_ONE_SERVER}. Then run corosync-qdevice-tool join here"
+        State::OtherNodeList(_) => bail!(
+            "The nodelist of this node differs from that of {who}, so the arbiter could not decide at the next failure. \
+             corosync-qdevice is now stopped and disabled here. Fix: give every node the same nodelist, and run \
+             corosync-cfgtool -R on each. Then run corosync-qdevice-tool join here"
         ),
     };
     let is_quorate = node.view().is_some_and(|view| view.quorate);
@@ -423,9 +414,6 @@ fn tell_state(change: &mut Change, state: &str, awaited: &[NodeId]) {
     change.detail("state", state);
     change.detail("awaited", awaited.iter().map(|id| id.0).collect::<Vec<_>>());
 }
-
-const USE_ONE_SERVER: &str =
-    "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS";
 
 /// Time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
 const VOTE_TIME: Duration = Duration::from_secs(50);

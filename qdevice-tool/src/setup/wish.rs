@@ -111,11 +111,21 @@ pub(super) struct Host {
     pub(super) addresses: Vec<IpAddr>,
     /// Random numbers of the server processes at these addresses. The C program has none.
     pub(super) processes: BTreeSet<u64>,
+    /// The addresses at which no server has answered the request for its number.
+    pub(super) silent: Vec<IpAddr>,
     /// Set if the machine is a node of this cluster. The text can follow "runs on".
     pub(super) node: Option<String>,
 }
 
 impl Host {
+    /// Returns an address that may belong to a second machine. One address of each IP version is usual for a single one.
+    pub(super) fn unchecked_address(&self) -> Option<IpAddr> {
+        self.silent.iter().copied().find(|silent| {
+            let mut addresses = self.addresses.iter();
+            addresses.any(|other| other != silent && other.is_ipv4() == silent.is_ipv4())
+        })
+    }
+
     pub(super) fn is_same(&self, other: &Self) -> bool {
         !self.processes.is_disjoint(&other.processes)
             || self

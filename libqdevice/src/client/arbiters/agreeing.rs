@@ -258,11 +258,14 @@ impl Agreeing {
             cluster: config.cluster_name.to_string(),
             runs: BTreeSet::new(),
             processes: BTreeMap::new(),
+            is_joining: turn.local.is_joining,
             ..old.clone()
         };
-        if own.agreement.sets.is_empty() || !own.counts_wanted() {
+        let is_asked = own.is_joining || self.consensus.others().any(|peer| peer.is_joining);
+        if is_asked || own.agreement.sets.is_empty() || !own.counts_wanted() {
             own.processes = servers.processes();
         }
+        own.lacks_processes = !is_asked || !servers.has_reached_all_running(turn.now);
         if self.consensus.may_be_judged_apart() {
             // By then, the other nodes have noticed a restart of the same server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());

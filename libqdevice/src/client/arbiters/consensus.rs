@@ -122,7 +122,7 @@ impl Consensus {
     }
 
     /// Returns the announcements of the other configured nodes.
-    fn others(&self) -> impl Iterator<Item = &Announcement> {
+    pub(super) fn others(&self) -> impl Iterator<Item = &Announcement> {
         self.own
             .nodes
             .iter()

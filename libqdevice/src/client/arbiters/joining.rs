@@ -134,7 +134,13 @@ impl Peers<'_> {
         let has_same_arbiters = !own.agreement.sets.is_empty()
             || is_same(&own.wanted, &other.wanted)
             || self.has_same_processes(other);
-        other.agreement == own.agreement && has_same_arbiters && !other.has_other_name(&own.cluster)
+        // A copy of an agreed server has its name and its identity.
+        let has_compared = !own.lacks_processes && !other.lacks_processes;
+        other.agreement == own.agreement
+            && has_same_arbiters
+            && !other.has_other_name(&own.cluster)
+            && has_compared
+            && !other.reaches_other_server(own)
     }
 
     /// Whether the names of another node lead to the same server processes as those of this node.

@@ -129,6 +129,16 @@ impl Servers {
             .collect()
     }
 
+    /// Whether all servers in corosync.conf are connected, or more than half of them for so long that the others must be down.
+    pub(super) fn has_reached_all_running(&self, now: Time) -> bool {
+        let since: Vec<Time> = self
+            .links_to_wanted()
+            .filter_map(|server| self[server].session()?.running_since())
+            .collect();
+        let lasting = since.iter().filter(|at| at.after(CONNECT_TIME) <= now);
+        since.len() == self.configured || lasting.count() * 2 > self.configured
+    }
+
     /// Returns the other names of the servers, each with the name that has the connection.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.same_as.iter();
@@ -312,3 +322,6 @@ impl Servers {
 
 /// Delay before connecting to a server under its second name.
 const LATER: Millis = Millis(5_000);
+
+/// Time by which the connection to a running server may come later than those to the others.
+const CONNECT_TIME: Millis = Millis(3_000);

@@ -98,6 +98,9 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         yields_to: yields_to.copied().collect(),
         apart: apart.collect(),
         other_programs: silent.copied().collect(),
+        other_node_list: announcers(&view, |_, announced| {
+            announced.nodes != config.nodes.ids().collect()
+        }),
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         history: changes.collect(),

@@ -194,10 +194,16 @@ fn name_of_two_servers_is_not_agreed() {
 }
 
 #[test]
-fn announces_no_process_of_agreed_arbiter() {
+fn announces_process_of_agreed_arbiter_only_to_joining_node() {
     let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    join(&mut node, &[1, 2]);
     node.connect(0, 5);
-    assert_eq!(node.texts.last().unwrap().1.processes, [].into());
+    for is_joining in [false, true, false] {
+        hear(&mut node, |two| two.is_joining = is_joining);
+        let own = &node.texts.last().unwrap().1;
+        assert_eq!(own.processes.get("a"), is_joining.then_some(&9));
+        assert_eq!(own.lacks_processes, !is_joining);
+    }
 }
 
 #[test]
@@ -229,6 +235,18 @@ fn wait_for_all_promises_no_leases() {
         };
         assert_eq!(init.lease, promises.then_some(LeaseUpdate::OnAllNodes));
     }
+}
+
+#[test]
+fn report_names_nodes_with_other_node_list() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    let (ring, nodes) = (OTHER_RING, NodeList::of_ids([1, 2]));
+    node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+    join(&mut node, &[1, 2]);
+    hear(&mut node, |two| two.nodes = [NodeId(2)].into());
+    assert_eq!(report_of(&node.servers).other_node_list, [NodeId(2)]);
+    hear(&mut node, |_| ());
+    assert_eq!(report_of(&node.servers).other_node_list, []);
 }
 
 #[test]

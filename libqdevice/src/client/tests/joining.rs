@@ -39,6 +39,7 @@ fn reason(node: &Node) -> Option<AwaitedFor> {
 fn waits_until_other_node_has_the_agreement() {
     let after = |group, change: fn(&mut Announcement)| {
         let mut node = joining(agreed(), group);
+        node.connect(0, 5);
         assert_eq!(reason(&node), Some(AwaitedFor::Connection));
         hear(&mut node, change);
         reason(&node)
@@ -55,6 +56,19 @@ fn waits_until_other_node_has_the_agreement() {
         after(both, |two| two.agreement.step = 0),
         Some(AwaitedFor::NewServers)
     );
+    assert_eq!(
+        after(both, |two| two.processes = [("a".into(), 8)].into()),
+        Some(AwaitedFor::OtherServer)
+    );
+    assert_eq!(
+        after(both, |two| two.lacks_processes = true),
+        Some(AwaitedFor::NewServers)
+    );
+    assert_eq!(
+        after(both, |two| two.processes.clear()),
+        None,
+        "an earlier release"
+    );
     let full_disk =
         |two: &mut Announcement| (two.agreement, two.cannot_store) = (Agreement::default(), true);
     assert_eq!(after(both, full_disk), Some(AwaitedFor::Disk));
@@ -67,7 +81,31 @@ fn same_list_without_agreement_needs_c_server() {
     assert_eq!(reason(&node), Some(AwaitedFor::NewServers));
     assert_eq!(node.servers.view().peers().unwrap().with_other_names(), []);
     node.connect_to_c(0, None);
+    hear(&mut node, |_| ());
     assert_eq!(reason(&node), None);
+}
+
+#[test]
+fn waits_a_moment_for_the_last_of_three_servers() {
+    let stored = agreed_on(&[&[("a", 5), ("b", 5), ("c", 5)]]);
+    for (connected, millis, is_over) in [
+        (3, 0, true),
+        (2, 2_999, false),
+        (2, 3_000, true),
+        (1, 3_000, false),
+    ] {
+        let mut node = Node::new(&["a", "b", "c"], stored.clone());
+        node.servers = node.servers.joining();
+        node.votes.clear();
+        join(&mut node, &[1, 2]);
+        for server in 0..connected {
+            node.server_run += 1;
+            node.connect(server, 5);
+        }
+        node.wait(millis);
+        hear(&mut node, |two| two.lacks_processes = false);
+        assert_eq!(!waits(&node), is_over, "{connected} servers, {millis} ms");
+    }
 }
 
 #[test]

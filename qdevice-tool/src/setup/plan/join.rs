@@ -23,6 +23,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     );
     let mut plan = Plan::new(Goal::Running);
     check_own_id(node, wish)?;
+    check_same_nodes(node, wish)?;
     let algorithm = choose_algorithm(node, wish)?;
     if !node.is_new_machine() {
         check_cluster_name(node)?;
@@ -59,6 +60,11 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
+    if !node.has_used_device() || !node.runs_with(&config) {
+        for arbiter in addresses(&config) {
+            plan.check_addresses(&arbiter.host, answers)?;
+        }
+    }
     if let Ok(present) = node.present_device() {
         // Another CA separates the new server from the old one anyway.
         if !changes_ca(wish, answers) {
@@ -152,17 +158,32 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     }
 }
 
-/// Fails if a copy of this cluster uses the arbiter. This node would take the place of one of its nodes at the next reconnect.
+/// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
 fn check_own_id(node: Node<'_>, wish: &Join) -> Result<()> {
     let is_new =
         !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
-    let is_taken = node
-        .view()
-        .is_some_and(|view| wish.terms.connected.contains(&view.node));
+    let mut without_daemon = node.peers_without_device();
+    if is_new {
+        without_daemon.extend(node.view().map(|view| view.node));
+    }
+    without_daemon.retain(|id| wish.terms.connected.contains(id));
     ensure!(
-        !is_new || !is_taken,
-        "Another machine is connected to the arbiter with the cluster_name and the nodeid of this node. Both clusters would \
-         lose their vote. Fix: give this cluster a name of its own. If this node has just crashed, try again in a minute"
+        node.has_used_device() || without_daemon.is_empty(),
+        "Another machine is connected to the arbiter with this cluster_name and the nodeid of {}. Both clusters would lose \
+         their vote. Fix: give this cluster a name of its own. If that node has just crashed, try again in a minute",
+        node.conf.phrase(&without_daemon)
+    );
+    Ok(())
+}
+
+/// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them when one fails.
+fn check_same_nodes(node: Node<'_>, wish: &Join) -> Result<()> {
+    let own = node.conf.nodes.iter().copied().collect();
+    ensure!(
+        node.has_used_device() || wish.terms.node_lists.iter().all(|list| *list == own),
+        "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
+         lose their vote at the next failure. Fix: if they belong to this cluster, give every node the same nodelist, and \
+         run corosync-cfgtool -R on one of them. Otherwise give this cluster a name of its own"
     );
     Ok(())
 }

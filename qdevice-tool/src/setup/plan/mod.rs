@@ -61,14 +61,14 @@ pub(super) fn arbiters_to_ask(
 
 impl Node<'_> {
     /// Whether corosync has loaded a device with these arbiters, or does not run.
-    fn runs_with(self, config: &ClientConfig) -> bool {
+    pub(super) fn runs_with(self, config: &ClientConfig) -> bool {
         let present = self.present_device();
         self.corosync.is_none_or(Corosync::has_device)
             && present.is_ok_and(|present| addresses(&present) == addresses(config))
     }
 }
 
-fn addresses(config: &ClientConfig) -> Vec<Address> {
+pub(super) fn addresses(config: &ClientConfig) -> Vec<Address> {
     let hosts = server_names(&config.host);
     hosts.map(|host| Address::new(host, config.port)).collect()
 }
@@ -198,11 +198,7 @@ impl Plan {
         let known = |name| Some((name, answers.hosts.get(name)?));
         let hosts: Vec<_> = names.iter().filter_map(known).collect();
         for (count, (name, host)) in hosts.iter().enumerate() {
-            ensure!(
-                host.processes.len() < 2,
-                "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
-                 server a name of its own"
-            );
+            self.check_addresses(name, answers)?;
             // One server counts once, so the vote would need more of the other arbiters.
             if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
                 bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
@@ -216,6 +212,28 @@ impl Plan {
                 "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
                     .to_owned(),
             );
+        }
+        Ok(())
+    }
+
+    /// Guards a name with several addresses. A node connects to any of them, so they must lead to one server.
+    fn check_addresses(&mut self, name: &str, answers: &Answers) -> Result<()> {
+        let Some(host) = answers.hosts.get(name) else {
+            return Ok(());
+        };
+        ensure!(
+            host.processes.len() < 2,
+            "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
+             server a name of its own"
+        );
+        if let Some(address) = host.unchecked_address() {
+            let question = format!(
+                "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to one \
+                 machine. With a second server there, both halves of a split could get a vote."
+            );
+            if !self.questions.contains(&question) {
+                self.questions.push(question);
+            }
         }
         Ok(())
     }

@@ -362,13 +362,62 @@ fn one_name_must_lead_to_one_server() {
 }
 
 #[test]
-fn join_refuses_an_id_that_is_connected() {
-    for (id, is_refused) in [(1, true), (2, false)] {
+fn silent_second_address_is_asked_about() {
+    for (world, wish) in [
+        (joined(2, Algorithm::FfSplit), set("copy")),
+        (cluster(2, "", None), join("copy", Algorithm::FfSplit)),
+    ] {
+        for (silent, questions) in [("192.0.2.2", 1), ("2001:db8::2", 0)] {
+            let (site, silent) = (world.site(0), silent.parse().unwrap());
+            let mut answers = world.answers(0, &site, &wish);
+            let host = Host {
+                addresses: vec!["192.0.2.1".parse().unwrap(), silent],
+                silent: vec![silent],
+                ..Host::default()
+            };
+            answers.hosts.insert("copy".to_owned(), host);
+            let plan = plan(&site, &wish, &answers).unwrap();
+            let asked = plan
+                .questions
+                .iter()
+                .filter(|text| text.contains("several addresses"));
+            assert_eq!(asked.count(), questions, "{plan:?}");
+        }
+    }
+}
+
+#[test]
+fn join_refuses_beside_another_node_list() {
+    for (ids, is_refused) in [
+        (&[1, 2][..], false),
+        (&[2], true),
+        (&[3, 4], true),
+        (&[1, 2, 3], true),
+    ] {
         let Wish::Join(mut wish) = join("a", Algorithm::FfSplit) else {
             unreachable!()
         };
+        wish.terms.node_lists = [ids.iter().copied().map(NodeId).collect()].into();
+        let wish = Wish::Join(wish);
+        let run = whole(&mut cluster(2, "", None), 0, &wish);
+        assert_eq!(run.is_err(), is_refused, "{run:?}");
+        whole(&mut joined(2, Algorithm::FfSplit), 0, &wish).expect("a working node may renew");
+    }
+}
+
+#[test]
+fn join_refuses_an_id_that_is_connected() {
+    for (id, has_second_joined, is_refused) in [(1, true, true), (2, false, true), (2, true, false)]
+    {
+        let (mut world, plain) = (cluster(2, "", None), join("a", Algorithm::FfSplit));
+        if has_second_joined {
+            whole(&mut world, 1, &plain).unwrap();
+        }
+        let Wish::Join(mut wish) = plain else {
+            unreachable!()
+        };
         wish.terms.connected.push(NodeId(id));
-        let run = whole(&mut cluster(2, "", None), 0, &Wish::Join(wish));
+        let run = whole(&mut world, 0, &Wish::Join(wish));
         assert_eq!(run.is_err(), is_refused, "{run:?}");
     }
 }

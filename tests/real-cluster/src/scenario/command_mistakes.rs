@@ -3,7 +3,8 @@
 use super::administrator::{edit, run_tool, shell};
 use super::command_sites::{both_join, conf_of, type_on, with_nodes};
 use super::commands::{
-    expect_refusal, expect_state, expect_waiting, heal, on_node, quick_token, reboot, split,
+    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node,
+    quick_token, reboot, split, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -39,6 +40,21 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "mistake-algorithm",
             "node 1 joins with lms; node 2 refuses ffsplit before any change, and takes lms without the option",
             other_algorithm,
+        ),
+        scenario(
+            "mistake-unknown-node",
+            "node 3 joins before the others have its entry; join refuses, or stops its daemon if it has no token",
+            unknown_node,
+        ),
+        scenario(
+            "mistake-corosync-option",
+            "corosync reads another file with -c, now or at its next start; join refuses until that has ended",
+            file_of_option,
+        ),
+        scenario(
+            "mistake-lost-ca",
+            "the certificates of the running server are moved away; token creates no new CA until the server is stopped",
+            lost_ca,
         ),
         scenario(
             "mistake-options",
@@ -211,6 +227,82 @@ fn other_algorithm(stage: &Stage<'_>) -> Result<Outcome> {
             "the files differ"
         );
         Ok(())
+    })
+}
+
+fn unknown_node(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 3, "", |cluster, join| {
+        let third = " node {\n  ring0_addr: 10.77.0.3\n  name: n3\n  nodeid: 3\n }\n";
+        type_on(cluster, 3, STOP)?;
+        for id in [1, 2] {
+            type_on(cluster, id, STOP)?;
+            edit(cluster, id, |text| text.replace(third, ""))?;
+            type_on(cluster, id, "systemctl start corosync")?;
+        }
+        expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
+        both_join(cluster, join)?;
+        let complete =
+            conf_of(cluster, 1)?.replace("nodelist {\n", &format!("nodelist {{\n{third}"));
+        cluster.node(3)?.host().write(PLACE, &complete)?;
+        expect_no_change(cluster, 3, join, "have another nodelist")?;
+
+        let enrol = format!("corosync-qdevice-net-certutil --{join}");
+        type_on(cluster, 3, &enrol)?;
+        expect_refusal(cluster, 3, "join", "differs from that of n1 and n2")?;
+        reboot(cluster, 3)?;
+        split(cluster, &[1], &[2], &[1])?;
+        cluster.heal()?;
+        expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
+
+        for id in [1, 2] {
+            cluster.node(id)?.host().write(PLACE, &complete)?;
+        }
+        type_on(cluster, 1, "corosync-cfgtool -R")?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 3, "join")?, "voting")
+    })
+}
+
+fn file_of_option(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let option = "-c /etc/corosync/other.conf";
+        let start = format!(
+            "{STOP} && cp corosync.conf other.conf && corosync {option} >/dev/null 2>&1 </dev/null"
+        );
+        type_on(cluster, 1, &start)?;
+        heal(cluster)?;
+        expect_no_change(cluster, 1, join, option)?;
+        reboot(cluster, 1)?;
+        heal(cluster)?;
+        let at_start = format!(
+            "mount -t tmpfs none /etc/default && echo 'COROSYNC_OPTIONS=\"{option}\"' >/etc/default/corosync"
+        );
+        type_on(cluster, 1, &at_start)?;
+        expect_no_change(cluster, 1, join, option)?;
+        type_on(
+            cluster,
+            1,
+            "mv other.conf corosync.conf && rm /etc/default/corosync",
+        )?;
+        both_join(cluster, join)
+    })
+}
+
+fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
+        on_server("corosync-qnetd-tool backup qnetd.tar")?;
+        let refused = "rm -r qnetd/nssdb && corosync-qnetd-tool token other 2>&1 | grep 'nodes still use them' && test ! -e qnetd/nssdb";
+        on_server(refused)?;
+        on_server("systemctl stop corosync-qnetd && corosync-qnetd-tool restore --yes qnetd.tar")?;
+        reboot(cluster, 1)?;
+        expect_state(&on_node(cluster, 1, "join")?, "voting")?;
+        on_server(refused)?;
+        on_server("systemctl stop corosync-qnetd")?;
+        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        on_node(cluster, 1, &format!("join {token}"))?;
+        expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
     })
 }
 

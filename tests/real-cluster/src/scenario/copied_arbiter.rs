@@ -26,8 +26,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             first_join,
         ),
         scenario(
+            "copy-two-addresses",
+            "one name has the addresses of the server and its copy; the commands refuse, or ask while the copy is off",
+            two_addresses,
+        ),
+        scenario(
             "copy-later-join",
-            "node 2 joins a cluster that has agreed, but reaches a copy of the server; join stops its daemon",
+            "node 2 joins a cluster that has agreed, but reaches a copy of the server; it casts no vote, also after a reboot",
             later_join,
         ),
     ]
@@ -105,6 +110,24 @@ fn first_join(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
+fn two_addresses(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let copy = start_copy(cluster)?;
+        let names = format!("{QNETD} both\n{} both\n", addresses(2)[1]);
+        cluster.node(1)?.host().set_names(&names)?;
+        let guards = |command: &str| {
+            let agreed = format!("{command} --yes");
+            expect_refusal(cluster, 1, &agreed, "lead to different servers")?;
+            run_tool(cluster, &copy, "systemctl stop corosync-qnetd")?;
+            expect_refusal(cluster, 1, command, "all of them belong to one machine")?;
+            run_tool(cluster, &copy, "systemctl start corosync-qnetd")
+        };
+        guards(&join.replace(&QNETD.to_string(), "both"))?;
+        both_join(cluster, join)?;
+        guards("arbiters set both").map(drop)
+    })
+}
+
 fn later_join(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
         name_original(cluster, 1)?;
@@ -113,13 +136,14 @@ fn later_join(stage: &Stage<'_>) -> Result<Outcome> {
         let forget = "systemctl disable corosync-qdevice && systemctl stop corosync-qdevice && rm /var/lib/corosync/qdevice-*";
         type_on(cluster, 2, forget)?;
         let _copy = start_copy(cluster)?;
-        let refusal = expect_refusal(cluster, 2, "join", "does not find n1 at its arbiters");
+        let refusal = expect_refusal(cluster, 2, "join", DIFFERENT);
         reboot(cluster, 2)?;
         heal(cluster)?;
         split_safely(cluster)?;
         refusal?;
-        name_original(cluster, 2)?;
-        expect_state(&on_node(cluster, 2, "join")?, "voting")?;
-        split(cluster, &[1], &[2], &[1])
+        reboot(cluster, 1)?;
+        heal(cluster)?;
+        expect_refusal(cluster, 2, "join", DIFFERENT)?;
+        correct_name(cluster, "join")
     })
 }
