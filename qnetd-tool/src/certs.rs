@@ -101,7 +101,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
     })
 }
 
-/// Fails if the running server has nodes of a CA whose files are gone. With a new CA, it would reject them at their next start.
+/// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would reject them at their next start.
 fn check_no_certified_nodes(server: &Installed) -> Result<()> {
     // Without a running server of this release, nothing is known of the connections.
     let Ok(list) = server.daemon().ask::<ClusterList>(&QnetdJson::List(None)) else {

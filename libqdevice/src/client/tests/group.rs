@@ -194,7 +194,7 @@ fn name_of_two_servers_is_not_agreed() {
 }
 
 #[test]
-fn announces_process_of_agreed_arbiter_only_to_joining_node() {
+fn tells_process_only_to_joining_node() {
     let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
     join(&mut node, &[1, 2]);
     node.connect(0, 5);

@@ -100,7 +100,7 @@ fn unfinished_join_gives_two_node_back() {
 }
 
 #[test]
-fn remove_asks_about_the_time_until_the_last_node() {
+fn remove_asks_about_the_time_between() {
     let asks = |world: World| {
         let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
         let mut questions = plan.questions.iter();
