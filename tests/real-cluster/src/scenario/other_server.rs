@@ -10,12 +10,13 @@ use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::{self, Arbiters, addresses};
 use crate::clock::Moment;
 use crate::cluster::Cluster;
-use crate::conf::{CLUSTER, Conf, Tls};
+use crate::conf::{CLUSTER, Tls};
 use crate::interrupt;
 use crate::keys::enrol;
 use crate::process::Finished;
 use crate::program::Side;
 use anyhow::{Result, ensure};
+use libqdevice::base::Algorithm;
 use libqdevice::vote::WaitForAll;
 use std::fs;
 use std::time::Duration;
@@ -111,9 +112,12 @@ fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result
 }
 
 fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
-    let conf = |arbiter| Conf {
-        wait_for_all: WaitForAll::Yes,
-        ..with_arbiter(arbiter, Tls::Off)
+    let conf = |arbiter| {
+        let mut conf = with_arbiter(arbiter, Tls::Off);
+        // With the key `votes` of ffsplit, the change would lower the expected votes, which ends the wait.
+        conf.device.algorithm = Algorithm::Lms;
+        conf.wait_for_all = WaitForAll::Yes;
+        conf
     };
     stage.with_cluster(conf(OLD), |cluster, _| {
         let mut arbiters = Arbiters::start(cluster, 2)?;
@@ -122,7 +126,6 @@ fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.kill_node(2)?;
         wait_for_no_quorum(cluster, &[1])?;
         cluster.node(1)?.configure(&conf(NEW))?;
-        // A reload would lower the expected votes, which ends the wait.
         let load = format!("corosync-cmapctl -s quorum.device.net.host str {}", addresses(2)[NEW]);
         shell(cluster, cluster.node(1)?.host(), &load)?;
         interrupt::pause(Duration::from_secs(1))?;
