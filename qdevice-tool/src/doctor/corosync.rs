@@ -5,6 +5,7 @@ use crate::site::{MASKED_FIX, Unknown};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use tool_common::doctor::no_permission;
+use tool_common::words;
 
 /// Finds a node on which corosync must not be started. A removed node is one.
 pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {
@@ -65,6 +66,22 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
                 "corosync on {older} runs with config_version {low}, but on {newer} with {high}"
             ),
             format!("copy corosync.conf from {newer} to {older}, then run corosync-cfgtool -R"),
+        )
+    })
+}
+
+/// Finds strangers at the arbiter. They may be quorate by their own node list, so the arbiter withholds the vote after a failure.
+pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
+    let mut others = situation.report()?.other_node_list.clone();
+    let members = situation.members();
+    others.retain(|node| !members.contains(node));
+    let nodes = words::nodes(&situation.names(), &others);
+    (!others.is_empty()).then(|| {
+        Finding::warning(
+            Code::NameShared,
+            format!("The arbiter also has {nodes} under this cluster_name, with another nodelist"),
+            "if you are adding a node, give every node the same corosync.conf, then run corosync-cfgtool -R. Otherwise \
+             stop corosync-qdevice there",
         )
     })
 }

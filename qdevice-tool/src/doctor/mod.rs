@@ -215,6 +215,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
     // Starting such a node would fail, so its file comes first.
     findings.splice(..0, corosync::check_absent_nodes(situation));
     findings.extend(corosync::check_members(situation));
+    findings.extend(corosync::check_node_lists(situation));
     findings.extend(corosync::check_pacemaker(situation));
     findings
 }

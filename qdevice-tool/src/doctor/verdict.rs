@@ -287,6 +287,9 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::ProxmoxCopy if has_device_only_in_copy(situation) => NO_DEVICE,
         Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
         Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
+        Code::NameShared if !is_error => {
+            Effect::Doubt("the arbiter also serves nodes with another nodelist")
+        }
         Code::PacemakerStopped => Effect::Doubt("Pacemaker does not run on this node"),
         Code::SharedMachine if arbiters_on_nodes(situation).is_empty() => {
             Effect::Doubt("two arbiters fail together")

@@ -260,3 +260,11 @@ fn changed_key_is_a_doubt_but_no_error() {
     assert_eq!(diagnosis.verdict.survives, None);
     assert_eq!(worst(&diagnosis.findings), Severity::Warning);
 }
+
+#[test]
+fn stranger_at_the_arbiter_ends_the_verdict() {
+    let node = Node::new(&conf());
+    let text = status(&node.running(|_, report| report.other_node_list = vec![NodeId(3)]));
+    assert!(text.starts_with("It is unknown"), "{text}");
+    assert!(text.contains("also has node 3 under this"), "{text}");
+}

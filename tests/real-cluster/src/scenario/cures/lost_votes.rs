@@ -1,9 +1,14 @@
 //! Verdicts about a member whose device casts no vote: the failure that they name, and the fix.
 
 use super::machines::Machines;
-use super::status::{KEEPS_VOTE, cure, expect_content, lose_first_node, says, server_says};
+use super::status::{
+    KEEPS_VOTE, SURVIVES, cure, expect_content, hand, lose_first_node, says, server_says,
+};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
-use crate::scenario::commands::{quick_token, start_without_device};
+use crate::scenario::administrator::edit;
+use crate::scenario::commands::{
+    STOP, expect_partitions, quick_token, reboot, start_without_device,
+};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::Result;
 use libqdevice::report::Code;
@@ -22,6 +27,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "verdict-lms",
             "one of three nodes has no vote, and then a removal is left half done",
             last_man_standing,
+        ),
+        scenario(
+            "verdict-stranger",
+            "node 3 uses the arbiter before the other nodes have its entry",
+            stranger,
         ),
     ]
 }
@@ -80,6 +90,29 @@ fn last_man_standing(stage: &Stage<'_>) -> Result<Outcome> {
         )?;
         cure(machines, "n1", Code::DaemonStopped, &[])?;
         machines.run("nodes", "! grep device corosync.conf")?;
+        lose_first_node(cluster, &[2, 3])
+    })
+}
+
+fn stranger(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 3, |machines| {
+        let cluster = machines.0;
+        machines.run("nodes", STOP)?;
+        let third = " node {\n  ring0_addr: 10.77.0.3\n  name: n3\n  nodeid: 3\n }\n";
+        for id in [1, 2] {
+            edit(cluster, id, |text| text.replace(third, ""))?;
+            reboot(cluster, id)?;
+        }
+        says(machines, "n1", &[SURVIVES])?;
+        reboot(cluster, 3)?;
+        says(machines, "n1", &["It is unknown", "Code: name-shared"])?;
+        machines.run("n2", STOP)?;
+        expect_partitions(cluster, &[1], &[], &[])?;
+        reboot(cluster, 2)?;
+        expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
+        let copy = r#"cp corosync.conf "$N1"; cp corosync.conf "$N2""#;
+        let lines = [hand("give every node the same corosync.conf", "n3", copy)];
+        cure(machines, "n1", Code::NameShared, &lines)?;
         lose_first_node(cluster, &[2, 3])
     })
 }
