@@ -457,7 +457,8 @@ impl Guard {
         Permit::new(0, cast)
     }
 
-    /// A grant that has once allowed the last poll covers it until the grant ends, because its lease can only be renewed.
+    /// A grant that has once allowed the last poll covers it until the grant ends. A shorter heartbeat does not shorten
+    /// the server's wait for that poll.
     fn update_cover(&mut self, local: &Local) {
         for server in 0..self.grants.len() {
             let covers_poll = self.polls.cast_at().is_some_and(|at| {

@@ -336,7 +336,7 @@ fn votes_against_at_once_if_quorum_is_safe() {
 }
 
 #[test]
-fn wait_for_all_delays_complete_ring_until_lease_ends() {
+fn wait_for_all_delays_complete_ring() {
     let mut bench = lost();
     bench.start_with(WaitForAll::Yes);
     let lease_end = bench.grant().lasting_lease().unwrap().end().as_millis();
@@ -349,7 +349,7 @@ fn wait_for_all_delays_complete_ring_until_lease_ends() {
 }
 
 #[test]
-fn complete_ring_awaits_first_report_beyond_lease() {
+fn complete_ring_awaits_first_report() {
     let mut bench = lost();
     bench.start_with(WaitForAll::Yes);
     bench.config_mut().heuristics = config_with_heuristics(HeuristicsMode::Sync).heuristics;

@@ -77,7 +77,7 @@ fn c_node_ends_agreement_without_any_server() {
     assert_eq!(node.sets(), []);
 }
 
-/// Without the token, votequorum goes on calling the device of a killed daemon alive.
+/// Without the token, votequorum still calls the device of a killed daemon alive.
 #[test]
 fn ring_without_token_keeps_agreement() {
     let mut node = beside_outsider();

@@ -106,11 +106,8 @@ impl VoteExpiry {
 
     /// Records a new heartbeat. A shorter one does not shorten a vote that is already cast.
     pub fn on_heartbeat_change(&mut self, now: Time, heartbeat: Change<Millis>) {
-        self.keep_until(
-            now.after(vote_times::killed(heartbeat.old)),
-            now,
-            heartbeat.new,
-        );
+        let end = now.after(vote_times::killed(heartbeat.old));
+        self.earlier = self.earlier.max(Some(end));
     }
 
     /// Records that the client may cast a vote until `end`, although it announces this heartbeat at `now`.

@@ -1,4 +1,4 @@
-//! What the guard concludes from corosync.conf and votequorum.
+//! Conclusions of the guard from corosync.conf and votequorum.
 
 use super::{AGREED, Bench, NEXT_RING};
 use crate::base::{Millis, Quorate};

@@ -149,7 +149,7 @@ fn node_with_lost_wait_casts_no_vote() {
 }
 
 #[test]
-fn lost_wait_concerns_only_lone_node_without_quorum() {
+fn lost_wait_needs_lone_inquorate_node() {
     let changes: [fn(&mut Bench); 4] = [
         |bench| bench.enter(NEXT_RING, &[1, 2]),
         |bench| bench.notify(Quorate::Yes),

@@ -77,8 +77,8 @@ fn stop_allows_for_a_last_reply() {
 
 #[test]
 fn shorter_heartbeat_does_not_shorten_cast_vote() {
-    // The vote lasts until 1.3 times the old heartbeat after the change. The new heartbeat alone covers 13 s.
-    for (old, apart) in [(20_000, 27_000), (9_232, 13_001), (9_231, 12_000)] {
+    // The vote lasts until 1.3 times the old heartbeat after the change.
+    for (old, apart) in [(20_000, 27_000), (9_232, 13_001), (8_000, 12_000)] {
         let mut expiry = leased_in_ring(1);
         let change = Change {
             old: Millis(old),
@@ -87,6 +87,24 @@ fn shorter_heartbeat_does_not_shorten_cast_vote() {
         expiry.on_heartbeat_change(NOW, change);
         assert_eq!(until(expiry, ConnectionEnd::Broken), Some((12_000, apart)));
     }
+}
+
+#[test]
+fn two_reductions_do_not_shorten_cast_vote() {
+    let mut expiry = leased_in_ring(1);
+    for (old, new) in [(8_000, 7_000), (7_000, 1_000)] {
+        let change = Change {
+            old: Millis(old),
+            new: Millis(new),
+        };
+        expiry.on_heartbeat_change(NOW, change);
+    }
+    let contact = Contact {
+        heartbeat: Millis(1_000),
+        last_heard: NOW,
+    };
+    let until = expiry.after_disconnect(NOW, ConnectionEnd::Broken, contact, None);
+    assert_eq!(millis(until), Some((2_500, 11_400)));
 }
 
 #[test]
