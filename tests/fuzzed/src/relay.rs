@@ -60,10 +60,7 @@ fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
         wanted: arbiters(input)?,
         is_ready: input.arbitrary()?,
         has_agreed_arbiters: input.arbitrary()?,
-        cannot_store: false,
         waits_for_all: true,
-        cluster: String::new(),
-        runs: BTreeSet::new(),
         heartbeat: Millis(*input.choose(&[8_000, 24_000])?),
         agreement: Agreement {
             take_overs: input.int_in_range(0..=1)?,
@@ -71,6 +68,7 @@ fn announcement(input: &mut Unstructured<'_>) -> Result<Announcement> {
             sets,
             former: BTreeSet::new(),
         },
+        ..Announcement::default()
     })
 }
 
