@@ -309,7 +309,13 @@ impl World {
             self.arbiters[server].started_at > node.device.admitted_at.min(node.token_at)
         });
         let was_out_of_reach = self.heard_servers(node) == 0 || self.has_returned_too_late(overlap);
-        has_member_left || has_forgotten || is_delayed && was_out_of_reach
+        // A server that hears of a member's next ring expects that of this node at any moment.
+        let has_member_moved = node.members().any(|member| {
+            let member = &self.nodes[member];
+            member.votequorum.ring().seq > node.votequorum.ring().seq
+                && self.heard_servers(member) > 0
+        });
+        has_member_left || has_forgotten || (is_delayed || has_member_moved) && was_out_of_reach
     }
 
     /// Returns whether a node has connected again after the rival had got the vote.

@@ -5,7 +5,7 @@ use sim::FaultKind::{
     self, Cut, KillDevice, KillServer, List, LoseServer, Only, Partition, RestartDevice, RollBack,
     SetUpAgain,
 };
-use sim::{Fault, Flaw, Outcome, Plan, World};
+use sim::{Fault, Flaw, Limit, Outcome, Plan, World};
 
 const EVER: u64 = u64::MAX;
 const RETURNS_VOTE: &str = "Too few servers back this node, so it returns the vote";
@@ -159,4 +159,30 @@ fn server_crash_doubles_no_kept_vote() {
     let polls = times_of(&outcome, "node 2 casts false");
     assert!(polls.iter().any(|at| at / 1_000 == 52), "{polls:?}");
     assert!(outcome.end.quorate.is_empty());
+}
+
+/// The serving half breaks up, and node 1 loses the arbiter. The other half gets the vote when node 2 reports its next ring.
+#[test]
+fn only_reported_ring_ends_wait_for_claim() {
+    let needs_limit = |is_second_heard: bool| {
+        let mut faults = vec![
+            (20_000, EVER, Partition(vec![0, 0, 1, 1])),
+            (60_000, EVER, cut(0, 0)),
+            (60_001, EVER, Partition(vec![0, 2, 1, 1])),
+        ];
+        if !is_second_heard {
+            faults.push((60_001, EVER, cut(1, 0)));
+        }
+        let plan = Plan {
+            token: 22_000,
+            ragged: true,
+            ..plan(FfSplit, 4, 1, faults)
+        };
+        (0..20).any(|number| {
+            let outcome = run(&plan.variant(number));
+            outcome.limits.contains(&Limit::LateNotification)
+        })
+    };
+    assert!(needs_limit(true));
+    assert!(!needs_limit(false));
 }
