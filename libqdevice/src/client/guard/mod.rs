@@ -211,6 +211,7 @@ impl Guard {
     /// Records that votequorum has rejected the last poll, because it is in the next ring.
     pub fn on_old_ring(&mut self) {
         self.outbox.hold_again();
+        self.polls.on_old_ring();
     }
 }
 

@@ -12,6 +12,8 @@ pub struct Polls {
     count: Count,
     /// Whether votequorum has reported a quorum that needs the vote since the last poll.
     has_counted_vote: bool,
+    /// Whether votequorum has rejected the last poll for a ring that the daemon does not know yet.
+    is_rejected: bool,
 }
 
 /// Effect of the last poll.
@@ -75,7 +77,7 @@ impl Polls {
 
     /// Whether votequorum has the vote of the last poll, rather than that of an earlier poll or daemon.
     pub(super) const fn is_vote_known(&self) -> bool {
-        self.last.is_some() && !self.has_failed()
+        self.last.is_some() && !self.has_failed() && !self.is_rejected
     }
 
     pub(super) const fn retry_at(&self) -> Option<Time> {
@@ -100,10 +102,16 @@ impl Polls {
         self.last = Some((at, matches!(vote, Vote::Ack)));
         self.effect = Effect::Accepted;
         self.has_counted_vote = false;
+        self.is_rejected = false;
+    }
+
+    pub(super) const fn on_old_ring(&mut self) {
+        self.is_rejected = true;
     }
 
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         self.effect = Effect::Outdated;
+        self.is_rejected = false;
         if self.count == Count::Awaited {
             let two_thirds = Millis(local.config.sync_timeout.0 / 3 * 2);
             self.count = Count::AwaitedUntil(now.after(two_thirds));

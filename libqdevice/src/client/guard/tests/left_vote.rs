@@ -92,3 +92,15 @@ fn released_grant_is_not_resumed_again() {
     let _goodbye = next.guard.say_goodbye(0, 7);
     assert_eq!(resume(&mut next, &left, OTHER_RING, &["a"]), [false]);
 }
+
+#[test]
+fn left_lease_counts_under_other_name() {
+    let mut bench = Bench::serving(1);
+    bench.guard.add_server(Known(5));
+    bench.quorum = Quorum::new(vec![vec![Some(0)]], vec![(1, 0)]);
+    let left = leave(&bench, &HOSTS).unwrap();
+    assert_eq!(
+        resume(&mut Bench::new(1), &left, OTHER_RING, &["b"]),
+        [true]
+    );
+}

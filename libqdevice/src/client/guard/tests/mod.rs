@@ -316,6 +316,18 @@ fn server_counts_once_in_a_set() {
 }
 
 #[test]
+fn tally_names_set_with_fewest_to_spare() {
+    let sets = vec![(0..5).map(Some).collect(), vec![Some(0), Some(1), Some(5)]];
+    let quorum = Quorum::new(sets, Vec::new());
+    assert_eq!(quorum.tally(|server| server < 2), (2, 5));
+    assert_eq!(quorum.tally(|server| server < 5), (2, 3));
+    assert_eq!(quorum.tally(|server| server != 2 && server != 3), (3, 5));
+    let sets = vec![(0..3).map(Some).collect(), (2..6).map(Some).collect()];
+    let quorum = Quorum::new(sets, Vec::new());
+    assert_eq!(quorum.tally(|server| (1..4).contains(&server)), (2, 4));
+}
+
+#[test]
 fn nack_is_confirmed_after_count() {
     let mut bench = Bench::serving(1);
     bench.push_nack(0);

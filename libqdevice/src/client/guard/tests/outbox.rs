@@ -68,6 +68,7 @@ fn rejected_poll_holds_confirmation_again() {
     bench.notify(Quorate::No);
     assert_eq!(bench.settle(Wish::Withdraw).1, confirmed());
     bench.guard.on_old_ring();
+    assert_eq!(bench.settle(Wish::NoPoll).1, []);
     assert_eq!(bench.settle(Wish::Withdraw).1, confirmed());
     assert_eq!(bench.settle(Wish::Withdraw).1, []);
 }
