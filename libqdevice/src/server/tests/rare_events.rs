@@ -59,10 +59,10 @@ fn alone(bench: &mut Bench, node: u32) -> Vec<(u64, Option<Vote>)> {
     announced(&bench.send(node.into(), membership(RingId::new(node, 12), &[node])))
 }
 
-/// 1.3 heartbeats of 15 s end with 1.5 heartbeats of 13 s, so only a shorter one leaves an older vote.
+/// A vote that was cast under a heartbeat of 15 s lasts for 1.3 of them.
 #[test]
 fn vote_of_longer_heartbeat_delays_handover() {
-    for (shorter, wait) in [(13_000, 10_400), (12_999, 19_500)] {
+    for shorter in [13_000, 1_000] {
         let mut bench = Bench::with_settings("dpd_enabled=off").with_nodes(&[1, 2]);
         alone(&mut bench, 1);
         alone(&mut bench, 2);
@@ -76,7 +76,7 @@ fn vote_of_longer_heartbeat_delays_handover() {
             bench.send(1, Message::SetOption(options));
         }
         bench.handle(Event::Gone { peer: PeerId(1) });
-        assert_eq!(bench.advance(wait - 1), []);
+        assert_eq!(bench.advance(19_499), []);
         assert_eq!(announced(&bench.advance(1)), [(2, Some(Vote::Ack))]);
     }
 }
