@@ -54,7 +54,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s v -d 'Show more details'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l table -d 'Print a table'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s H -d 'Shut the daemon down'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and keeps the vote if a node fails'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and would keep the vote'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Find problems of the server and their fixes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "nodes" -d 'List the connected nodes with their rings and votes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "explain" -d 'Explain who has the vote and why'

@@ -45,7 +45,7 @@ impl OneCluster {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show whether each cluster is quorate and keeps the vote if a node fails
+    /// Show whether each cluster is quorate and would keep the vote
     Status {
         /// Show only this cluster
         #[arg(value_name = "CLUSTER")]
