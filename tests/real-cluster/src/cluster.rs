@@ -319,13 +319,19 @@ impl Cluster {
 
     /// Starts all programs of a node that does not run.
     pub fn start_node(&mut self, id: u32) -> Result<()> {
+        // The last corosync of the node may have only just ended.
+        self.wait_for_presence("end of the last corosync", id, false)?;
         self.node_mut(id)?.start_corosync()?;
-        interrupt::until("reply of corosync", EVENT_TIMEOUT, || {
+        self.wait_for_presence("reply of corosync", id, true)?;
+        self.start_qdevice(id)
+    }
+
+    fn wait_for_presence(&self, goal: &str, id: u32, is_present: bool) -> Result<()> {
+        interrupt::until(goal, EVENT_TIMEOUT, || {
             let present = self.votes.present();
             let is_up = present.iter().any(|(node, _)| node == NodeId(id));
-            Ok(is_up.then_some(()))
-        })?;
-        self.start_qdevice(id)
+            Ok((is_up == is_present).then_some(()))
+        })
     }
 
     /// Sets the options of every qdevice started from now on; the default is `-f -d`.
