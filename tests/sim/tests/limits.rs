@@ -84,8 +84,16 @@ fn world_outside_each_limit_fails() {
             (plan.heuristics, plan.faults_end) = (true, 130_000);
             assert_eq!(judge(&plan, Flaw::None).violation, None);
         }
-        let violation = judge(&plan, bug_outside(limit)).violation;
-        assert!(violation.is_some(), "{limit:?}: {plan}");
+        let flaw = bug_outside(limit);
+        let mut plans = vec![plan.clone()];
+        if flaw == Flaw::LostVote {
+            // This bug spares a fifth of the votes.
+            plans.extend((1..5).map(|number| plan.variant(number)));
+        }
+        let fails = plans
+            .iter()
+            .any(|plan| judge(plan, flaw).violation.is_some());
+        assert!(fails, "{limit:?}: {plan}");
     }
 }
 

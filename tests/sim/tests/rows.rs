@@ -375,6 +375,11 @@ fn vote_returns_to_partition_that_can_use_it() {
     ]
     .map(|(at, duration, kind)| Fault { at, duration, kind })
     .into();
-    let outcome = simulate(&plan, Flaw::None);
-    assert_eq!((outcome.violation, outcome.end.quorate), (None, vec![1, 2]));
+    // The order of their withdrawals decides whether both end their wait, or only one.
+    for number in 0..10 {
+        let outcome = simulate(&plan.variant(number), Flaw::None);
+        assert_eq!(outcome.violation, None);
+        let quorate = outcome.end.quorate;
+        assert!(!quorate.is_empty() && !quorate.contains(&3), "{quorate:?}");
+    }
 }
