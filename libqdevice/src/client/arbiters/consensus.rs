@@ -89,6 +89,11 @@ impl Consensus {
         own.or(self.heard.get(&node))
     }
 
+    /// Returns the latest announcements of all other nodes, configured or not.
+    pub(in crate::client) fn heard(&self) -> impl Iterator<Item = (NodeId, &Announcement)> {
+        self.heard.iter().map(|(node, heard)| (*node, heard))
+    }
+
     /// Returns the connected nodes that take no part.
     pub(in crate::client) const fn silent(&self) -> &BTreeSet<NodeId> {
         &self.silent

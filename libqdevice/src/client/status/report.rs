@@ -98,9 +98,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         yields_to: yields_to.copied().collect(),
         apart: apart.collect(),
         other_programs: silent.copied().collect(),
-        other_node_list: announcers(&view, |_, announced| {
-            announced.nodes != config.nodes.ids().collect()
-        }),
+        other_node_list: with_other_node_list(&view),
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         history: changes.collect(),
@@ -145,6 +143,23 @@ fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) 
             let announcement = agreeing.consensus().announcement(*node);
             announcement.is_some_and(|announcement| matches(*node, announcement))
         })
+        .collect()
+}
+
+/// Returns the nodes in this ring or at this node's servers that have another node list. This node's list may lack them.
+fn with_other_node_list(view: &View<'_>) -> Vec<NodeId> {
+    let Some(agreeing) = view.agreeing else {
+        return Vec::new();
+    };
+    let own = &agreeing.consensus().own().nodes;
+    let members = &view.local.membership.nodes;
+    agreeing
+        .consensus()
+        .heard()
+        .filter(|(node, announced)| {
+            announced.nodes != *own && (members.contains(*node) || agreeing.reaches(*node))
+        })
+        .map(|(node, _)| node)
         .collect()
 }
 
