@@ -343,6 +343,9 @@ fn nack_is_confirmed_when_its_ring_ends() {
     bench.receive(vote_info(2, Vote::Nack, RING));
     bench.actions();
     bench.corosync(Corosync::CastFailed(CastFault::OldRing));
+    assert!(!bench.actions().contains(&send()), "the old vote stands");
+    bench.membership(OTHER_RING, &[1]);
+    assert_eq!(bench.last_poll(), Some((bench.time(), false)));
     assert!(bench.actions().contains(&send()));
 }
 
