@@ -70,7 +70,7 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
     })
 }
 
-/// Finds strangers at the arbiter. They may be quorate by their own node list, so the arbiter withholds the vote after a failure.
+/// Finds strangers at the arbiter. They may be quorate by their own node list, so the arbiter may withhold the vote after a failure.
 pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
     let mut others = situation.report()?.other_node_list.clone();
     let members = situation.members();

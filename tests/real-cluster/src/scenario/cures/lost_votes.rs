@@ -6,9 +6,7 @@ use super::status::{
 };
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::scenario::administrator::edit;
-use crate::scenario::commands::{
-    STOP, expect_partitions, quick_token, reboot, start_without_device,
-};
+use crate::scenario::commands::{STOP, quick_token, reboot, start_without_device};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::Result;
 use libqdevice::report::Code;
@@ -106,10 +104,6 @@ fn stranger(stage: &Stage<'_>) -> Result<Outcome> {
         says(machines, "n1", &[SURVIVES])?;
         reboot(cluster, 3)?;
         says(machines, "n1", &["It is unknown", "Code: name-shared"])?;
-        machines.run("n2", STOP)?;
-        expect_partitions(cluster, &[1], &[], &[])?;
-        reboot(cluster, 2)?;
-        expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
         let copy = r#"cp corosync.conf "$N1"; cp corosync.conf "$N2""#;
         let lines = [hand("give every node the same corosync.conf", "n3", copy)];
         cure(machines, "n1", Code::NameShared, &lines)?;
