@@ -199,8 +199,10 @@ impl Plan {
         // Without `wait_for_all`, the quorum returns with the server.
         // The lease of the short heartbeat does not outlast a restart of the server.
         let is_within_lease = kind == FaultKind::RestartServer && seed % 3 != 0;
-        let may_coincide =
-            plan.wait_for_all && (matches!(kind, FaultKind::KillDevice(_)) || is_within_lease);
+        // With lms, a new daemon that is alone in a forming ring withdraws the vote (V17).
+        let is_alone_with_lms = algorithm == Algorithm::Lms && nodes == 2;
+        let is_kill = matches!(kind, FaultKind::KillDevice(_)) && !is_alone_with_lms;
+        let may_coincide = plan.wait_for_all && (is_kill || is_within_lease);
         let (at, duration) = if may_coincide && rng.chance(50) {
             // The nodes are lost meanwhile.
             (lost_at - rng.below(1_000), rng.between(1_000, 2_000))
