@@ -89,9 +89,9 @@ impl Consensus {
         own.or(self.heard.get(&node))
     }
 
-    /// Returns the latest announcements of all other nodes, configured or not.
-    pub(in crate::client) fn heard(&self) -> impl Iterator<Item = (NodeId, &Announcement)> {
-        self.heard.iter().map(|(node, heard)| (*node, heard))
+    /// Returns the other nodes that have announced themselves, configured or not.
+    pub(in crate::client) fn heard(&self) -> impl Iterator<Item = NodeId> {
+        self.heard.keys().copied()
     }
 
     /// Returns the connected nodes that take no part.

@@ -130,20 +130,7 @@ fn awaits_corosync_restart(view: &View<'_>) -> Vec<String> {
 
 /// Returns the nodes whose announcements match. Ignores unreachable nodes, because theirs may be outdated.
 fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) -> Vec<NodeId> {
-    let Some(agreeing) = view.agreeing else {
-        return Vec::new();
-    };
-    let members = &view.local.membership.nodes;
-    view.local
-        .config
-        .nodes
-        .ids()
-        .filter(|node| members.contains(*node) || agreeing.reaches(*node))
-        .filter(|node| {
-            let announcement = agreeing.consensus().announcement(*node);
-            announcement.is_some_and(|announcement| matches(*node, announcement))
-        })
-        .collect()
+    announcers_among(view.local.config.nodes.ids(), view, matches)
 }
 
 /// Returns the nodes in this ring or at this node's servers that have another node list. This node's list may lack them.
@@ -151,15 +138,27 @@ fn with_other_node_list(view: &View<'_>) -> Vec<NodeId> {
     let Some(agreeing) = view.agreeing else {
         return Vec::new();
     };
-    let own = &agreeing.consensus().own().nodes;
+    let consensus = agreeing.consensus();
+    announcers_among(consensus.heard(), view, |_, announced| {
+        announced.nodes != consensus.own().nodes
+    })
+}
+
+fn announcers_among(
+    nodes: impl Iterator<Item = NodeId>,
+    view: &View<'_>,
+    matches: impl Fn(NodeId, &Announcement) -> bool,
+) -> Vec<NodeId> {
+    let Some(agreeing) = view.agreeing else {
+        return Vec::new();
+    };
     let members = &view.local.membership.nodes;
-    agreeing
-        .consensus()
-        .heard()
-        .filter(|(node, announced)| {
-            announced.nodes != *own && (members.contains(*node) || agreeing.reaches(*node))
+    nodes
+        .filter(|node| members.contains(*node) || agreeing.reaches(*node))
+        .filter(|node| {
+            let announcement = agreeing.consensus().announcement(*node);
+            announcement.is_some_and(|announcement| matches(*node, announcement))
         })
-        .map(|(node, _)| node)
         .collect()
 }
 

@@ -66,15 +66,18 @@ fn deliver_own_text(node: &mut Node) {
     node.handle(Event::Corosync(Corosync::Announced { node: own, text }));
 }
 
-#[test]
-fn c_node_ends_agreement_without_any_server() {
-    let mut node = beside_outsider();
-    node.wait(12_399);
+fn assert_agreement_ends_after(millis: u64, mut node: Node) {
+    node.wait(millis - 1);
     deliver_own_text(&mut node);
     assert_eq!(node.sets(), [set(&[("old", 5)])]);
     node.wait(1);
     deliver_own_text(&mut node);
     assert_eq!(node.sets(), []);
+}
+
+#[test]
+fn c_node_ends_agreement_without_any_server() {
+    assert_agreement_ends_after(12_400, beside_outsider());
 }
 
 /// Without the token, votequorum still calls the device of a killed daemon alive.
@@ -94,13 +97,7 @@ fn ring_without_token_keeps_agreement() {
 fn outsider_gets_its_own_timeout() {
     let mut stored = agreed_on(&[&[("old", 5)]]);
     stored.heartbeats.insert(NodeId(2), Millis(24_000));
-    let mut node = beside_outsider_with(stored);
-    node.wait(33_199);
-    deliver_own_text(&mut node);
-    assert_eq!(node.sets(), [set(&[("old", 5)])]);
-    node.wait(1);
-    deliver_own_text(&mut node);
-    assert_eq!(node.sets(), []);
+    assert_agreement_ends_after(33_200, beside_outsider_with(stored));
 }
 
 /// votequorum calls the device of a killed daemon alive for its timeout.
