@@ -7,17 +7,25 @@ use std::collections::BTreeSet;
 /// Partition that an algorithm prefers, and why.
 pub(super) type Choice<'a, 'v> = Option<(&'a Partition<'v>, VoteReason)>;
 
-/// Configured nodes, as the nodes of the last winning partition have reported them.
+/// Configured nodes, as the connected nodes and those of the last winning partition have reported them.
 ///
-/// The lists outlast the connections. Those nodes may be quorate by their own list, without the server.
+/// The lists of the winners outlast the connections. Those nodes may be quorate by their own list, without the server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct WinnerLists(Vec<(NodeId, Vec<NodeId>)>);
+pub(super) struct WinnerLists(Vec<Reported>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Reported {
+    node: NodeId,
+    list: Vec<NodeId>,
+    is_winner: bool,
+}
 
 impl WinnerLists {
-    /// Remembers the winners of a decision, and the lists that the connected ones report now.
+    /// Remembers the winners of a decision, and the lists that the connected nodes report now.
     ///
     /// `active` is the partition that was chosen last. It may have had no use for the vote then, and serve with it now.
     pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
+        self.follow_connections(view);
         if let Finding::Partition { nodes, .. } = finding {
             self.set_winners(nodes, view);
         } else if view.members().any(|(_, member)| serves_in(member, active)) {
@@ -26,43 +34,53 @@ impl WinnerLists {
         self.copy_reported_lists(view);
     }
 
-    fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
-        let connected: Vec<_> = view
-            .members()
-            .filter(|(node, _)| nodes.contains(node))
-            .collect();
-        // A partition that gets the vote for lack of a better one does not serve.
-        if connected.iter().all(|(_, member)| member.cannot_use_vote) {
-            return;
-        }
-        self.0.retain(|(node, _)| nodes.contains(node));
-        for (node, _) in connected {
-            if let Err(at) = self.0.binary_search_by_key(&node, |(known, _)| *known) {
-                self.0.insert(at, (node, Vec::new()));
+    fn follow_connections(&mut self, view: View<'_>) {
+        self.0
+            .retain(|known| known.is_winner || view.member(known.node).is_some());
+        for (node, _) in view.members() {
+            if let Err(at) = self.0.binary_search_by_key(&node, |known| known.node) {
+                let new = Reported {
+                    node,
+                    list: Vec::new(),
+                    is_winner: false,
+                };
+                self.0.insert(at, new);
             }
         }
     }
 
-    /// Stores the new lists of connected winners.
+    fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
+        let mut connected = view.members().filter(|(node, _)| nodes.contains(node));
+        // A partition that gets the vote for lack of a better one does not serve.
+        if connected.all(|(_, member)| member.cannot_use_vote) {
+            return;
+        }
+        for known in &mut self.0 {
+            known.is_winner = nodes.contains(&known.node);
+        }
+    }
+
+    /// Stores the new lists of connected nodes.
     ///
     /// A reload reaches the whole ring. So a changed list also replaces the same old list of disconnected members that it still
     /// has. Otherwise their old list would block the vote after their qdevice has missed a proper change.
     fn copy_reported_lists(&mut self, view: View<'_>) {
         for at in 0..self.0.len() {
-            let (node, old) = &self.0[at];
-            let Some(member) = view.member(*node) else {
+            let Some(member) = view.member(self.0[at].node) else {
                 continue;
             };
             let reported = member.config.ids();
+            let is_unchanged = reported.iter().eq(&self.0[at].list);
             // A node that has just connected reports its ring next.
-            if reported.is_empty() || member.membership.is_empty() || reported.iter().eq(old) {
+            if reported.is_empty() || member.membership.is_empty() || is_unchanged {
                 continue;
             }
-            let old = std::mem::replace(&mut self.0[at].1, reported.iter().copied().collect());
-            for (mate, list) in &mut self.0 {
-                let has_reloaded = member.membership.contains(*mate) && reported.contains(mate);
-                if has_reloaded && view.member(*mate).is_none() && *list == old {
-                    *list = reported.iter().copied().collect();
+            let old = std::mem::replace(&mut self.0[at].list, reported.iter().copied().collect());
+            for mate in &mut self.0 {
+                let has_reloaded =
+                    member.membership.contains(mate.node) && reported.contains(&mate.node);
+                if has_reloaded && view.member(mate.node).is_none() && mate.list == old {
+                    mate.list = reported.iter().copied().collect();
                 }
             }
         }
@@ -112,7 +130,8 @@ impl WinnerLists {
         let is_last_winner_rival = self
             .0
             .iter()
-            .any(|(node, list)| !partition.ids.contains(node) && is_rival(list, partition, view));
+            .filter(|known| known.is_winner && !partition.ids.contains(&known.node))
+            .any(|winner| is_rival(&winner.list, partition, view));
         is_last_winner_rival
             || all
                 .iter()
