@@ -200,7 +200,11 @@ impl Grant {
         if !self.id.may_be(greeting.id) {
             self.leave_to_other_server(local);
         }
-        if !greeting.has_leases {
+        // A restarted server learns only from the new heartbeat how long a kept vote lasts.
+        let outlasts_greeting = self
+            .earlier_lease()
+            .is_some_and(|earlier| earlier.terms().0 > greeting.lease.terms().0);
+        if !greeting.has_leases || outlasts_greeting && self.is_active(local) {
             self.end_earlier_lease();
         }
         if self.standing == Standing::Released {

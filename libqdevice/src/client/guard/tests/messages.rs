@@ -4,7 +4,7 @@ use super::{Bench, NEXT_RING};
 use crate::base::ServerIdentity::Known;
 use crate::base::{Heuristics, Millis};
 use crate::client::Action;
-use crate::client::guard::{Permit, Report, Wish};
+use crate::client::guard::{Greeting, Lease, Permit, Report, Wish};
 use crate::wire::{LeaseUpdate, Message, Options};
 
 fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
@@ -119,4 +119,30 @@ fn heartbeat_stays_while_earlier_lease_runs() {
         let change = guard.change_heartbeat(0, Millis(heartbeat), 4, now, &local);
         assert_eq!(change.is_some(), is_allowed);
     }
+}
+
+#[test]
+fn shorter_heartbeat_in_init_ends_kept_vote() {
+    for (heartbeat, vote) in [(7_999, false), (8_000, true), (8_001, true)] {
+        let mut bench = Bench::serving(1);
+        let greeting = Greeting {
+            lease: Lease::new(Millis(heartbeat), bench.now),
+            ..bench.greeting(Known(5))
+        };
+        bench.guard.on_accepted(0, greeting, &bench.local);
+        assert_eq!(bench.poll(Wish::Cast), Some(vote), "{heartbeat}");
+    }
+}
+
+/// The node reports no kept vote for a new ring, so the server cannot wait too briefly for one.
+#[test]
+fn shorter_heartbeat_keeps_wait_in_new_ring() {
+    let mut bench = Bench::serving(1);
+    bench.enter(NEXT_RING, &[1]);
+    let greeting = Greeting {
+        lease: Lease::new(Millis(7_999), bench.now),
+        ..bench.greeting(Known(5))
+    };
+    bench.guard.on_accepted(0, greeting, &bench.local);
+    assert_eq!(bench.poll(Wish::NoPoll), None);
 }
