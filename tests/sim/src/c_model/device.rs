@@ -39,6 +39,8 @@ pub(crate) struct CDevice {
     heuristics: (u32, Heuristics),
     /// Whether a new membership waits for the heuristics. No poll is made meanwhile.
     is_paused: bool,
+    /// Whether the running heuristics are those of a new ring. Unlike the pause, that outlasts the connection.
+    is_run_for_membership: bool,
     next_heuristics: Option<Time>,
 }
 
@@ -98,6 +100,7 @@ impl CDevice {
             vote: None,
             heuristics: (0, Heuristics::Undefined),
             is_paused: false,
+            is_run_for_membership: false,
             next_heuristics: None,
         };
         device.accepts_votes().then_some(device)
@@ -176,6 +179,7 @@ impl CDevice {
                 (self.ring, self.members) = (ring, nodes);
                 self.withdraw_if_offline();
                 self.is_paused = true;
+                self.is_run_for_membership = true;
                 self.run_heuristics();
             }
             Corosync::Quorum { quorate, nodes } => {
@@ -231,7 +235,8 @@ impl CDevice {
 
     fn on_heuristics(&mut self, result: Heuristics) {
         let has_changed = std::mem::replace(&mut self.heuristics.1, result) != result;
-        let is_for_membership = std::mem::take(&mut self.is_paused);
+        let is_for_membership = std::mem::take(&mut self.is_run_for_membership);
+        self.is_paused = false;
         if self.config.heuristics.mode == HeuristicsMode::On {
             self.next_heuristics = Some(self.now.after(self.config.heuristics.interval));
         }
