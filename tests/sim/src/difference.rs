@@ -221,19 +221,30 @@ impl World {
         };
     }
 
-    /// Returns whether a node has several servers, and half of them or more are unsure: each is out of reach, has just returned, or is the C program.
+    /// Returns whether a node has several servers, and half of them or more are unsure: each is out of reach, has just returned, is the C
+    /// program, or leaves its vote with another partition as that program does.
     fn lacks_server(&self, node: usize) -> bool {
         let is_impaired = |&name: &usize| {
             let server = self.nodes[node].arbiter(name);
             let started_at = self.arbiters[server].started_at;
             // A C server may prefer another partition for good.
             self.plan.c_servers.contains(&server)
+                || self.plan.hands_over_like_c(server) && self.backs_other_ring(server, node)
                 || !self.arbiters[server].runs()
                 || !self.reaches(node, server, Address::First)
                 || started_at > 0 && self.now < started_at + RECOVERY
         };
         let list = &self.nodes[node].list;
         list.len() > 1 && list.iter().filter(|name| is_impaired(name)).count() * 2 >= list.len()
+    }
+
+    /// Returns whether a server has given its vote to a ring without this node.
+    fn backs_other_ring(&self, server: usize, node: usize) -> bool {
+        self.nodes.iter().any(|other| {
+            let watch = other.device.watches.get(&server);
+            !other.votequorum.members().contains(&self.nodes[node].id)
+                && watch.is_some_and(|watch| watch.has_ack(other.votequorum.ring()))
+        })
     }
 
     /// Returns the difference that keeps the vote from a node at present.

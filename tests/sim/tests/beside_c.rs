@@ -347,3 +347,24 @@ fn returning_node_names_another_server() {
     let plan = variants.find(is_told).expect("a lost quorum");
     assert_eq!(judge(&plan, Flaw::None).violation, None);
 }
+
+/// Node 2 gets the vote of the third server, which has just lost node 1. Then the second server stops.
+#[test]
+fn handover_like_c_leaves_vote_with_loser() {
+    let only = |server, kind| FaultKind::Only(vec![server], Box::new(kind));
+    let faults = [
+        (22_000, FOR_EVER, FaultKind::Partition(vec![0, 1])),
+        (22_100, 1_800, only(2, FaultKind::Reset(0))),
+        (24_000, 60_000, only(1, FaultKind::StopServer)),
+        // In a new ring, a node without quorum begins to wait for all nodes.
+        (36_000, 3_000, FaultKind::Flap(1_500)),
+    ];
+    let mut plan = world(TwoNodeLms, 2, &faults);
+    (plan.servers, plan.wait_for_all, plan.token) = (3, true, 500);
+    for number in 0..20 {
+        let outcome = judge(&plan.variant(number), Flaw::None);
+        assert_eq!(outcome.end.quorate.len(), 1, "{number}: {plan}");
+    }
+    plan.server_settings = "vote_handover=c".into();
+    assert_shows(&plan, Difference::Majority);
+}
