@@ -190,6 +190,19 @@ impl World {
         })
     }
 
+    /// Returns whether a C node with heuristics has kept its vote without a server, although no server has backed its ring.
+    pub(crate) fn casts_side_vote_of_last_ring(&self, overlap: Overlap) -> bool {
+        self.any_c_voter(overlap, |voter, node| {
+            let ring = node.votequorum.ring();
+            let mut watches = node.device.watches.values();
+            self.plan.heuristics
+                && self.keeps_like_c(voter)
+                && !node.device.is_connected()
+                && node.device.cast_for == Some(ring)
+                && !watches.any(|watch| watch.has_ack(ring))
+        })
+    }
+
     /// Returns whether a side has connected to a server that passes the vote on as the C program does.
     pub(crate) fn depend_on_c_arbiter(&self, overlap: Overlap) -> bool {
         self.any_voter(overlap, |voter| {

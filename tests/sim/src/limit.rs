@@ -172,6 +172,9 @@ limits! {
     /// A restarted server does not know of a vote that a C node keeps.
     CNodeAfterRestart = "c-node-after-restart",
         Excuse::serve(Bound::Unbounded, World::keeps_side_forgotten_vote).caused_by(causes::c_nodes);
+    /// A C node loses its server while its heuristics run, and casts the vote of its last ring.
+    CNodeHeuristics = "c-node-heuristics",
+        Excuse::serve(Bound::Timeout, World::casts_side_vote_of_last_ring).caused_by(causes::c_nodes);
     /// A C server, or ours with `vote_handover=c`, passes the vote on too early.
     CArbiter = "c-arbiter",
         Excuse::serve(Bound::CVote, World::depend_on_c_arbiter).caused_by(causes::c_arbiters);

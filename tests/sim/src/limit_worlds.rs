@@ -90,6 +90,19 @@ impl Limit {
                 c_nodes: 2,
                 ..two(TwoNodeLms, [split, cut(later, 0), (later, 500, KillServer)])
             },
+            // Node 2 gives up its server after 20 s, shortly before a regular poll.
+            Self::CNodeHeuristics => Plan {
+                c_nodes: 2,
+                heuristics: true,
+                timeout: 5_000,
+                ..two(
+                    TwoNodeLms,
+                    [
+                        cut(14_500, 1),
+                        (19_000 + shift / 5, EVER, Partition(vec![0, 1])),
+                    ],
+                )
+            },
             Self::CNodeIgnoresVotes => Plan {
                 c_nodes: 1,
                 votes: Some(Votes {

@@ -63,6 +63,7 @@ const fn bug_outside(limit: Limit) -> Flaw {
         | Limit::CWithOtherArbiter
         | Limit::CNodeIgnoresVotes
         | Limit::CNodeAfterRestart
+        | Limit::CNodeHeuristics
         | Limit::CArbiterWithLms => Flaw::UnbackedVote,
         Limit::LateReport => Flaw::WaitForAllUnnoticed,
         Limit::NoDeadPeerDetection => Flaw::LostVote,
