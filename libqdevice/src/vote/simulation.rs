@@ -30,7 +30,7 @@ impl Simulation {
     pub fn new(judge: Judge, members: Members) -> Self {
         let mut guard = Guard::new(Mode::Safe);
         for &node in members.keys() {
-            guard.on_connect(LATER, node, ClientKind::Leased, CONTACT.heartbeat);
+            guard.on_connect(node, ClientKind::Leased, CONTACT.heartbeat);
         }
         Self::copy_of(judge, guard, members, Finding::NotJudged)
     }
@@ -113,7 +113,7 @@ impl Simulation {
     fn report(&mut self, node: NodeId, member: Member) {
         if !self.members.contains_key(&node) {
             self.guard
-                .on_connect(LATER, node, ClientKind::Leased, CONTACT.heartbeat);
+                .on_connect(node, ClientKind::Leased, CONTACT.heartbeat);
         }
         let mut ballots = Vec::new();
         let view = View::with(&self.members, node, &member);

@@ -125,7 +125,7 @@ impl Cluster {
         };
         let session = Session::new(candidate, turn.config);
         self.guard
-            .on_connect(turn.now, node, candidate.kind(), candidate.heartbeat);
+            .on_connect(node, candidate.kind(), candidate.heartbeat);
         self.members.insert(node, Box::new(member));
         self.sessions.insert(node, Box::new(session));
         self.relay.add(candidate);

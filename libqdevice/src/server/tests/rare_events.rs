@@ -59,7 +59,7 @@ fn alone(bench: &mut Bench, node: u32) -> Vec<(u64, Option<Vote>)> {
     announced(&bench.send(node.into(), membership(RingId::new(node, 12), &[node])))
 }
 
-/// A vote that was cast under a heartbeat of 15 s lasts for 1.3 of them.
+/// The wait for a lease under a heartbeat of 15 s lasts for 1.5 of them.
 #[test]
 fn vote_of_longer_heartbeat_delays_handover() {
     for shorter in [13_000, 1_000] {
@@ -76,7 +76,7 @@ fn vote_of_longer_heartbeat_delays_handover() {
             bench.send(1, Message::SetOption(options));
         }
         bench.handle(Event::Gone { peer: PeerId(1) });
-        assert_eq!(bench.advance(19_499), []);
+        assert_eq!(bench.advance(22_499), []);
         assert_eq!(announced(&bench.advance(1)), [(2, Some(Vote::Ack))]);
     }
 }

@@ -69,7 +69,7 @@ fn shorter_heartbeat_does_not_shorten_cast_vote() {
         ..Options::default()
     };
     bench.send(1, Message::SetOption(options));
-    assert_eq!(advance(&mut bench, 10_399), []);
+    assert_eq!(advance(&mut bench, 11_999), []);
     assert_eq!(advance(&mut bench, 1), ACK_2);
 
     let mut bench = split("", leased(1));

@@ -89,13 +89,13 @@ impl Guard {
     }
 
     /// Records a new connection. A grant from an earlier connection keeps its expiry.
-    pub fn on_connect(&mut self, now: Time, node: NodeId, kind: ClientKind, heartbeat: Millis) {
+    pub fn on_connect(&mut self, node: NodeId, kind: ClientKind, heartbeat: Millis) {
         let mut expiry = VoteExpiry::new(kind, heartbeat);
         let known = self
             .holder(node)
             .filter(|holder| !holder.grant.is_unknown());
         if let Some(until) = known.and_then(|holder| holder.until) {
-            expiry.keep_until(until.apart, now, heartbeat);
+            expiry.keep_until(until.apart);
         }
         let link = Link {
             expiry,

@@ -104,17 +104,14 @@ impl VoteExpiry {
         self.farewell = self.farewell.max(Some(farewell));
     }
 
-    /// Records a new heartbeat. A shorter one does not shorten a vote that is already cast.
+    /// Records a new heartbeat. A shorter one does not shorten the lease that the node has had until now.
     pub fn on_heartbeat_change(&mut self, now: Time, heartbeat: Change<Millis>) {
-        let end = now.after(vote_times::killed(heartbeat.old));
-        self.earlier = self.earlier.max(Some(end));
+        self.keep_until(now.after(vote_times::silent(heartbeat.old)));
     }
 
-    /// Records that the client may cast a vote until `end`, although it announces this heartbeat at `now`.
-    pub(super) fn keep_until(&mut self, end: Time, now: Time, heartbeat: Millis) {
-        if end > now.after(vote_times::silent(heartbeat)) {
-            self.earlier = self.earlier.max(Some(end));
-        }
+    /// Records that the client may cast a vote until `end`, whatever it announces later.
+    pub(super) fn keep_until(&mut self, end: Time) {
+        self.earlier = self.earlier.max(Some(end));
     }
 
     /// Returns the expiry for a client that disconnects at `now`, and has last reported `quorate`.

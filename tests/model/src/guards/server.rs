@@ -88,7 +88,7 @@ impl Server {
         };
         self.guard
             .get_or_insert_with(|| self.store.open(now, &name(), first).0)
-            .on_connect(now, node, ClientKind::Leased, HEARTBEAT);
+            .on_connect(node, ClientKind::Leased, HEARTBEAT);
         let member = Member {
             config: (0..setup.nodes).map(node_id).collect::<NodeList>().into(),
             ring,

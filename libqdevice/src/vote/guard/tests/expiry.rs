@@ -77,8 +77,8 @@ fn stop_allows_for_a_last_reply() {
 
 #[test]
 fn shorter_heartbeat_does_not_shorten_cast_vote() {
-    // The vote lasts until 1.3 times the old heartbeat after the change.
-    for (old, apart) in [(20_000, 27_000), (9_232, 13_001), (8_000, 12_000)] {
+    // The node may keep the old lease under another name of this server, so the wait is 1.5 times the old heartbeat.
+    for (old, apart) in [(20_000, 31_000), (8_000, 13_000), (7_000, 12_000)] {
         let mut expiry = leased_in_ring(1);
         let change = Change {
             old: Millis(old),
@@ -104,7 +104,7 @@ fn two_reductions_do_not_shorten_cast_vote() {
         last_heard: NOW,
     };
     let until = expiry.after_disconnect(NOW, ConnectionEnd::Broken, contact, None);
-    assert_eq!(millis(until), Some((2_500, 11_400)));
+    assert_eq!(millis(until), Some((2_500, 13_000)));
 }
 
 #[test]

@@ -92,7 +92,7 @@ impl Bench {
     /// Connects a node that has reported its configuration only.
     pub(in crate::vote) fn connect(&mut self, node: u32) {
         self.guard
-            .on_connect(self.now, NodeId(node), ClientKind::Leased, HEARTBEAT);
+            .on_connect(NodeId(node), ClientKind::Leased, HEARTBEAT);
         let member = Member {
             config: NodeList::of_ids(1..=4).into(),
             ..Member::default()

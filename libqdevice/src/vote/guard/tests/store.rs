@@ -108,7 +108,7 @@ fn grant_of_other_algorithm_ends() {
         bench.form(&ring(8, &[1]));
         bench
             .guard
-            .on_connect(at(0), NodeId(1), ClientKind::CWithTwoNodeLms, HEARTBEAT);
+            .on_connect(NodeId(1), ClientKind::CWithTwoNodeLms, HEARTBEAT);
         bench.grant(&ring(8, &[1]));
         bench.lose(1);
         let mut store = GuardStore::new(Handover::Safe, Millis(longest_heartbeat));

@@ -318,7 +318,7 @@ impl World {
         self.disconnect(index, ConnectionEnd::Broken);
         self.guard
             .get_or_insert_with(|| self.store.open(self.now, &name(), FIRST_NODE).0)
-            .on_connect(self.now, id(index), ClientKind::Leased, HEARTBEAT);
+            .on_connect(id(index), ClientKind::Leased, HEARTBEAT);
         let member = Member {
             config: (0..self.nodes.len()).map(id).collect::<NodeList>().into(),
             ..Member::default()
