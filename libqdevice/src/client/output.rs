@@ -94,7 +94,7 @@ mod tests {
         let mut guard = Guard::default();
         guard.add_server(ServerIdentity::Unknown);
         let mut output = Output::default();
-        output.add_permitted(guard.say_goodbye(0, 1));
+        output.add_permitted(guard.say_goodbye(0, 1).unwrap());
         output.append_to(&mut Vec::new());
     }
 }

@@ -21,6 +21,8 @@ pub struct Greeting {
     pub ring: RingId,
     /// Lease that has begun with INIT.
     pub lease: Lease,
+    /// Arrival of the reply to INIT.
+    pub accepted_at: Time,
 }
 
 /// The promise of the server at one link. It outlives the connection.
@@ -43,6 +45,7 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
+    accepted_at: Time,
     /// Whether the server has got the configured nodes. After a crash, it assumes a grant for each of them.
     has_nodes: bool,
     /// Ring of INIT or of the last membership report.
@@ -168,6 +171,17 @@ impl Grant {
             || [self.identity, other.identity].contains(&ServerIdentity::Anonymous)
     }
 
+    /// Whether this link has had an answer to a request that it has sent after `other` was accepted.
+    ///
+    /// A server accepts one connection of each node, so a message on `other` then cannot end the grant of this link. That this
+    /// link is open shows nothing: the server may have seen its end first.
+    pub(super) fn has_outlived_accept_of(&self, other: &Self) -> bool {
+        match (self.connection, other.connection) {
+            (Some(own), Some(other)) => own.lease.renewed_at() > other.accepted_at,
+            (None, _) | (_, None) => false,
+        }
+    }
+
     /// Returns the latest time for a poll in favour, by the lease.
     ///
     /// A lease that is shorter than the timeout of votequorum is enough for a partition that is quorate without the vote. It
@@ -215,6 +229,7 @@ impl Grant {
         self.connection = Some(Connection {
             lease: greeting.lease,
             has_leases: greeting.has_leases,
+            accepted_at: greeting.accepted_at,
             has_nodes: false,
             reported: greeting.ring,
             is_ring_known: false,

@@ -113,12 +113,21 @@ impl Guard {
     ///
     /// The driver sends it after the poll of this call, and not if that fails. No later ACK of this connection counts, because
     /// the server does not wait for its lease.
-    pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Permit {
+    ///
+    /// `None` if the message might end the grant of another open link too. The server then waits for the lease.
+    pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Option<Permit> {
         self.grants[server].release();
+        let leaving = &self.grants[server];
+        let may_end_open_grant = self.grants.iter().any(|other| {
+            other.is_held()
+                && other.connection_lease().is_some()
+                && other.may_be_from(leaving)
+                && !other.has_outlived_accept_of(leaving)
+        });
         self.grants[server].close();
         self.releasing.push(server);
         let goodbye = farewell(LeaseUpdate::Goodbye, seq);
-        Permit::new(server, Action::SendGoodbye(goodbye))
+        (!may_end_open_grant).then(|| Permit::new(server, Action::SendGoodbye(goodbye)))
     }
 
     /// Ends the lease, and returns the message that announces the end of this process.

@@ -8,6 +8,7 @@
 //! 2. withdraws the vote as soon as too few of those grants are left, and again if an old message of corosync restores it,
 //! 3. ends the old quorum of a forming ring as soon as too few servers wait, and
 //! 4. releases a server only after votequorum has accepted the withdrawal. A confirmation also waits until votequorum has counted it.
+//!    A server may be known under two names, so a release first ends or rules out a grant under its other name.
 //!
 //! Two votes need no lease: one with a [`Proof`], and one that an administrator has [forced](Guard::force).
 //!
@@ -364,16 +365,32 @@ impl Guard {
         ended
     }
 
-    /// A server accepts one connection of each node, and links that count together lead to different servers.
     fn is_other_name_of_released(&self, server: usize, quorum: &Quorum) -> bool {
+        let mut released = self
+            .releasing
+            .iter()
+            .copied()
+            .chain(self.outbox.unconfirmed());
+        self.grants[server].connection_lease().is_none()
+            && released.any(|released| self.may_end_with(server, released, quorum))
+    }
+
+    /// Whether a release on link `released` may also end a grant that the node holds under the name of link `server`.
+    ///
+    /// Links that count together lead to different servers.
+    fn may_end_with(&self, server: usize, released: usize, quorum: &Quorum) -> bool {
         let grant = &self.grants[server];
-        grant.is_held()
-            && grant.connection_lease().is_none()
-            && self.releasing.iter().any(|&released| {
-                quorum.are_one_server(server, released)
-                    || !quorum.counts(&[server, released])
-                        && grant.may_be_from(&self.grants[released])
-            })
+        let may_be_one_server = quorum.are_one_server(server, released)
+            || !quorum.counts(&[server, released]) && grant.may_be_from(&self.grants[released]);
+        server != released
+            && grant.is_held()
+            && may_be_one_server
+            && !grant.has_outlived_accept_of(&self.grants[released])
+    }
+
+    /// Whether a release on this link must wait until another link has had an answer, or has lost its grant.
+    fn may_end_other_grant(&self, released: usize, quorum: &Quorum) -> bool {
+        (0..self.grants.len()).any(|server| self.may_end_with(server, released, quorum))
     }
 
     /// Ends everything that has lost its basis. [`settle`](Self::settle) does this too.
@@ -476,12 +493,18 @@ impl Guard {
             && self.polls.may_wait_for_count()
             && local.claims_quorum_by_vote()
             && !quorum.suffice(|server| self.grants[server].is_held());
+        let awaiting_other_link: Vec<usize> = self
+            .outbox
+            .unconfirmed()
+            .filter(|server| self.may_end_other_grant(*server, quorum))
+            .collect();
         self.outbox.let_go(|server, message| {
             if !is_vote_known || !is_confirmation(message) {
                 return is_vote_known;
             }
             // A C server takes a late confirmation for that of a later ACK, which it then never sends.
-            let may_go = !awaits_count || !self.grants[server].has_leases();
+            let may_go = (!awaits_count || !self.grants[server].has_leases())
+                && !awaiting_other_link.contains(&server);
             if may_go {
                 self.grants[server].release();
             }

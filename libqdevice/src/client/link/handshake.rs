@@ -126,6 +126,7 @@ impl Handshake {
                     has_leases: server.lease,
                     ring,
                     lease,
+                    accepted_at: turn.now,
                 };
                 Ok(Some((server, greeting)))
             }

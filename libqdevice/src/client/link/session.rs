@@ -318,8 +318,10 @@ impl Session {
 
     /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes without a delay.
     pub(super) fn send_goodbye(&mut self, turn: &mut Turn<'_>) {
-        if self.server.lease {
-            let goodbye = turn.guard.say_goodbye(turn.server, self.seq.next());
+        if !self.server.lease {
+            return;
+        }
+        if let Some(goodbye) = turn.guard.say_goodbye(turn.server, self.seq.next()) {
             turn.output.add_permitted(goodbye);
         }
     }

@@ -211,6 +211,7 @@ impl Node {
             has_leases: true,
             ring,
             lease: Lease::new(HEARTBEAT, now),
+            accepted_at: now,
         };
         daemon.guard.on_accepted(server, greeting, &daemon.local);
         daemon.guard.on_identity(server, greeting.id, &daemon.local);
@@ -251,7 +252,7 @@ impl Node {
                 link.seq += 1;
                 permit = guard.change_heartbeat(server, heartbeat, link.seq, now, local);
             }
-            Call::Goodbye => permit = Some(guard.say_goodbye(server, 0)),
+            Call::Goodbye => permit = guard.say_goodbye(server, 0),
             Call::AnnounceEnd => permit = Some(guard.announce_end(server, 0)),
             Call::Close => {
                 guard.on_closed(server);

@@ -3,6 +3,7 @@
 mod facts;
 mod left_vote;
 mod messages;
+mod open_names;
 mod outbox;
 mod without_lease;
 
@@ -81,6 +82,7 @@ impl Bench {
             has_leases: true,
             ring: self.local.membership.ring(),
             lease: Lease::new(HEARTBEAT, self.now),
+            accepted_at: self.now,
         }
     }
 
@@ -385,7 +387,7 @@ fn failed_withdrawal_holds_announcements_back() {
 fn goodbye_repeats_failed_poll() {
     let mut bench = Bench::serving(1);
     bench.guard.on_busy(bench.now);
-    let goodbye = bench.guard.say_goodbye(0, 7);
+    let goodbye = bench.guard.say_goodbye(0, 7).unwrap();
     assert!(Permit::is_needed_for(goodbye.action()));
     assert_eq!(bench.poll(Wish::Cast), Some(false));
 }

@@ -1,0 +1,76 @@
+//! A server may have seen the end of a connection that is still open for the node, and accept the node under another name.
+
+use super::*;
+
+/// Returns a node that serves by server 0. At 100 ms, a link that does not count is accepted by a server with this identity.
+fn with_second_link(identity: ServerIdentity) -> Bench {
+    let mut bench = Bench::serving(1);
+    bench.guard.on_identity(0, Known(5), &bench.local);
+    bench.guard.add_server(Unknown);
+    bench.at(100).connect(1, identity);
+    bench.guard.on_identity(1, identity, &bench.local);
+    bench
+}
+
+/// Lets server 0 answer a request that is sent at this time.
+fn echo(bench: &mut Bench, sent: u64) {
+    let now = bench.at(sent).now;
+    let request = bench.guard.request_echo(0, now).unwrap().into_action().1;
+    let Action::Send(message) = request else {
+        panic!("{request:?} is no message");
+    };
+    let seq = message.seq().unwrap();
+    assert_eq!(bench.guard.on_echo_reply(0, seq, now), Some(0));
+}
+
+#[test]
+fn confirmation_waits_for_answer_under_other_name() {
+    let mut bench = with_second_link(Known(5));
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
+    echo(&mut bench, 100);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
+    echo(&mut bench, 101);
+    assert_eq!(bench.settle(Wish::Cast), (Some(true), confirmed()));
+}
+
+#[test]
+fn end_of_other_name_withdraws_vote_before_confirmation() {
+    let mut bench = with_second_link(Known(5));
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
+    bench.guard.on_closed(0);
+    assert_eq!(bench.settle(Wish::Cast), (Some(false), Vec::new()));
+    bench.notify(Quorate::No);
+    assert_eq!(bench.settle(Wish::Cast), (None, confirmed()));
+}
+
+#[test]
+fn other_server_gets_confirmation_at_once() {
+    let mut bench = with_second_link(Known(6));
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::Cast), (Some(true), confirmed()));
+}
+
+#[test]
+fn no_goodbye_before_answer_under_other_name() {
+    for (identity, sent, says_goodbye) in [
+        (Known(5), 100, false),
+        (Known(5), 101, true),
+        (Known(6), 100, true),
+    ] {
+        let mut bench = with_second_link(identity);
+        echo(&mut bench, sent);
+        let goodbye = bench.guard.say_goodbye(1, 7);
+        assert_eq!(goodbye.is_some(), says_goodbye, "{identity:?} {sent}");
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+    }
+}
+
+#[test]
+fn goodbye_ends_grant_of_closed_name() {
+    let mut bench = with_second_link(Known(5));
+    bench.guard.on_closed(0);
+    assert!(bench.guard.say_goodbye(1, 7).is_some());
+    assert_eq!(bench.poll(Wish::Cast), Some(false));
+}
