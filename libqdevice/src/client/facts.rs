@@ -74,6 +74,7 @@ impl Notice {
             | Self::NotEncrypted
             | Self::ForcePending(_)
             | Self::SlowHeartbeatRefused
+            | Self::UsualHeartbeatRefused(_)
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
             | Self::HeartbeatTooBig { .. } => (Level::Warning, none),

@@ -62,7 +62,7 @@ pub enum Notice {
     /// Like [`Ended`](Self::Ended), but the same reason was already logged within the last minute.
     #[error("{0}")]
     EndedAgain(Reason),
-    /// Explains why the server might accept this node later.
+    /// Explains a refusal of the server.
     #[error("{0}")]
     Hint(&'static str),
     #[error("Sleeping for {} ms before reconnect", .0.0)]
@@ -117,6 +117,12 @@ pub enum Notice {
          Fix: raise the setting heartbeat_interval_max of corosync-qnetd"
     )]
     SlowHeartbeatRefused,
+    #[error(
+        "The server rejected the heartbeat for the new quorum.device.timeout. A kill of this daemon can now cause split brain, \
+         and its next connection fails. Fix: raise the setting heartbeat_interval_max of corosync-qnetd to {} or more",
+        .0.0
+    )]
+    UsualHeartbeatRefused(Millis),
     #[error("qdevice_votequorum_poll called with old ring id")]
     OldRingPolled,
     #[error("Heuristics result changed from {} to {}", .from.as_str(), .to.as_str())]

@@ -252,7 +252,7 @@ impl Reason {
         }
     }
 
-    /// Returns an explanation if the server's rejection may be temporary.
+    /// Returns an explanation if the server's rejection may be temporary, or has a known fix.
     ///
     /// The server rejects a node while it still counts the node's previous connection.
     pub fn hint(&self) -> Option<&'static str> {
@@ -318,7 +318,12 @@ fn malformed(what: &Malformed) -> String {
     }
 }
 
-const HINTS: [(ReplyErrorCode, &str); 3] = [
+const HINTS: [(ReplyErrorCode, &str); 4] = [
+    (
+        ReplyErrorCode::InvalidHeartbeatInterval,
+        "The heartbeat is at least 0.8 times quorum.device.timeout, and the server does not allow it. \
+         Fix: remove the settings heartbeat_interval_min and heartbeat_interval_max of corosync-qnetd",
+    ),
     (
         ReplyErrorCode::DuplicateNodeId,
         "Duplicate node id may be result of server not yet accepted this node disconnect. \
@@ -438,11 +443,11 @@ mod tests {
     }
 
     #[test]
-    fn temporary_refusals_have_hints() {
+    fn refusals_have_hints() {
         let hinted: Vec<u16> = (1..=20)
             .filter(|code| Reason::InitRefused(*code).hint().is_some())
             .collect();
-        assert_eq!(hinted, [15, 16, 17]);
+        assert_eq!(hinted, [13, 15, 16, 17]);
         assert_eq!(Reason::ServerError(17).hint(), None);
     }
 

@@ -112,6 +112,7 @@ impl DeviceEventBuilder {
             | Notice::HeartbeatRefused
             | Notice::SlowLink { .. }
             | Notice::SlowHeartbeatRefused
+            | Notice::UsualHeartbeatRefused(_)
             | Notice::JoiningEnded
             | Notice::OldRingPolled => {}
         }

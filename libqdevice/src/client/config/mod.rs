@@ -779,6 +779,21 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn limit_does_not_make_heartbeat_too_short() {
+        let (interval, used) = (Millis(5_000), Millis(8_000));
+        let settings = QdeviceSettings {
+            net_heartbeat_interval_max: interval,
+            ..QdeviceSettings::default()
+        };
+        let config = ClientConfig::from_cmap(&cmap(&[]), &settings).unwrap();
+        assert_eq!(config.heartbeat, used);
+        assert_eq!(
+            config.notices,
+            [Notice::HeartbeatTooSmall { interval, used }]
+        );
+    }
+
+    #[test]
     fn heartbeat_at_its_limit_is_not_logged() {
         let settings = QdeviceSettings {
             net_heartbeat_interval_max: Millis(8_000),

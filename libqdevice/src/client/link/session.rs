@@ -233,6 +233,8 @@ impl Session {
             turn.tell(Notice::SlowHeartbeatRefused);
             // The usual heartbeat may have grown too.
             self.lengthen_heartbeat(turn);
+        } else if lease.announced() == usual {
+            turn.tell(Notice::UsualHeartbeatRefused(usual));
         } else {
             turn.tell(Notice::HeartbeatRefused);
         }

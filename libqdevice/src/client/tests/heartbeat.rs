@@ -246,7 +246,8 @@ fn refused_usual_heartbeat_is_not_a_slow_one() {
     let (seq, _) = announced(&mut bench)[0];
     let error = Some(ReplyErrorCode::InvalidHeartbeatInterval.number());
     bench.receive(Message::ServerError(ServerError { seq, error }));
-    assert_eq!(bench.notices(), [Notice::HeartbeatRefused]);
+    let refused = Notice::UsualHeartbeatRefused(Millis(8_000));
+    assert_eq!(bench.notices(), [refused]);
 }
 
 /// A partition that needs the vote asks for a longer heartbeat only when the cluster changes.
