@@ -45,7 +45,7 @@ enum AbsentQuorum {
     Lost,
     /// They may have their old quorum until this time.
     Until(Time),
-    /// This node has withdrawn its vote in this ring, so they may have had it.
+    /// This node has withdrawn its vote in this ring, so they may have had it. Or the ring has begun without `wait_for_all`.
     Unknown,
 }
 
@@ -98,16 +98,17 @@ impl Proof {
     /// `timeout`, or it does not announce that it waits for all. The rest is a margin for clock drift.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         let config = &local.config;
-        let is_awaited = config.wait_for_all == WaitForAll::Yes && local.absent_nodes() > 0;
         let heartbeat = local
             .agreed
             .map_or(config.heartbeat, |agreed| agreed.longest_heartbeat);
         let sync_timeout = vote_times::longest_sync_timeout(heartbeat).max(config.sync_timeout);
         let length = config.ring_time.0.saturating_add(sync_timeout.0);
-        self.absent_quorum = if is_awaited {
+        self.absent_quorum = if local.absent_nodes() == 0 {
+            AbsentQuorum::Lost
+        } else if config.wait_for_all == WaitForAll::Yes {
             AbsentQuorum::Until(now.after(Millis(length.saturating_add(length / 50))))
         } else {
-            AbsentQuorum::Lost
+            AbsentQuorum::Unknown
         };
         self.has_served = false;
         // The others have a proof only while a single node is absent.

@@ -233,3 +233,16 @@ fn restored_vote_is_no_service() {
     bench.notify(Quorate::No);
     assert_eq!(bench.poll(Wish::Cast), None);
 }
+
+/// A reload brings the key back while the absent node may still have its old quorum.
+#[test]
+fn no_proof_in_ring_that_began_without_wait_for_all() {
+    let mut bench = Bench::with_servers(1);
+    bench.enter(OTHER_RING, &[1]);
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    bench.notify(Quorate::Yes);
+    bench.wait_for_all();
+    bench.guard.on_closed(0);
+    assert_eq!(bench.at(12_000).poll(Wish::Cast), Some(false));
+}
