@@ -116,18 +116,14 @@ impl Guard {
     ///
     /// `None` if the message might end the grant of another open link too. The server then waits for the lease.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Option<Permit> {
+        let may_send = self
+            .grants_under_other_names(server)
+            .all(|other| other.connection_lease().is_none());
         self.grants[server].release();
-        let leaving = &self.grants[server];
-        let may_end_open_grant = self.grants.iter().any(|other| {
-            other.is_held()
-                && other.connection_lease().is_some()
-                && other.may_be_from(leaving)
-                && !other.has_outlived_accept_of(leaving)
-        });
         self.grants[server].close();
         self.releasing.push(server);
         let goodbye = farewell(LeaseUpdate::Goodbye, seq);
-        (!may_end_open_grant).then(|| Permit::new(server, Action::SendGoodbye(goodbye)))
+        may_send.then(|| Permit::new(server, Action::SendGoodbye(goodbye)))
     }
 
     /// Ends the lease, and returns the message that announces the end of this process.

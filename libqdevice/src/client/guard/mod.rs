@@ -138,7 +138,7 @@ impl Guard {
 
     /// Records a vote that a server has pushed. Returns its confirmation, unless that must wait for the withdrawal.
     ///
-    /// A NACK for an earlier report is confirmed at once. The server gets the later report first, and then asks again.
+    /// A NACK for an earlier report is confirmed at once, unless the node may use a grant of that server.
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
         // After a goodbye or the end of its lease, the connection cannot tell which report a NACK is for.
         self.grants[server].connection_lease()?;
@@ -148,7 +148,9 @@ impl Guard {
         let grant = &self.grants[server];
         // The confirmation ends every grant at the server, whichever ring the NACK names.
         let has_current_grant = grant.ring().is_some_and(|held| grant.is_reported(held));
-        if vote == Vote::Nack && (grant.is_reported(ring) || has_current_grant) {
+        let may_use_grant =
+            has_current_grant || self.grants_under_other_names(server).next().is_some();
+        if vote == Vote::Nack && (grant.is_reported(ring) || may_use_grant) {
             self.give_up(server);
             self.releasing.push(server);
             self.outbox.hold(server, confirmation);
@@ -386,6 +388,15 @@ impl Guard {
             && grant.is_held()
             && may_be_one_server
             && !grant.has_outlived_accept_of(&self.grants[released])
+    }
+
+    /// Returns the grants of other links that may be from the server at this link, whichever links count.
+    fn grants_under_other_names(&self, server: usize) -> impl Iterator<Item = &Grant> {
+        let own = &self.grants[server];
+        let (before, from_own) = self.grants.split_at(server);
+        before.iter().chain(&from_own[1..]).filter(|other| {
+            other.is_held() && other.may_be_from(own) && !other.has_outlived_accept_of(own)
+        })
     }
 
     /// Whether a release on this link must wait until another link has had an answer, or has lost its grant.

@@ -74,3 +74,19 @@ fn goodbye_ends_grant_of_closed_name() {
     assert!(bench.guard.say_goodbye(1, 7).is_some());
     assert_eq!(bench.poll(Wish::Cast), Some(false));
 }
+
+#[test]
+fn nack_for_old_ring_ends_grant_of_closed_name() {
+    let mut bench = with_second_link(Known(5));
+    bench.guard.on_closed(0);
+    assert_eq!(bench.guard.on_push(1, Vote::Nack, RING, 7), None);
+    assert_eq!(bench.settle(Wish::Cast), (Some(false), Vec::new()));
+}
+
+#[test]
+fn nack_of_other_server_for_old_ring_is_confirmed_at_once() {
+    let mut bench = with_second_link(Known(6));
+    bench.guard.on_closed(0);
+    assert!(bench.guard.on_push(1, Vote::Nack, RING, 7).is_some());
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+}
