@@ -147,6 +147,12 @@ impl Local {
         self.membership.quorate == Quorate::Yes && self.needs_device()
     }
 
+    /// Whether the members are quorate without the vote, also after votequorum has raised the expected votes for their ring.
+    pub(super) fn is_surely_quorate(&self) -> bool {
+        let votes = self.votes.votes_of(self.membership.nodes.ids());
+        !self.needs_device() && self.votes.is_quorate_without_device(votes)
+    }
+
     /// Whether the members need the vote of the device to be quorate.
     pub(super) fn needs_device(&self) -> bool {
         self.membership.needs_device(&self.votes)

@@ -105,6 +105,11 @@ impl Grant {
         self.ring().is_some()
     }
 
+    /// Whether the node holds a grant, or an ACK may be on its way.
+    pub(super) const fn may_be_held(&self) -> bool {
+        self.is_held() || self.connection.is_some()
+    }
+
     /// Whether the server asks this node, or waits for its lease, before it gives the vote to others.
     pub fn waits(&self) -> bool {
         let is_ring_known = self.connection.is_some_and(|open| open.is_ring_known);
@@ -191,7 +196,7 @@ impl Grant {
         let is_longest = !self.is_kept() && lease.is_longest(local.config.heartbeat);
         match lease.limit(local.config.timeout) {
             Some(limit) => Some(limit),
-            None if is_longest || !local.needs_device() => Some(super::Guard::UNLIMITED),
+            None if is_longest || local.is_surely_quorate() => Some(super::Guard::UNLIMITED),
             None => Some(Time::default()),
         }
     }

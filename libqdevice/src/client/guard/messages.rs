@@ -42,7 +42,14 @@ impl Guard {
     }
 
     /// Returns the message that reports the current ring. `None` until the server has got the configured nodes.
-    pub fn report_ring(&mut self, server: usize, report: Report, local: &Local) -> Option<Permit> {
+    pub fn report_ring(
+        &mut self,
+        server: usize,
+        report: Report,
+        now: Time,
+        local: &Local,
+    ) -> Option<Permit> {
+        self.expire(server, now, local);
         let membership = &local.membership;
         self.grants[server].report_ring(membership.ring())?;
         let nodes = membership.nodes.ids().collect();

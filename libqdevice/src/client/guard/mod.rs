@@ -377,7 +377,7 @@ impl Guard {
             && released.any(|released| self.may_end_with(server, released, quorum))
     }
 
-    /// Whether a release on link `released` may also end a grant that the node holds under the name of link `server`.
+    /// Whether a release on link `released` may also end a grant under the name of link `server`.
     ///
     /// Links that count together lead to different servers.
     fn may_end_with(&self, server: usize, released: usize, quorum: &Quorum) -> bool {
@@ -385,7 +385,7 @@ impl Guard {
         let may_be_one_server = quorum.are_one_server(server, released)
             || !quorum.counts(&[server, released]) && grant.may_be_from(&self.grants[released]);
         server != released
-            && grant.is_held()
+            && grant.may_be_held()
             && may_be_one_server
             && !grant.has_outlived_accept_of(&self.grants[released])
     }
@@ -395,7 +395,7 @@ impl Guard {
         let own = &self.grants[server];
         let (before, from_own) = self.grants.split_at(server);
         before.iter().chain(&from_own[1..]).filter(|other| {
-            other.is_held() && other.may_be_from(own) && !other.has_outlived_accept_of(own)
+            other.may_be_held() && other.may_be_from(own) && !other.has_outlived_accept_of(own)
         })
     }
 

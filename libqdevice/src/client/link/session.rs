@@ -438,7 +438,10 @@ impl Session {
 }
 
 fn send_report(report: Report, turn: &mut Turn<'_>) {
-    if let Some(message) = turn.guard.report_ring(turn.server, report, turn.local) {
+    if let Some(message) = turn
+        .guard
+        .report_ring(turn.server, report, turn.now, turn.local)
+    {
         turn.output.add_permitted(message);
     }
 }

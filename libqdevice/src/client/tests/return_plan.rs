@@ -110,7 +110,11 @@ fn partitions_return_at_different_times() {
             heuristics: Heuristics::Undefined,
             mentions_grant: false,
         };
-        assert!(guard.report_ring(0, report, local).is_some());
+        assert!(
+            guard
+                .report_ring(0, report, Time::default(), local)
+                .is_some()
+        );
         guard.on_reply(0, Vote::Ack, ring);
         planner.update(0).unwrap()
     };

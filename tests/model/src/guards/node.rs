@@ -242,7 +242,7 @@ impl Node {
                 };
                 // The server of this model knows the configured nodes.
                 let _nodes = guard.report_nodes(server, 0, true, None, local);
-                if let Some(message) = guard.report_ring(server, report, local) {
+                if let Some(message) = guard.report_ring(server, report, now, local) {
                     link.send_to_server(ToServer::of(message.into_action().1));
                     self.report_quorum(server);
                 }

@@ -72,7 +72,10 @@ fn ring_is_reported_after_configured_nodes() {
         heuristics: Heuristics::Pass,
         mentions_grant: false,
     };
-    assert_eq!(bench.guard.report_ring(0, report, &bench.local), None);
+    assert_eq!(
+        bench.guard.report_ring(0, report, bench.now, &bench.local),
+        None
+    );
     let last_server = Some(LeaseUpdate::OtherServer);
     let permit = bench
         .guard
@@ -83,7 +86,12 @@ fn ring_is_reported_after_configured_nodes() {
     assert_eq!(list.nodes, bench.local.config.nodes);
     assert_eq!(list.about, bench.local.config.about);
     assert_eq!(list.lease, last_server);
-    assert!(bench.guard.report_ring(0, report, &bench.local).is_some());
+    assert!(
+        bench
+            .guard
+            .report_ring(0, report, bench.now, &bench.local)
+            .is_some()
+    );
 }
 
 #[test]
@@ -145,4 +153,13 @@ fn shorter_heartbeat_keeps_wait_in_new_ring() {
     };
     bench.guard.on_accepted(0, greeting, &bench.local);
     assert_eq!(bench.poll(Wish::NoPoll), None);
+}
+
+#[test]
+fn report_mentions_no_grant_after_its_lease() {
+    for (millis, lease) in [(11_199, Some(LeaseUpdate::Kept)), (11_200, None)] {
+        let mut bench = Bench::serving(1);
+        bench.at(millis).connect(0, Known(5));
+        assert_eq!(reported_lease(&mut bench), lease);
+    }
 }

@@ -99,7 +99,9 @@ impl Bench {
         };
         let nodes = self.guard.report_nodes(server, 2, true, None, &self.local);
         assert!(Permit::is_needed_for(nodes.action()));
-        let permit = self.guard.report_ring(server, report, &self.local);
+        let permit = self
+            .guard
+            .report_ring(server, report, self.now, &self.local);
         permit.unwrap().into_action().1
     }
 
@@ -291,6 +293,19 @@ fn short_lease_rarely_allows_needed_vote() {
     assert_eq!(bench.poll(Wish::Cast), None);
     bench.local.membership.nodes = NodeList::of_ids([1, 2]);
     assert_eq!(bench.poll(Wish::Cast), Some(true));
+}
+
+/// votequorum expects the votes of the nodes and the device only when their ring has formed.
+#[test]
+fn short_lease_is_not_enough_before_expected_votes_rise() {
+    for (device_votes, vote) in [(1, Some(true)), (2, None)] {
+        let mut bench = Bench::with_servers(1);
+        bench.local.config.device_votes = Some(device_votes);
+        bench.configure_nodes(3, None);
+        bench.guard.on_reply(0, Vote::Ack, RING);
+        bench.at(1).change_heartbeat(Millis(2_000), 1);
+        assert_eq!(bench.poll(Wish::Cast), vote, "{device_votes}");
+    }
 }
 
 #[test]

@@ -90,3 +90,17 @@ fn nack_of_other_server_for_old_ring_is_confirmed_at_once() {
     assert!(bench.guard.on_push(1, Vote::Nack, RING, 7).is_some());
     assert_eq!(bench.poll(Wish::Cast), Some(true));
 }
+
+/// The ACK under the other name may still be on its way.
+#[test]
+fn release_waits_for_open_name_without_grant() {
+    let mut bench = with_second_link(Known(5));
+    bench.guard.give_up(0);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+    bench.notify(Quorate::No);
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
+    assert_eq!(bench.guard.clone().say_goodbye(1, 8), None);
+    bench.guard.on_closed(0);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, confirmed()));
+}
