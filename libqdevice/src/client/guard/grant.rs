@@ -34,6 +34,8 @@ pub struct Grant {
     identity: ServerIdentity,
     /// [`Greeting::run`] of the last connection.
     run: Option<u64>,
+    /// [`Greeting::accepted_at`] of the last connection.
+    accepted_at: Time,
     connection: Option<Connection>,
     standing: Standing,
     term: Term,
@@ -45,7 +47,6 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
-    accepted_at: Time,
     /// Whether the server has got the configured nodes. After a crash, it assumes a grant for each of them.
     has_nodes: bool,
     /// Ring of INIT or of the last membership report.
@@ -81,6 +82,7 @@ impl Grant {
             id,
             identity: ServerIdentity::Unknown,
             run: None,
+            accepted_at: Time::from_millis(0),
             connection: None,
             standing: Standing::Released,
             term: Term::Connection,
@@ -181,10 +183,8 @@ impl Grant {
     /// A server accepts one connection of each node, so a message on `other` then cannot end the grant of this link. That this
     /// link is open shows nothing: the server may have seen its end first.
     pub(super) fn has_outlived_accept_of(&self, other: &Self) -> bool {
-        match (self.connection, other.connection) {
-            (Some(own), Some(other)) => own.lease.renewed_at() > other.accepted_at,
-            (None, _) | (_, None) => false,
-        }
+        self.connection_lease()
+            .is_some_and(|lease| lease.renewed_at() > other.accepted_at)
     }
 
     /// Returns the latest time for a poll in favour, by the lease.
@@ -231,10 +231,10 @@ impl Grant {
         }
         self.id = greeting.id;
         self.run = greeting.run;
+        self.accepted_at = greeting.accepted_at;
         self.connection = Some(Connection {
             lease: greeting.lease,
             has_leases: greeting.has_leases,
-            accepted_at: greeting.accepted_at,
             has_nodes: false,
             reported: greeting.ring,
             is_ring_known: false,

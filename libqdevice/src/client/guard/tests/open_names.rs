@@ -61,6 +61,8 @@ fn no_goodbye_before_answer_under_other_name() {
     ] {
         let mut bench = with_second_link(identity);
         echo(&mut bench, sent);
+        // The node records the end of a connection before it writes the last message.
+        bench.guard.on_closed(1);
         let goodbye = bench.guard.say_goodbye(1, 7);
         assert_eq!(goodbye.is_some(), says_goodbye, "{identity:?} {sent}");
         assert_eq!(bench.poll(Wish::Cast), Some(true));
