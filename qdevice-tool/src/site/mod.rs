@@ -46,6 +46,7 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
 use std::path::Path;
 use tool_common::answer::Failed;
+use tool_common::service::Start;
 
 /// Advice for a node whose corosync is masked.
 pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave it so, and install the machine anew. With its old \
@@ -195,7 +196,15 @@ impl<'a> Node<'a> {
         let daemon = &self.site.daemon;
         self.conf.has_working_device()
             && !daemon.is_joining
-            && (daemon.has_voted || daemon.process.answers())
+            && (daemon.process.answers() || daemon.has_voted && !self.may_have_removed_device())
+    }
+
+    /// Whether the cluster may have run without a device since the last vote of this node.
+    ///
+    /// Cluster tools and editors remove a device without deleting the stored arbiters. They disable the daemon.
+    fn may_have_removed_device(self) -> bool {
+        let is_enabled = matches!(self.site.daemon.start, Ok(Start::Together | Start::AtBoot));
+        !self.has_working_peer() && (!is_enabled || !self.peers().is_empty())
     }
 
     /// Whether a `join` has begun on this node, and no node of this partition has got the vote since.

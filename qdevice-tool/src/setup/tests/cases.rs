@@ -284,6 +284,31 @@ fn arbiters_set_holds_a_first_vote_back() {
     assert!(world.nodes[0].daemon.is_some() && !world.can_vote(0));
 }
 
+/// A cluster tool has removed the device, but not the stored arbiters. Then a template has added it on node 1 only.
+#[test]
+fn old_record_does_not_release_a_first_vote() {
+    for (is_enabled, is_peer_up) in [(false, true), (true, true), (false, false)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[1] = cluster(2, "two_node: 1\n", None).nodes.remove(1);
+        (world.nodes[0].daemon, world.nodes[0].is_enabled) = (None, is_enabled);
+        if !is_peer_up {
+            world.nodes[1].switch_off();
+        }
+        whole(&mut world, 0, &join("a", Algorithm::FfSplit)).unwrap();
+        let is_held_back = world.nodes[0].daemon.is_some() && !world.can_vote(0);
+        assert!(is_held_back, "{is_enabled} {is_peer_up}");
+    }
+}
+
+#[test]
+fn survivor_with_stopped_daemon_votes_again() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    world.nodes[0].daemon = None;
+    whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    assert!(world.can_vote(0));
+}
+
 /// A template has given node 2 its old file back.
 #[test]
 fn no_command_loads_two_node_from_a_template() {
