@@ -374,7 +374,7 @@ impl Plan {
         )))
     }
 
-    /// Guards the certificates of a node that works with its present arbiters.
+    /// Guards the certificates with which a node may still get the vote of its present arbiters.
     fn give_up_ca(
         &mut self,
         node: Node<'_>,
@@ -396,10 +396,19 @@ impl Plan {
             );
         }
         let servers = node.site.daemon.report().map(DeviceReport::all_servers);
+        // An arbiter that does not answer may only be restarting.
+        let may_work = |(one, reply): &(&Address, &Answer)| {
+            *one != arbiter && !matches!(reply, Answer::Rejects(_))
+        };
         if servers.iter().flatten().any(BackingServer::is_connected) {
             self.questions.push(format!(
                 "This node is connected to an arbiter, and {arbiter} has another CA. With the new certificate, the node has no \
                  vote until all nodes have joined {arbiter}."
+            ));
+        } else if let Some((old, _)) = present.iter().zip(replies).find(may_work) {
+            self.questions.push(format!(
+                "{arbiter} has another CA than the arbiter {old}. With the new certificate, this node can no longer use \
+                 {old}, and has no vote until all nodes have joined {arbiter}."
             ));
         }
         Ok(())

@@ -309,6 +309,30 @@ fn survivor_with_stopped_daemon_votes_again() {
     assert!(world.can_vote(0));
 }
 
+#[test]
+fn other_ca_asks_without_a_connection() {
+    for (stops_arbiter, stops_daemon) in [(true, false), (false, true), (true, true)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        if stops_arbiter {
+            world.arbiters.remove("a");
+        }
+        if stops_daemon {
+            world.nodes[0].daemon = None;
+        }
+        let (site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert!(plan.questions.concat().contains("another CA"), "{plan:?}");
+    }
+}
+
+#[test]
+fn reinstalled_only_arbiter_needs_no_consent() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.arbiters.insert("a", 3);
+    let run = whole(&mut world, 0, &join("a", Algorithm::FfSplit)).unwrap();
+    assert_eq!(run.questions, "");
+}
+
 /// A template has given node 2 its old file back.
 #[test]
 fn no_command_loads_two_node_from_a_template() {
