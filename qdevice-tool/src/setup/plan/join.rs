@@ -51,6 +51,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     edits.extend(end_two_node(node));
 
     plan.hold_vote_back(node);
+    plan.notes.extend(danger_of_cold_start(node));
     if wish.take_over && waits_only_for_absent_nodes(node) {
         plan.steps.push(Step::ReleaseVote);
     }
@@ -121,6 +122,22 @@ fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
         .report()
         .is_some_and(|report| report.joining.is_some());
     is_waiting && !node.absent().is_empty() && node.peers_without_device().is_empty()
+}
+
+/// Warns that `wait_for_all` also waits for the votes of the device, which no node casts before the last one has joined.
+fn danger_of_cold_start(node: Node<'_>) -> Option<String> {
+    let missing = node.peers_without_device();
+    let is_at_risk = node.conf.text.is_set("quorum.wait_for_all")
+        && !node.has_used_device()
+        && !node.has_working_peer()
+        && !missing.is_empty();
+    is_at_risk.then(|| {
+        format!(
+            "Do not restart the cluster before you have run this command on {}. With wait_for_all, this node could stay \
+             without quorum until then.",
+            node.conf.phrase(&missing)
+        )
+    })
 }
 
 /// Returns the edit that switches `two_node` off.

@@ -333,6 +333,20 @@ fn reinstalled_only_arbiter_needs_no_consent() {
     assert_eq!(run.questions, "");
 }
 
+#[test]
+fn join_warns_of_cold_start_with_wait_for_all() {
+    for (quorum, expected) in [("wait_for_all: 1\n", [true, false]), ("", [false, false])] {
+        let (mut world, wish) = (cluster(2, quorum, None), join("a", Algorithm::FfSplit));
+        let warns = [0, 1].map(|node| {
+            let site = world.site(node);
+            let plan = plan(&site, &wish, &world.answers(node, &site, &wish)).unwrap();
+            whole(&mut world, node, &wish).unwrap();
+            plan.notes.concat().contains("Do not restart the cluster")
+        });
+        assert_eq!(warns, expected, "{quorum}");
+    }
+}
+
 /// A template has given node 2 its old file back.
 #[test]
 fn no_command_loads_two_node_from_a_template() {
