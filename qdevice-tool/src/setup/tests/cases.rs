@@ -1,6 +1,6 @@
 //! Single situations: nodes that are down, and votes that a restart would end.
 
-use super::world::{SbdModel, World};
+use super::world::{Machine, SbdModel, World};
 use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
@@ -344,6 +344,26 @@ fn join_warns_of_cold_start_with_wait_for_all() {
             plan.notes.concat().contains("Do not restart the cluster")
         });
         assert_eq!(warns, expected, "{quorum}");
+    }
+}
+
+/// Each node starts alone, so it expects the fewest votes that the file allows.
+#[test]
+fn uneven_votes_need_no_expected_votes() {
+    for votes in [2, 3, 9] {
+        let text = String::from_utf8(conf(2, "").bytes())
+            .unwrap()
+            .replace("nodeid: 2", &format!("nodeid: 2\nquorum_votes: {votes}"));
+        let mut world = cluster(2, "", None);
+        world.nodes = vec![Machine::new(&CorosyncConf::parse(text.as_bytes()), None); 2];
+        for node in [0, 1] {
+            whole(&mut world, node, &join("a", Algorithm::Lms)).unwrap();
+        }
+        assert!(!world.nodes[0].file.is_set("quorum.expected_votes"));
+        for node in [0, 1] {
+            assert!(world.is_quorate(node, &[node], true), "{votes}");
+            assert!(!world.is_quorate(node, &[node], false), "{votes}");
+        }
     }
 }
 

@@ -34,7 +34,9 @@ impl Voter {
 pub(super) fn keys(file: &CorosyncConf) -> Conf {
     let number = |key: &str| file.text(key)?.parse().ok();
     let count = file.votes().node_count().try_into().unwrap();
+    let votes = |id: u32| number(&format!("nodelist.node.{}.quorum_votes", id - 1)).unwrap_or(1);
     Conf {
+        nodes: (1..=count).map(|id| (id, votes(id))).collect(),
         device: file.has_device().then(|| Device {
             votes: number("quorum.device.votes"),
             ..Device::default()
