@@ -10,7 +10,7 @@ use crate::listener::{self, Listener};
 use crate::main_loop::MainLoop;
 use crate::state::{self, StateFile};
 use libqdevice::base::{Handover, Level};
-use libqdevice::certs::{CertError, Side, with_database};
+use libqdevice::certs::{CertError, Side, moved_database, with_database};
 use libqdevice::events::{RejectionLimit, Source};
 use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::detach::{Readiness, is_daemon, start_daemon};
@@ -116,6 +116,7 @@ fn start(cli: &Cli) -> Result<(), Failed> {
 /// does not replace the control socket of another one.
 fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let settings = &cli.settings;
+    check_not_moved(Path::new(&settings.nss_db_dir))?;
     let source = KeySource::of(cli);
     if let Some(source) = &source {
         check_directory(source)?;
@@ -251,8 +252,24 @@ fn show_on_bus(cli: &Cli, event_publisher: &EventPublisher, requests: mpsc::Send
 #[cfg(not(feature = "dbus"))]
 fn show_on_bus(_: &Cli, _: &EventPublisher, _: mpsc::Sender<HubRequest>) {}
 
-/// Checks that the database directory can be opened. Like in the C program, this is the first
-/// check.
+/// Fails after `backup --move`. Without TLS, this server could otherwise give votes beside the new one.
+fn check_not_moved(database: &Path) -> Result<(), Fatal> {
+    let Some(moved) = moved_database(database) else {
+        return Ok(());
+    };
+    Err(Fatal {
+        level: Level::Error,
+        text: format!(
+            "This arbiter has moved to another machine, as {} shows. Two servers could give the vote to both halves of a \
+             cluster. Fix: systemctl disable corosync-qnetd. To move back, stop the other server for good, and restore \
+             its backup here",
+            moved.display()
+        ),
+    })
+}
+
+/// Checks that the database directory can be opened. Like in the C program, this comes before the
+/// lock and the sockets.
 fn check_directory(source: &KeySource) -> Result<(), Fatal> {
     std::fs::read_dir(&source.dir).map(drop).map_err(|error| {
         let what = format!("Can't open NSS DB directory {}", source.dir.display());

@@ -15,6 +15,7 @@ mod identity;
 mod join_token;
 mod key;
 mod locked_dir;
+mod moved;
 mod names;
 mod nss;
 mod open_tokens;
@@ -39,6 +40,7 @@ pub use identity::{AnchorSource, Credential, Identity};
 pub use join_token::{JoinToken, TokenKey, host_text, parse_host};
 pub use key::{Key, KeyKind, generate_key, is_strong, kind_of, random};
 pub use locked_dir::{FileOwner, LockedDir, Staging};
+pub use moved::{MOVED_SUFFIX, moved_database};
 pub use names::{
     AUTHORITY_NAME, AUTHORITY_NICKNAME, CLUSTER_NICKNAME, CertifiedName, NameFault, SERVER_NAME,
     SERVER_NICKNAME, Side,

@@ -10,7 +10,9 @@ use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use chrono::Utc;
-use libqdevice::certs::{CertError, Database, Identity, LockedDir, SERVER_NICKNAME, Side, random};
+use libqdevice::certs::{
+    CertError, Database, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side, random,
+};
 use libqdevice::io::ipc_client;
 use libqdevice::io::lock_file::{LockFile, lock_directory};
 use libqdevice::server::QnetdSettings;
@@ -60,7 +62,8 @@ impl Moved {
         let undo = if self.dir.exists() { "/*" } else { "" };
         let steps = format!(
             "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
-             {restore_command} {file}\nWhen all nodes are connected there, delete {file} and {disabled}.\n\
+             {restore_command} {file}\nWhen all nodes are connected there, delete {file} and the files in {disabled}.\n\
+             Keep that directory, because it prevents a start without TLS.\n\
              To stay here instead, stop the new server for good and run: mv {disabled}{undo} {dir}, then systemctl start corosync-qnetd"
         );
         if self.was_running || !database_dir::is_mount_point(&self.dir) {
@@ -74,7 +77,7 @@ impl Moved {
 
 /// Returns the place of the database after a move.
 fn disabled(dir: &Path) -> PathBuf {
-    database_dir::spare(dir, "moved")
+    database_dir::spare(dir, MOVED_SUFFIX)
 }
 
 /// Whether an interrupted move has already disabled the database.

@@ -1,5 +1,4 @@
 use crate::server::ca::AUTHORITY_FILE;
-use crate::server::database_dir;
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
 };
@@ -11,8 +10,8 @@ use crate::shared::listing::renewal;
 use chrono::{DateTime, Utc};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, CertError, Database, DenyList, Identity, Role, SERVER_NAME,
-    SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, new_authority_command,
-    parse_certificate, read_deny_list, shell_word,
+    SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
+    new_authority_command, parse_certificate, read_deny_list, shell_word,
 };
 use libqdevice::report::Code;
 use std::path::Path;
@@ -34,12 +33,9 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
 
 /// Finds a server whose keys have moved to another machine. Returns a sentence that says so.
 pub fn check_moved(database: &Path) -> Option<String> {
-    let moved = database_dir::spare(database, "moved");
-    if Database::files(database).is_some() || Database::files(&moved).is_none() {
-        return None;
-    }
+    let moved = moved_database(database)?;
     Some(format!(
-        "This arbiter has moved to another machine: its keys are in {}",
+        "This arbiter has moved to another machine, as {} shows",
         moved.display()
     ))
 }

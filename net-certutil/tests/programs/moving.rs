@@ -6,6 +6,7 @@ use libqdevice::certs::random;
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
+use test_support::servers::{free_address, ours};
 
 const FILE: &str = "/etc/corosync/arbiter.tar";
 
@@ -138,6 +139,33 @@ fn move_stops_the_old_server() {
     assert!(!server.host.path("qnetd/nssdb").exists());
     let file = fs::read(server.host.path("arbiter.tar")).unwrap();
     assert_restores(file, &node);
+}
+
+#[test]
+fn moved_server_does_not_start_without_tls() {
+    for (host, left) in [
+        (Host::new(), "qnetd/nssdb.moved"),
+        (Host::with_volume(), "volume/nssdb.moved"),
+    ] {
+        let Some(host) = host else {
+            return;
+        };
+        host.run_ok(OURS.server, &["-i"]);
+        host.run_ok(OURS.server, &["--move", FILE]);
+        // The administrator deletes the old keys.
+        fs::remove_dir_all(host.path(left)).unwrap();
+        fs::create_dir(host.path(left)).unwrap();
+        let (program, address) = (ours("corosync-qnetd"), free_address().unwrap());
+        for tls in ["off", "on", "req"] {
+            let (program, ip, port) = (program.display(), address.ip(), address.port());
+            let start = format!("exec timeout 20 {program} -f -s {tls} -l {ip} -p {port}");
+            let refused = host.run("sh", &["-c", &start]);
+            assert_eq!(refused.exit, Some(1), "{refused:?}");
+            assert!(refused.err.contains("has moved"), "{refused:?}");
+        }
+        host.run_ok(OURS.server, &["--restore", FILE]);
+        drop(Arbiter::start_on(host, &program, "off"));
+    }
 }
 
 /// Runs the command that stands between two texts of a message.
