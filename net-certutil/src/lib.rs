@@ -57,6 +57,9 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
         Ok(Invocation::Run(call)) => {
             env.database = call.database.clone().map(|dir| (Side::Server, dir));
             warn_of_ignored(env, call.ignored.as_deref());
+            if let Err(failure) = server::daemon::check_database(env, call.operation) {
+                return exit(env, Side::Server, Err(failure));
+            }
             match call.operation {
                 ServerOperation::Bundle => server::bundle::print(env, &call),
                 ServerOperation::Backup => long_options::backup(env, &call),

@@ -7,6 +7,7 @@ pub(crate) mod bundle;
 pub(crate) mod ca;
 pub(crate) mod certificates;
 pub(crate) mod check;
+pub(crate) mod daemon;
 mod database_dir;
 mod joined;
 pub(crate) mod long_options;

@@ -1,11 +1,12 @@
 //! `--backup`, `--restore` and `--move` of a server with enrolled nodes.
 
 use crate::arbiter::{Arbiter, join};
-use crate::host::{Host, OURS};
+use crate::host::{Host, OURS, SERVER_DB};
 use libqdevice::certs::random;
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
+use test_support::daemon::Daemon;
 use test_support::servers::{free_address, ours};
 
 const FILE: &str = "/etc/corosync/arbiter.tar";
@@ -166,6 +167,41 @@ fn moved_server_does_not_start_without_tls() {
         host.run_ok(OURS.server, &["--restore", FILE]);
         drop(Arbiter::start_on(host, &program, "off"));
     }
+}
+
+#[test]
+fn refuses_database_that_the_daemon_does_not_use() {
+    const USED: &str = "/etc/corosync/used/db";
+    let Some(host) = Host::new() else {
+        return;
+    };
+    fs::create_dir(host.path("used")).unwrap();
+    host.run_ok(OURS.server, &["-i"]);
+    host.run_ok(OURS.server, &["-i", "--database", USED]);
+    let address = free_address().unwrap();
+    let (ip, port) = (address.ip().to_string(), address.port().to_string());
+    let setting = format!("nss_db_dir={USED}");
+    let command = host.command(
+        ours("corosync-qnetd").to_str().unwrap(),
+        &["-l", &ip, "-p", &port, "-S", &setting],
+    );
+    let mut daemon = Daemon::start(command, host.etc()).unwrap();
+    for args in [
+        &["--backup", FILE][..],
+        &["--move", FILE],
+        &["--move", FILE, "--database", SERVER_DB],
+        &["--revoke", "--fingerprint", &"ab".repeat(32)],
+    ] {
+        let refused = host.run(OURS.server, args);
+        assert_eq!(refused.exit, Some(1), "{args:?}: {refused:?}");
+        let fix = format!("--database {USED}\n");
+        assert!(refused.err.ends_with(&fix), "{refused:?}");
+    }
+    assert!(daemon.child.try_wait().unwrap().is_none());
+    let unused = "/etc/corosync/unused.tar";
+    host.run_ok(OURS.server, &["--backup", unused, "--database", SERVER_DB]);
+    host.run_ok(OURS.server, &["--move", FILE, "--database", USED]);
+    assert!(daemon.child.wait().unwrap().success());
 }
 
 /// Runs the command that stands between two texts of a message.

@@ -1,0 +1,75 @@
+//! Compares the database of a command with that of corosync-qnetd on this machine.
+
+use crate::shared::command_line::ServerOperation;
+use crate::shared::env::Env;
+use crate::shared::failure::Failure;
+use libqdevice::certs::{Side, shell_word};
+use libqdevice::server::QnetdSettings;
+use std::fs;
+use std::path::{Path, PathBuf};
+use tool_common::answer::Source;
+use tool_common::doctor::{self, DaemonOptions};
+
+const NAME: &str = "corosync-qnetd";
+
+/// corosync-qnetd as it runs, or as its unit would start it.
+pub(crate) struct Daemon {
+    socket: PathBuf,
+    database: PathBuf,
+}
+
+impl Daemon {
+    pub(crate) fn find() -> Self {
+        let socket_of = |settings: QnetdSettings| settings.local_socket_file;
+        let usual = socket_of(QnetdSettings::default());
+        let socket = doctor::socket(Path::new(&usual), NAME, socket_of);
+        let settings: QnetdSettings = DaemonOptions::of(Source::at(&socket), NAME).settings();
+        Self {
+            socket,
+            database: settings.nss_db_dir.into(),
+        }
+    }
+
+    pub(crate) fn source(&self) -> Source<'_> {
+        Source::at(&self.socket)
+    }
+
+    /// Whether the daemon has its database in `dir`, possibly by another path.
+    pub(crate) fn uses(&self, dir: &Path) -> bool {
+        let paths = (fs::canonicalize(dir), fs::canonicalize(&self.database));
+        dir == self.database || matches!(paths, (Ok(one), Ok(other)) if one == other)
+    }
+}
+
+/// Fails if an operation would report success, although it has missed the database of the daemon.
+pub(crate) fn check_database(env: &Env<'_>, operation: ServerOperation) -> Result<(), Failure> {
+    let concerns_daemon = match operation {
+        ServerOperation::Move
+        | ServerOperation::Backup
+        | ServerOperation::Restore
+        | ServerOperation::Revoke
+        | ServerOperation::RevokeTokens => true,
+        // Their output shows the database, or a node fails with their result.
+        ServerOperation::Init
+        | ServerOperation::Sign
+        | ServerOperation::Bundle
+        | ServerOperation::Token
+        | ServerOperation::List
+        | ServerOperation::Check
+        | ServerOperation::Renew => false,
+    };
+    if !concerns_daemon {
+        return Ok(());
+    }
+    let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
+    let stops_daemon = operation == ServerOperation::Move && daemon.source().process().is_some();
+    if daemon.uses(&dir) || env.database.is_some() && !stops_daemon {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "{NAME} uses the database in {}, not that in {}. Nothing was changed. Fix: use --database {}",
+        daemon.database.display(),
+        dir.display(),
+        shell_word(&daemon.database.to_string_lossy())
+    )))
+}
