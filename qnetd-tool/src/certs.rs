@@ -247,12 +247,15 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
     };
     let selected = certificates.select(&revocation)?;
     if let Revocation::Node { cluster, node } = &revocation {
+        certificates.check_connected(&revocation, server.daemon())?;
         check_uses_own_key(server, cluster, node)?;
     }
-    change.confirm(&format!(
+    let mut danger = vec![format!(
         "A node with one of these certificates loses the vote of this server at once, and needs a new token:\n  {}",
         selected.join("\n  ")
-    ))?;
+    )];
+    danger.extend(revocation.limit().map(str::to_owned));
+    change.confirm(&danger.join("\n"))?;
     let revoke = || Ok(certificates.revoke(&revocation)?);
     if let Some(revoked) = change.step("Revoke the certificates", revoke)? {
         let warnings = revoked.warnings("corosync-qnetd-tool certs revoke");
@@ -261,6 +264,8 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         }
     }
     server.check_revocations(change);
+    // Only now, so that an unknown certificate does not keep the others and the tokens valid.
+    certificates.check_connected(&revocation, server.daemon())?;
     change
         .note("Unless the server runs with -s req, it also admits nodes that show no certificate.");
     Ok(())

@@ -19,6 +19,7 @@ use libqdevice::certs::{Database, Side};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use tool_common::answer::Source;
 
 /// The certificate database of a server. It need not exist.
 ///
@@ -95,6 +96,15 @@ impl ServerCertificates {
     /// Revokes certificates, and all tokens of their cluster.
     pub fn revoke(&self, revocation: &Revocation) -> Result<Revoked, CommandError> {
         revocation::revoke(&self.dir, revocation).map_err(error)
+    }
+
+    /// Fails if a node that the revocation names is connected to `daemon` with a certificate that the database lacks.
+    pub fn check_connected(
+        &self,
+        revocation: &Revocation,
+        daemon: Source<'_>,
+    ) -> Result<(), CommandError> {
+        revocation::check_connected(&self.dir, revocation, daemon).map_err(error)
     }
 
     /// Returns a warning if the list of revoked certificates is damaged or has invalid lines.

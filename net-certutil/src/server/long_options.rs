@@ -2,6 +2,7 @@
 
 use crate::server::archive::Backup;
 use crate::server::backup::{self, secrecy_warning};
+use crate::server::daemon::Daemon;
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, fault_of_list};
 use crate::server::tokens::{self, Issued, TokenRequest, Uniqueness, ended_text};
@@ -90,7 +91,8 @@ pub(crate) fn revoke_tokens(env: &mut Env<'_>, call: &ServerCall) -> Result<(), 
 /// Revokes certificates, and explains the consequences.
 pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
-    let revoked = revocation::revoke(&dir, &selection(call)?)?;
+    let selection = selection(call)?;
+    let revoked = revocation::revoke(&dir, &selection)?;
     for warning in revoked.warnings("corosync-qnetd-certutil --revoke -n") {
         env.print_error(warning);
     }
@@ -98,6 +100,13 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
         env.print(line);
     }
     warn_of_invalid_list(env);
+    let daemon = Daemon::find();
+    if daemon.uses(&dir) {
+        revocation::check_connected(&dir, &selection, daemon.source())?;
+    }
+    if let Some(limit) = selection.limit() {
+        env.print(limit);
+    }
     if !call.node.is_empty() {
         env.print(format_args!(
             "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",

@@ -11,8 +11,11 @@ use libqdevice::certs::{
     CertError, CertifiedName, Database, DenyList, FileOwner, LockedDir, Role, Side, Staging,
     issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
 };
-use std::collections::BTreeSet;
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::ClusterList;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use tool_common::answer::Source;
 
 /// Certificates to revoke.
 #[derive(Debug, Clone)]
@@ -28,6 +31,17 @@ pub enum Revocation {
 }
 
 impl Revocation {
+    /// Says which certificates a revocation by name misses. `None` if it names one certificate.
+    ///
+    /// No database can tell whether a copy of it has signed more.
+    pub fn limit(&self) -> Option<&'static str> {
+        self.cluster().map(|_| {
+            "This covers only the certificates that this server has on record. A certificate stays valid if another arbiter \
+             has signed it, or if it is newer than a backup that you have restored here. Revoke such a certificate with \
+             --fingerprint: corosync-qdevice-net-certutil --list on its node shows the value."
+        })
+    }
+
     fn cluster(&self) -> Option<&str> {
         match self {
             Self::Cluster(cluster) | Self::Node { cluster, .. } => Some(cluster),
@@ -136,6 +150,57 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
             .collect();
     }
     Ok(revoked)
+}
+
+/// Fails if a node that a revocation names is connected with a certificate of which the database has no record.
+pub(super) fn check_connected(
+    dir: &Path,
+    revocation: &Revocation,
+    daemon: Source<'_>,
+) -> Result<(), Failure> {
+    let (cluster, only_node) = match revocation {
+        Revocation::Cluster(cluster) => (cluster.as_str(), None),
+        Revocation::Node { cluster, node } => (cluster.as_str(), Some(node)),
+        Revocation::Fingerprint(_) | Revocation::File(_) => return Ok(()),
+    };
+    // Without a running server of this release, nothing is known of the connections.
+    let Ok(list) = daemon.ask::<ClusterList>(&QnetdJson::List(Some(cluster.into()))) else {
+        return Ok(());
+    };
+    let mut users: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+    for node in list.clusters.iter().flat_map(|cluster| &cluster.nodes) {
+        if let Some(certificate) = &node.certificate {
+            let name = node.name.as_ref().map(ToString::to_string);
+            let name = name.unwrap_or_else(|| format!("node {}", node.id));
+            users.entry(certificate).or_default().push(name);
+        }
+    }
+    let recorded = inventory::from_files(dir, Utc::now())?;
+    let denied = read_deny_list(dir)?;
+    let known: BTreeSet<String> = recorded
+        .iter()
+        .map(|entry| &entry.fingerprint)
+        .chain(denied.fingerprints())
+        .map(ToString::to_string)
+        .collect();
+    users.retain(|certificate, names| {
+        !known.contains(*certificate) && only_node.is_none_or(|node| names.contains(node))
+    });
+    if users.is_empty() {
+        return Ok(());
+    }
+    let commands: Vec<String> = users
+        .iter()
+        .map(|(certificate, names)| {
+            let names = names.join(", ");
+            format!("  corosync-qnetd-tool certs revoke --fingerprint {certificate}  # locks out {names}")
+        })
+        .collect();
+    Err(Failure::failed(format!(
+        "Cluster \"{cluster}\" stays connected with certificates of which this server has no record. Another arbiter has \
+         signed them, or they are newer than a restored backup. Fix: run the following, then this command again:\n{}",
+        commands.join("\n")
+    )))
 }
 
 /// Returns a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.

@@ -4,7 +4,9 @@
 
 use crate::host::{Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, SERVER_DB, signed};
 use chrono::{Days, Utc};
-use libqdevice::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, SERVER_NICKNAME};
+use libqdevice::certs::{
+    AUTHORITY_NICKNAME, Access, Authority, Database, SERVER_NICKNAME, parse_certificate,
+};
 use std::fs;
 use test_support::servers;
 
@@ -39,6 +41,17 @@ soon 'loaded 2' || exit 4
 corosync-qdevice-tool -s | grep -q Connected$ || exit 3
 $TOOL --security
 ";
+
+/// Shell script that revokes by name while the node is connected with an unknown certificate, and then follows the advice.
+const REVOKE: &str = r#"
+fails() { said=$("$@" 2>&1) && exit 5; echo "$said" | grep 'locks out n1$' || { echo "$said"; exit 4; }; }
+fails $TOOL certs revoke c --node n1 --yes
+fails $TOOL certs revoke c --dry-run
+fails $CERTUTIL --revoke -n c
+fails $TOOL certs revoke c --yes
+$TOOL certs revoke --yes $(echo "$said" | grep -o -e '--fingerprint [0-9a-f]\{64\}') || exit 3
+$TOOL certs revoke c --yes
+"#;
 
 pub(crate) const CONF: &str = "totem {
  version: 2
@@ -224,4 +237,28 @@ fn certificate_reload_keeps_connection() {
     let output = run_daemons(&host, Daemons::Ours, &variables, RELOAD);
     let shown = "Required (client certificate required)\nCertificate verified:\t\t1\n";
     assert!(output.contains(shown), "{output}");
+}
+
+#[test]
+fn revocation_fails_beside_unknown_certificate() {
+    const BACKUP: &str = "/etc/corosync/old.tar";
+    let Some(host) = enrolled_with_key(OURS, OURS, "p256") else {
+        return;
+    };
+    // The backup has a certificate of node n1, as after a join.
+    let first = parse_certificate(&fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap());
+    let record = [b"Node: n1\n".to_vec(), first.unwrap().to_pem().unwrap()].concat();
+    fs::create_dir_all(host.path("qnetd/nssdb/joined")).unwrap();
+    fs::write(host.path("qnetd/nssdb/joined/node-1.crt"), record).unwrap();
+    host.run_ok(OURS.server, &["--backup", BACKUP]);
+    host.run_ok(OURS.node, &["--renew"]);
+    host.run_ok(OURS.server, &["-s", "-c", REQUEST, "-n", "c"]);
+    host.run_ok(OURS.node, &["-M", "-c", &signed("c")]);
+    fs::remove_dir_all(host.path("qnetd/nssdb")).unwrap();
+    host.run_ok(OURS.server, &["--restore", BACKUP]);
+
+    let tool = servers::ours("corosync-qnetd-tool");
+    let variables = format!("CERTUTIL={} TOOL={}", OURS.server, tool.display());
+    let output = run_daemons(&host, Daemons::Ours, &variables, REVOKE);
+    assert!(output.contains("newer than a backup"), "{output}");
 }
