@@ -297,7 +297,7 @@ fn short_lease_rarely_allows_needed_vote() {
 
 /// votequorum expects the votes of the nodes and the device only when their ring has formed.
 #[test]
-fn short_lease_is_not_enough_before_expected_votes_rise() {
+fn short_lease_needs_lasting_quorum() {
     for (device_votes, vote) in [(1, Some(true)), (2, None)] {
         let mut bench = Bench::with_servers(1);
         bench.local.config.device_votes = Some(device_votes);

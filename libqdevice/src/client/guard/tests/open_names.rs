@@ -24,7 +24,7 @@ fn echo(bench: &mut Bench, sent: u64) {
 }
 
 #[test]
-fn confirmation_waits_for_answer_under_other_name() {
+fn confirmation_waits_for_other_name() {
     let mut bench = with_second_link(Known(5));
     bench.push_nack(1);
     assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
@@ -35,7 +35,7 @@ fn confirmation_waits_for_answer_under_other_name() {
 }
 
 #[test]
-fn end_of_other_name_withdraws_vote_before_confirmation() {
+fn closed_name_withdraws_vote_first() {
     let mut bench = with_second_link(Known(5));
     bench.push_nack(1);
     assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
@@ -86,7 +86,7 @@ fn nack_for_old_ring_ends_grant_of_closed_name() {
 }
 
 #[test]
-fn nack_of_other_server_for_old_ring_is_confirmed_at_once() {
+fn old_nack_of_other_server_needs_no_wait() {
     let mut bench = with_second_link(Known(6));
     bench.guard.on_closed(0);
     assert!(bench.guard.on_push(1, Vote::Nack, RING, 7).is_some());

@@ -236,7 +236,7 @@ fn restored_vote_is_no_service() {
 
 /// A reload brings the key back while the absent node may still have its old quorum.
 #[test]
-fn no_proof_in_ring_that_began_without_wait_for_all() {
+fn late_wait_for_all_gives_no_proof() {
     let mut bench = Bench::with_servers(1);
     bench.enter(OTHER_RING, &[1]);
     get_vote(&mut bench);
