@@ -62,6 +62,11 @@ impl Change {
         !self.options.yes && !self.options.dry_run
     }
 
+    /// Whether somebody can answer a question.
+    pub fn has_terminal() -> bool {
+        io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
     /// Describes a danger in whole sentences, and asks whether to continue. Call it before the first step.
     ///
     /// Does not ask with `--yes` or `--dry-run`. Fails if there is no terminal to ask on.
@@ -70,7 +75,7 @@ impl Change {
             self.note(danger);
             return Ok(());
         }
-        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        if !Self::has_terminal() {
             return Err(NotConfirmed::NoTerminal(danger.to_owned()).into());
         }
         write!(io::stderr(), "{danger}\nContinue? [y/N] ")?;

@@ -134,6 +134,11 @@ impl Procedure<'_> {
                 );
             }
             let mut notes = plan.notes.clone();
+            if Change::has_terminal() {
+                questions.extend_from_slice(&plan.doubts);
+            } else {
+                notes.extend_from_slice(&plan.doubts);
+            }
             for step in &plan.steps {
                 notes.extend(self.machine(&site).check(step)?);
             }

@@ -14,6 +14,8 @@ pub(super) struct Plan {
     pub(super) by_hand: Vec<Step>,
     /// Dangers of the wish itself, to which the administrator must agree. The judge adds those of the steps.
     pub(super) questions: Vec<String>,
+    /// Signs of a mistake in a wish that released scripts may rightly have. They are questions on a terminal, and otherwise notes.
+    pub(super) doubts: Vec<String>,
     pub(super) notes: Vec<String>,
     pub(super) goal: Goal,
 }
@@ -91,6 +93,7 @@ impl Plan {
             steps: Vec::new(),
             by_hand: Vec::new(),
             questions: Vec::new(),
+            doubts: Vec::new(),
             notes: Vec::new(),
             goal,
         }

@@ -423,7 +423,7 @@ impl Plan {
                  vote until all nodes have joined {arbiter}."
             ));
         } else if let Some((old, _)) = present.iter().zip(replies).find(may_work) {
-            self.questions.push(format!(
+            self.doubts.push(format!(
                 "{arbiter} has another CA than the arbiter {old}. With the new certificate, this node can no longer use \
                  {old}, and has no vote until all nodes have joined {arbiter}."
             ));

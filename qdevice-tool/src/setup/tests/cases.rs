@@ -321,7 +321,11 @@ fn other_ca_asks_without_a_connection() {
         }
         let (site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert!(plan.questions.concat().contains("another CA"), "{plan:?}");
+        assert!(plan.doubts.concat().contains("another CA"), "{plan:?}");
+        assert_eq!(
+            plan.questions, [""; 0],
+            "a script replaces a lost arbiter so"
+        );
     }
 }
 

@@ -214,9 +214,7 @@ fn lost_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         // Node 2 is not off, but only cut off. It has the vote of the old arbiter until that ends.
         cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
         split(cluster, &[1], &[2], &[2])?;
-        expect_refusal(cluster, 1, &join, "has another CA")?;
-        let agreed = format!("{join} --yes");
-        expect_refusal(cluster, 1, &agreed, "again with --take-over")?;
+        expect_refusal(cluster, 1, &join, "again with --take-over")?;
         expect_partitions(cluster, &[1], &[2], &[2])?;
         run_tool(
             cluster,
@@ -229,7 +227,7 @@ fn lost_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         )?;
         expect_partitions(cluster, &[1], &[2], &[1])?;
         heal(cluster)?;
-        expect_state(&on_node(cluster, 2, &agreed)?, "voting")?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
         split(cluster, &[1], &[2], &[1])
     })
 }
