@@ -40,7 +40,7 @@ enum OwnQuorum {
 /// Quorum of the nodes outside the ring, as far as this node knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum AbsentQuorum {
-    /// No node is absent, or the absent ones have lost their quorum without ever getting the vote.
+    /// No node is absent, or the absent ones have lost their quorum since this node has had the vote.
     #[default]
     Lost,
     /// They may have their old quorum until this time.
@@ -95,18 +95,15 @@ impl Proof {
     /// Records until when a node outside the new ring may be quorate, even if its daemon is dead.
     ///
     /// Its ring may begin later than this one, and then waits for its own `sync_timeout`. That is at most three times its
-    /// `timeout`, or it does not announce that it waits for all. The rest is a margin for clock drift.
+    /// `timeout`, or it does not announce that it waits for all.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         let config = &local.config;
-        let heartbeat = local
-            .agreed
-            .map_or(config.heartbeat, |agreed| agreed.longest_heartbeat);
-        let sync_timeout = vote_times::longest_sync_timeout(heartbeat).max(config.sync_timeout);
+        let sync_timeout = longest_sync_timeout(local);
         let length = config.ring_time.0.saturating_add(sync_timeout.0);
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
         } else if config.wait_for_all == WaitForAll::Yes {
-            AbsentQuorum::Until(now.after(Millis(length.saturating_add(length / 50))))
+            AbsentQuorum::Until(now.after(with_drift(Millis(length))))
         } else {
             AbsentQuorum::Unknown
         };
@@ -116,6 +113,13 @@ impl Proof {
             self.own_quorum = OwnQuorum::Current;
         } else if self.own_quorum == OwnQuorum::Current {
             self.own_quorum = OwnQuorum::Until(now.after(sync_timeout));
+        }
+    }
+
+    /// Records the first poll in favour in this ring. Until now, the absent node may have had the vote and begun another ring.
+    pub(super) fn on_first_vote(&mut self, now: Time, local: &Local) {
+        if let AbsentQuorum::Until(end) = &mut self.absent_quorum {
+            *end = now.after(with_drift(longest_sync_timeout(local))).max(*end);
         }
     }
 
@@ -152,6 +156,19 @@ impl Proof {
         self.absent_quorum = AbsentQuorum::Lost;
         Some(end)
     }
+}
+
+/// Returns how long any node that waits for all can keep its quorum in a forming ring.
+fn longest_sync_timeout(local: &Local) -> Millis {
+    let heartbeat = local
+        .agreed
+        .map_or(local.config.heartbeat, |agreed| agreed.longest_heartbeat);
+    vote_times::longest_sync_timeout(heartbeat).max(local.config.sync_timeout)
+}
+
+/// Adds a margin for the drift of two clocks.
+const fn with_drift(length: Millis) -> Millis {
+    Millis(length.0.saturating_add(length.0 / 50))
 }
 
 fn may_others_rely_on_wait(local: &Local) -> bool {

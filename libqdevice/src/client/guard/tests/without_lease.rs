@@ -246,3 +246,20 @@ fn late_wait_for_all_gives_no_proof() {
     bench.guard.on_closed(0);
     assert_eq!(bench.at(12_000).poll(Wish::Cast), Some(false));
 }
+
+/// The absent node may have served until this one gets the vote, 20 s after the split. So leases must last beyond 50.6 s.
+#[test]
+fn proof_counts_from_late_first_vote() {
+    for (last_renewal, is_kept) in [(39_400, false), (39_401, true)] {
+        let mut bench = Bench::with_servers(1);
+        bench.wait_for_all();
+        bench.enter(OTHER_RING, &[1]);
+        for millis in [20_000, 30_000, last_renewal] {
+            bench.at(millis).connect(0, Known(5));
+            get_vote(&mut bench);
+            assert_eq!(bench.poll(Wish::Cast), Some(true));
+            bench.notify(Quorate::Yes);
+        }
+        assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
+    }
+}
