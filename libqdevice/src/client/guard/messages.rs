@@ -121,11 +121,9 @@ impl Guard {
     /// The driver sends it after the poll of this call, and not if that fails. No later ACK of this connection counts, because
     /// the server does not wait for its lease.
     ///
-    /// `None` if the message might end the grant of another open link too. The server then waits for the lease.
+    /// `None` if the message might end the grant of another link too. The server then waits for the lease.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Option<Permit> {
-        let may_send = self
-            .grants_under_other_names(server)
-            .all(|other| other.connection_lease().is_none());
+        let may_send = !self.may_end_other_grant(server);
         self.grants[server].release();
         self.grants[server].close();
         self.releasing.push(server);

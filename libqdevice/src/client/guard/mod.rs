@@ -8,7 +8,7 @@
 //! 2. withdraws the vote as soon as too few of those grants are left, and again if an old message of corosync restores it,
 //! 3. ends the old quorum of a forming ring as soon as too few servers wait, and
 //! 4. releases a server only after votequorum has accepted the withdrawal. A confirmation also waits until votequorum has counted it.
-//!    A server may be known under two names, so a release first ends or rules out a grant under its other name.
+//!    A server may be known under two names, so a release also waits while it could end a grant under the other one.
 //!
 //! Two votes need no lease: one with a [`Proof`], and one that an administrator has [forced](Guard::force).
 //!
@@ -55,6 +55,8 @@ pub struct Guard {
     outbox: Outbox,
     /// Servers that this call releases, or begins to release.
     releasing: Vec<usize>,
+    /// The servers that have counted at the last [`settle`](Self::settle).
+    quorum: Quorum,
 }
 
 /// Poll that the policy asks for.
@@ -148,8 +150,7 @@ impl Guard {
         let grant = &self.grants[server];
         // The confirmation ends every grant at the server, whichever ring the NACK names.
         let has_current_grant = grant.ring().is_some_and(|held| grant.is_reported(held));
-        let may_use_grant =
-            has_current_grant || self.grants_under_other_names(server).next().is_some();
+        let may_use_grant = has_current_grant || self.may_end_other_grant(server);
         if vote == Vote::Nack && (grant.is_reported(ring) || may_use_grant) {
             self.give_up(server);
             self.releasing.push(server);
@@ -367,41 +368,34 @@ impl Guard {
         ended
     }
 
+    /// This only saves the wait of [`may_end_other_grant`](Self::may_end_other_grant), so it may miss a name.
     fn is_other_name_of_released(&self, server: usize, quorum: &Quorum) -> bool {
+        let grant = &self.grants[server];
         let mut released = self
             .releasing
             .iter()
             .copied()
             .chain(self.outbox.unconfirmed());
-        self.grants[server].connection_lease().is_none()
-            && released.any(|released| self.may_end_with(server, released, quorum))
+        grant.is_held()
+            && grant.connection_lease().is_none()
+            && released.any(|released| {
+                quorum.are_one_server(server, released)
+                    || !quorum.counts(&[server, released])
+                        && grant.may_be_from(&self.grants[released])
+            })
     }
 
-    /// Whether a release on link `released` may also end a grant under the name of link `server`.
+    /// Whether a release on this link could also end a grant that the node has, or is about to get, on another link.
     ///
-    /// Links that count together lead to different servers.
-    fn may_end_with(&self, server: usize, released: usize, quorum: &Quorum) -> bool {
-        let grant = &self.grants[server];
-        let may_be_one_server = quorum.are_one_server(server, released)
-            || !quorum.counts(&[server, released]) && grant.may_be_from(&self.grants[released]);
-        server != released
-            && grant.may_be_held()
-            && may_be_one_server
-            && !grant.has_outlived_accept_of(&self.grants[released])
-    }
-
-    /// Returns the grants of other links that may be from the server at this link, whichever links count.
-    fn grants_under_other_names(&self, server: usize) -> impl Iterator<Item = &Grant> {
-        let own = &self.grants[server];
-        let (before, from_own) = self.grants.split_at(server);
-        before.iter().chain(&from_own[1..]).filter(|other| {
-            other.may_be_held() && other.may_be_from(own) && !other.has_outlived_accept_of(own)
+    /// Two names may lead to one server, whatever identities they have shown. Only two facts rule that out: the links count
+    /// together, or the other link has had an answer since this one was accepted.
+    fn may_end_other_grant(&self, released: usize) -> bool {
+        self.grants.iter().enumerate().any(|(server, grant)| {
+            server != released
+                && grant.may_be_held()
+                && !self.quorum.are_different_servers(server, released)
+                && !grant.has_outlived_accept_of(&self.grants[released])
         })
-    }
-
-    /// Whether a release on this link must wait until another link has had an answer, or has lost its grant.
-    fn may_end_other_grant(&self, released: usize, quorum: &Quorum) -> bool {
-        (0..self.grants.len()).any(|server| self.may_end_with(server, released, quorum))
     }
 
     /// Ends everything that has lost its basis. [`settle`](Self::settle) does this too.
@@ -424,6 +418,9 @@ impl Guard {
 
     /// Ends a call: polls as wished if that is safe, or against if that is necessary. Then lets go of the messages that need not wait.
     pub fn settle(&mut self, wish: Wish, now: Time, local: &Local, quorum: &Quorum) -> Settlement {
+        if self.quorum != *quorum {
+            self.quorum = quorum.clone();
+        }
         self.review(now, local, quorum);
         let vote = if local.is_joining || local.membership.ring.is_none() {
             None
@@ -510,7 +507,7 @@ impl Guard {
         let awaiting_other_link: Vec<usize> = self
             .outbox
             .unconfirmed()
-            .filter(|server| self.may_end_other_grant(*server, quorum))
+            .filter(|server| self.may_end_other_grant(*server))
             .collect();
         self.outbox.let_go(|server, message| {
             if !is_vote_known || !is_confirmation(message) {

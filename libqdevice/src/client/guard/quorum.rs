@@ -4,7 +4,7 @@
 //! each other, and C servers work as well.
 
 /// The servers that count. The vote needs more than half of each set.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Quorum {
     sets: Vec<Set>,
     /// Pairs of links that are known to lead to one server.
@@ -55,6 +55,11 @@ impl Quorum {
     /// Returns each link whose server is connected under another name, with the link that has the connection.
     pub(super) fn other_names(&self) -> &[(usize, usize)] {
         &self.other_names
+    }
+
+    /// Whether two links count together, and are not known to lead to one server.
+    pub(super) fn are_different_servers(&self, first: usize, second: usize) -> bool {
+        self.counts(&[first, second]) && !self.are_one_server(first, second)
     }
 
     pub(super) fn are_one_server(&self, first: usize, second: usize) -> bool {

@@ -46,51 +46,11 @@ fn closed_name_withdraws_vote_first() {
 }
 
 #[test]
-fn other_server_gets_confirmation_at_once() {
-    let mut bench = with_second_link(Known(6));
-    bench.push_nack(1);
-    assert_eq!(bench.settle(Wish::Cast), (Some(true), confirmed()));
-}
-
-#[test]
-fn no_goodbye_before_answer_under_other_name() {
-    for (identity, sent, says_goodbye) in [
-        (Known(5), 100, false),
-        (Known(5), 101, true),
-        (Known(6), 100, true),
-    ] {
-        let mut bench = with_second_link(identity);
-        echo(&mut bench, sent);
-        // The node records the end of a connection before it writes the last message.
-        bench.guard.on_closed(1);
-        let goodbye = bench.guard.say_goodbye(1, 7);
-        assert_eq!(goodbye.is_some(), says_goodbye, "{identity:?} {sent}");
-        assert_eq!(bench.poll(Wish::Cast), Some(true));
-    }
-}
-
-#[test]
-fn goodbye_ends_grant_of_closed_name() {
-    let mut bench = with_second_link(Known(5));
-    bench.guard.on_closed(0);
-    assert!(bench.guard.say_goodbye(1, 7).is_some());
-    assert_eq!(bench.poll(Wish::Cast), Some(false));
-}
-
-#[test]
 fn nack_for_old_ring_ends_grant_of_closed_name() {
     let mut bench = with_second_link(Known(5));
     bench.guard.on_closed(0);
     assert_eq!(bench.guard.on_push(1, Vote::Nack, RING, 7), None);
     assert_eq!(bench.settle(Wish::Cast), (Some(false), Vec::new()));
-}
-
-#[test]
-fn old_nack_of_other_server_needs_no_wait() {
-    let mut bench = with_second_link(Known(6));
-    bench.guard.on_closed(0);
-    assert!(bench.guard.on_push(1, Vote::Nack, RING, 7).is_some());
-    assert_eq!(bench.poll(Wish::Cast), Some(true));
 }
 
 /// The ACK under the other name may still be on its way.
@@ -105,4 +65,41 @@ fn release_waits_for_open_name_without_grant() {
     assert_eq!(bench.guard.clone().say_goodbye(1, 8), None);
     bench.guard.on_closed(0);
     assert_eq!(bench.settle(Wish::NoPoll), (None, confirmed()));
+}
+
+/// The server may have loaded other certificates since it has given the grant.
+#[test]
+fn other_identity_does_not_end_the_wait() {
+    let mut bench = with_second_link(Known(6));
+    bench.guard.on_closed(0);
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::Cast), (Some(true), Vec::new()));
+    assert_eq!(
+        bench.at(11_200).settle(Wish::Cast),
+        (Some(false), Vec::new())
+    );
+    bench.notify(Quorate::No);
+    assert_eq!(bench.settle(Wish::Cast), (None, confirmed()));
+}
+
+#[test]
+fn no_goodbye_before_other_name_answers() {
+    for (sent, says_goodbye) in [(100, false), (101, true)] {
+        let mut bench = with_second_link(Known(6));
+        echo(&mut bench, sent);
+        // The node records the end of a connection before it writes the last message.
+        bench.guard.on_closed(1);
+        assert_eq!(bench.guard.say_goodbye(1, 7).is_some(), says_goodbye);
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+    }
+}
+
+#[test]
+fn links_of_one_set_are_different_servers() {
+    for (other_names, says_goodbye) in [(vec![], true), (vec![(1, 0)], false)] {
+        let mut bench = with_second_link(Known(5));
+        bench.quorum = Quorum::new(vec![vec![Some(0), Some(1)]], other_names);
+        bench.poll(Wish::NoPoll);
+        assert_eq!(bench.guard.say_goodbye(1, 7).is_some(), says_goodbye);
+    }
 }
