@@ -392,7 +392,8 @@ impl Guard {
     fn may_end_other_grant(&self, released: usize) -> bool {
         self.grants.iter().enumerate().any(|(server, grant)| {
             server != released
-                && grant.may_be_held()
+                // After a failed withdrawal, votequorum still has the vote of a grant that has ended.
+                && (grant.may_be_held() || self.polls.has_failed())
                 && !self.quorum.are_different_servers(server, released)
                 && !grant.has_outlived_accept_of(&self.grants[released])
         })

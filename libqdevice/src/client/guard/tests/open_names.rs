@@ -103,3 +103,14 @@ fn links_of_one_set_are_different_servers() {
         assert_eq!(bench.guard.say_goodbye(1, 7).is_some(), says_goodbye);
     }
 }
+
+#[test]
+fn old_nack_waits_for_failed_withdrawal() {
+    let mut bench = with_second_link(Known(5));
+    bench.guard.on_closed(0);
+    bench.guard.give_up(0);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+    bench.guard.on_busy(bench.now);
+    assert_eq!(bench.guard.on_push(1, Vote::Nack, RING, 7), None);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+}
