@@ -168,8 +168,9 @@ fn server_restarts_during_partition() {
 /// quorate, because its corosync waits for the killed qdevice.
 #[test]
 fn others_wait_for_vote_kept_without_server() {
-    // Node 2 gets the vote after 21 s. It keeps it only if its lease outlasts the quorum of node 1, which ends after 41 s.
-    for (cut_at, is_kept) in [(25_000, false), (38_000, true)] {
+    // Node 2 gets the vote after 21 s. Node 1 may have begun another ring just before, and would be quorate until 52 s.
+    // So node 2 keeps the vote only if its lease outlasts that.
+    for (cut_at, is_kept) in [(25_000, false), (40_000, false), (42_000, true)] {
         for returns in [17_000, 25_000, 30_000] {
             let kill = (9_500, returns, FaultKind::KillDevice(0));
             let mut plan = split(Algorithm::Lms, vec![kill, (cut_at, 60_000, cut(1))]);
