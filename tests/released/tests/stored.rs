@@ -276,7 +276,10 @@ fn certificates_and_keys_can_be_used() {
         let backup = path(release, "backup.tar");
         if backup.exists() {
             fs::create_dir_all(format!("{ETC}/qnetd")).unwrap();
-            run(Side::Server, &["--restore", backup.to_str().unwrap()]);
+            // The daemon of this machine would use the database below /etc.
+            let database = format!("{ETC}/qnetd/nssdb");
+            let file = backup.to_str().unwrap();
+            run(Side::Server, &["--restore", file, "--database", &database]);
             assert_lists(Side::Server, &read(release, "server.json"));
             let list = read_deny_list(&Path::new(ETC).join("qnetd/nssdb")).unwrap();
             assert_text(list.text(), &read(release, "server/revoked.txt"));
