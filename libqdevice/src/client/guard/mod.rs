@@ -468,8 +468,8 @@ impl Guard {
 
     fn poll(&mut self, vote: Vote, now: Time, local: &Local) -> Permit {
         let forms_without_vote = self.polls.is_due() && vote == Vote::Nack;
-        if vote == Vote::Ack && self.polls.cast_at().is_none() {
-            self.proof.on_first_vote(now, local);
+        if vote == Vote::Ack {
+            self.proof.on_vote(now, local);
         }
         self.polls.record(now, vote);
         for grant in &mut self.grants {

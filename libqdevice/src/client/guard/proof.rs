@@ -43,6 +43,8 @@ enum AbsentQuorum {
     /// No node is absent, or the absent ones have lost their quorum since this node has had the vote.
     #[default]
     Lost,
+    /// This node has not cast the vote in this ring yet, so they may still get it. Their old quorum may last until this time.
+    BeforeVote(Time),
     /// They may have their old quorum until this time.
     Until(Time),
     /// This node has withdrawn its vote in this ring, so they may have had it. Or the ring has begun without `wait_for_all`.
@@ -88,7 +90,7 @@ impl Proof {
     pub(super) const fn next_deadline(&self) -> Option<Time> {
         match self.absent_quorum {
             AbsentQuorum::Until(end) => Some(end),
-            AbsentQuorum::Lost | AbsentQuorum::Unknown => None,
+            AbsentQuorum::Lost | AbsentQuorum::BeforeVote(_) | AbsentQuorum::Unknown => None,
         }
     }
 
@@ -103,7 +105,7 @@ impl Proof {
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
         } else if config.wait_for_all == WaitForAll::Yes {
-            AbsentQuorum::Until(now.after(with_drift(Millis(length))))
+            AbsentQuorum::BeforeVote(now.after(with_drift(Millis(length))))
         } else {
             AbsentQuorum::Unknown
         };
@@ -116,10 +118,11 @@ impl Proof {
         }
     }
 
-    /// Records the first poll in favour in this ring. Until now, the absent node may have had the vote and begun another ring.
-    pub(super) fn on_first_vote(&mut self, now: Time, local: &Local) {
-        if let AbsentQuorum::Until(end) = &mut self.absent_quorum {
-            *end = now.after(with_drift(longest_sync_timeout(local))).max(*end);
+    /// Records a poll in favour. Until the first one in this ring, the absent node may have had the vote and begun another ring.
+    pub(super) fn on_vote(&mut self, now: Time, local: &Local) {
+        if let AbsentQuorum::BeforeVote(old_end) = self.absent_quorum {
+            let end = now.after(with_drift(longest_sync_timeout(local)));
+            self.absent_quorum = AbsentQuorum::Until(end.max(old_end));
         }
     }
 

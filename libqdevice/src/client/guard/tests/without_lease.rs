@@ -263,3 +263,17 @@ fn proof_counts_from_late_first_vote() {
         assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(is_kept));
     }
 }
+
+/// Time without a vote proves nothing, however long it is.
+#[test]
+fn proof_does_not_grow_before_first_vote() {
+    let mut bench = Bench::with_servers(1);
+    bench.wait_for_all();
+    bench.enter(OTHER_RING, &[1]);
+    bench.notify(Quorate::No);
+    assert!(!has_proof_at(40_000, &mut bench));
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    bench.notify(Quorate::Yes);
+    assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(false));
+}
