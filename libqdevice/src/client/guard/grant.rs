@@ -291,7 +291,8 @@ impl Grant {
         self.note_ring_is_known();
     }
 
-    pub(super) const fn resume(&mut self, ring: RingId, lease: Lease) {
+    pub(super) const fn resume(&mut self, ring: RingId, lease: Lease, identity: ServerIdentity) {
+        self.identity = identity;
         self.standing = Standing::Granted(ring);
         self.term = Term::Earlier(lease);
     }

@@ -4,7 +4,9 @@
 //! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
 
 use super::{Guard, Lease, Local, Permit, Quorum};
-use crate::base::{Millis, RingId, StoredFault, Time, Vote, parse_stored, vote_times};
+use crate::base::{
+    Millis, RingId, ServerIdentity, StoredFault, Time, Vote, parse_stored, vote_times,
+};
 use crate::client::event::Action;
 use crate::wire::is_same_host;
 use serde::{Deserialize, Serialize};
@@ -18,6 +20,9 @@ pub struct LeftVote {
     cast_at: Time,
     /// Arguments of [`Lease::new`], by the host name of the server.
     leases: BTreeMap<String, (Millis, Time)>,
+    /// The server that has given each lease. Earlier releases have not stored that.
+    #[serde(default)]
+    identities: BTreeMap<String, ServerIdentity>,
 }
 
 /// In these calls, `hosts` has the name of each server.
@@ -28,6 +33,7 @@ impl Guard {
     pub fn leave_vote(&self, hosts: &[&str], local: &Local, quorum: &Quorum) -> Option<Permit> {
         let cast_at = self.polls.cast_at()?;
         let mut leases = BTreeMap::new();
+        let mut identities = BTreeMap::new();
         // The next daemon does not know yet which name leads to another server than the agreed one.
         for (server, grant) in self.grants.iter().enumerate() {
             if !quorum.counts(&[server]) || !grant.is_active(local) {
@@ -37,12 +43,17 @@ impl Guard {
                 let limit = lease.limit(local.config.timeout);
                 limit.is_some_and(|limit| cast_at <= limit)
             });
-            leases.extend(lease.map(|lease| (hosts[server].to_owned(), lease.terms())));
+            if let Some(lease) = lease {
+                leases.insert(hosts[server].to_owned(), lease.terms());
+                identities.insert(hosts[server].to_owned(), grant.identity());
+            }
         }
         // The next daemon may know a server only by its other name.
         for &(other, connected) in quorum.other_names() {
-            let terms = leases.get(hosts[connected]).copied();
-            leases.extend(terms.map(|terms| (hosts[other].to_owned(), terms)));
+            if let Some(&terms) = leases.get(hosts[connected]) {
+                leases.insert(hosts[other].to_owned(), terms);
+                identities.insert(hosts[other].to_owned(), self.grants[connected].identity());
+            }
         }
         if !quorum.suffice(|server| leases.contains_key(hosts[server])) {
             return None;
@@ -51,6 +62,7 @@ impl Guard {
             ring: local.membership.ring?,
             cast_at,
             leases,
+            identities,
         };
         Some(Permit::new(0, Action::LeaveVote(left)))
     }
@@ -70,8 +82,8 @@ impl Guard {
             return;
         }
         for (grant, host) in self.grants.iter_mut().zip(hosts) {
-            if let Some(lease) = left.lease(host, now, local) {
-                grant.resume(left.ring, lease);
+            if let Some((lease, identity)) = left.lease(host, now, local) {
+                grant.resume(left.ring, lease, identity);
             }
         }
         if !local.withholds_vote() && quorum.suffice(|server| self.backs(server, local)) {
@@ -82,10 +94,10 @@ impl Guard {
 }
 
 impl LeftVote {
-    /// Returns the lease from the server at `host`. `None` if there is none for the current ring, or it has ended.
-    fn lease(&self, host: &str, now: Time, local: &Local) -> Option<Lease> {
+    /// Returns the lease from the server at `host`, and its identity. `None` if there is none for the current ring, or it has ended.
+    fn lease(&self, host: &str, now: Time, local: &Local) -> Option<(Lease, ServerIdentity)> {
         // Of two spellings of one name, the exact one counts.
-        let (_, &(heartbeat, renewed_at)) = self
+        let (name, &(heartbeat, renewed_at)) = self
             .leases
             .iter()
             .filter(|(name, _)| is_same_host(name, host))
@@ -95,7 +107,8 @@ impl LeftVote {
         let usual = local.config.heartbeat;
         let has_same_timeout = [usual, vote_times::slow_heartbeat(usual)].contains(&heartbeat);
         let is_same_ring = local.membership.ring == Some(self.ring);
-        (has_same_timeout && is_same_ring && lease.end() > now).then_some(lease)
+        let identity = self.identities.get(name).copied().unwrap_or_default();
+        (has_same_timeout && is_same_ring && lease.end() > now).then_some((lease, identity))
     }
 
     /// Parses the text that the last daemon has stored.

@@ -104,3 +104,17 @@ fn left_lease_counts_under_other_name() {
         [true]
     );
 }
+
+/// With an unknown identity, the lease would count for any server that the nodes agree on under this name.
+#[test]
+fn left_lease_keeps_identity_of_its_server() {
+    let mut bench = Bench::serving(2);
+    bench.guard.on_identity(1, Known(5), &bench.local);
+    bench.quorum = Quorum::new(vec![vec![Some(1)]], vec![(0, 1)]);
+    let left = leave(&bench, &HOSTS).unwrap();
+    for host in ["a", "b"] {
+        let mut next = Bench::new(1);
+        assert_eq!(resume(&mut next, &left, OTHER_RING, &[host]), [true]);
+        assert_eq!(next.guard.grant(0).identity(), Known(5));
+    }
+}
