@@ -88,7 +88,7 @@ impl Guard {
         }
     }
 
-    /// Records a new connection. A grant from an earlier connection keeps its expiry.
+    /// Records a new connection. A grant from an earlier connection or server process keeps its expiry.
     pub fn on_connect(&mut self, node: NodeId, kind: ClientKind, heartbeat: Millis) {
         let mut expiry = VoteExpiry::new(kind, heartbeat);
         let known = self
@@ -96,6 +96,9 @@ impl Guard {
             .filter(|holder| !holder.grant.is_unknown());
         if let Some(until) = known.and_then(|holder| holder.until) {
             expiry.keep_until(until.apart);
+        }
+        if let Some(recovery) = &self.recovery {
+            expiry.keep_until(recovery.until);
         }
         let link = Link {
             expiry,
@@ -159,7 +162,9 @@ impl Guard {
         self.expire(now);
         let kept = Grant::of(member);
         let is_vote_elsewhere = self.holders().any(|(id, holder)| {
-            let counts = holder.until.is_none() || (id == node && !holder.grant.is_unknown());
+            let has_not_ended =
+                id == node || holder.blocks_until(id, &kept).is_some_and(|end| end > now);
+            let counts = holder.until.is_none() || (has_not_ended && !holder.grant.is_unknown());
             counts && holder.grant.ring != kept.ring
         });
         if is_vote_elsewhere {

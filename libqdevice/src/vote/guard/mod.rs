@@ -1,6 +1,6 @@
 //! The server's guard: the only code that can produce an ACK.
 //!
-//! **Invariant: one ring of a cluster has the vote. Another ring gets it only after every earlier grant has ended.**
+//! **Invariant: of the rings that can have a token, one has the vote. Another gets it only after every earlier grant has ended.**
 //!
 //! A *grant* permits one node to cast the vote in one ring. It begins with an ACK. It has ended when
 //!

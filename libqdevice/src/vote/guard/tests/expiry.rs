@@ -108,7 +108,7 @@ fn two_reductions_do_not_shorten_cast_vote() {
 }
 
 #[test]
-fn reconnect_does_not_shorten_known_grant() {
+fn reconnect_does_not_shorten_grant() {
     let mut known = Bench::new();
     known.form(&ring(8, &[1]));
     let expiry = known.guard.expiry_mut(NodeId(1)).unwrap();
@@ -117,7 +117,7 @@ fn reconnect_does_not_shorten_known_grant() {
     let mut unknown = Bench::crashed();
     unknown.connect(1);
     unknown.act(|access| access.propose(None));
-    for (mut bench, apart) in [(known, 32_000), (unknown, 12_000)] {
+    for (mut bench, apart) in [(known, 32_000), (unknown, 15_000)] {
         bench.lose(1);
         assert!(bench.keep(1, &ring(8, &[1])));
         bench.lose(1);

@@ -213,3 +213,30 @@ fn take_over_waits_only_for_leases() {
     store.on_same_server(&name(), &mut bench.guard);
     assert_eq!(store, new_store());
 }
+
+/// The report was true when node 1 sent it. A longer heartbeat has begun the recovery again since.
+#[test]
+fn late_report_of_kept_vote_counts_only_after_other_grants() {
+    for (now, is_accepted) in [(24_999, false), (25_000, true)] {
+        let mut bench = Bench::new();
+        bench.guard.prolong_recovery(at(13_000));
+        bench.now = at(13_000);
+        bench.form(&ring(8, &[2]));
+        assert_eq!(bench.grant(&ring(8, &[2])), [2]);
+        bench.lose(2);
+        bench.guard.prolong_recovery(at(30_000));
+        bench.now = at(now);
+        assert_eq!(bench.keep(1, &ring(8, &[1])), is_accepted);
+    }
+}
+
+/// The node may know the earlier process by another name, with a longer lease than on the new connection.
+#[test]
+fn new_grant_lasts_at_least_as_long_as_unknown_one() {
+    let mut bench = Bench::crashed();
+    bench.report(1, &ring(8, &[1, 2, 3, 4]));
+    assert_eq!(bench.grant(&ring(8, &[1, 2, 3, 4])), [1]);
+    bench.now = at(1_000);
+    bench.lose(1);
+    assert_eq!(bench.until(1), (13_000, 15_000));
+}
