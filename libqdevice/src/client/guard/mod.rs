@@ -470,6 +470,8 @@ impl Guard {
         let forms_without_vote = self.polls.is_due() && vote == Vote::Nack;
         if vote == Vote::Ack {
             self.proof.on_vote(now, local);
+        } else if forms_without_vote {
+            self.proof.outdate_own_quorum();
         }
         self.polls.record(now, vote);
         for grant in &mut self.grants {

@@ -4,7 +4,7 @@
 //!
 //! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
 //! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
-//! - This node has held the vote without a gap, and under leases until the absent node must have lost its old quorum.
+//! - This daemon has not withdrawn the vote since the last ring of all nodes. It has had leases until the absent node must have lost its old quorum.
 //! - The old quorum of the absent node lasts longer if its corosync forms ring after ring. It then [casts no vote](Proof::doubts_quorum),
 //!   and neither does a daemon that starts alone, until it knows that its ring has formed.
 //! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
@@ -41,13 +41,14 @@ enum OwnQuorum {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum AbsentQuorum {
     /// No node is absent, or the absent ones have lost their quorum since this node has had the vote.
-    #[default]
     Lost,
     /// This node has not cast the vote in this ring yet, so they may still get it. Their old quorum may last until this time.
     BeforeVote(Time),
     /// They may have their old quorum until this time.
     Until(Time),
-    /// This node has withdrawn its vote in this ring, so they may have had it. Or the ring has begun without `wait_for_all`.
+    /// They may have had the vote since the last ring of all nodes: this daemon has withdrawn its own, or has started later.
+    /// Or a ring has begun without `wait_for_all`.
+    #[default]
     Unknown,
 }
 
@@ -104,7 +105,9 @@ impl Proof {
         let length = config.ring_time.0.saturating_add(sync_timeout.0);
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
-        } else if config.wait_for_all == WaitForAll::Yes {
+        } else if config.wait_for_all == WaitForAll::Yes
+            && self.absent_quorum != AbsentQuorum::Unknown
+        {
             AbsentQuorum::BeforeVote(now.after(with_drift(Millis(length))))
         } else {
             AbsentQuorum::Unknown
@@ -142,6 +145,15 @@ impl Proof {
 
     pub(super) const fn note_service(&mut self) {
         self.has_served = true;
+    }
+
+    /// Records that the forming ring must give up its quorum, even if votequorum is too busy for that poll.
+    ///
+    /// A daemon that has hung reads the start of the ring late, so that quorum may be older than it seems.
+    pub(super) const fn outdate_own_quorum(&mut self) {
+        if let OwnQuorum::Until(_) = self.own_quorum {
+            self.own_quorum = OwnQuorum::Outdated;
+        }
     }
 
     pub(super) fn note_withdrawal(&mut self, local: &Local) {

@@ -1,6 +1,6 @@
 //! Tests of the values that come from the running votequorum, and not from corosync.conf.
 
-use crate::base::{Algorithm, Millis, NodeList, Quorate, Vote};
+use crate::base::{Algorithm, Millis, NodeList, Quorate, RingId, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, running_votes, vote_info,
 };
@@ -189,6 +189,7 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
         bench.take_part();
         bench.hear_waits_for_all(WaitForAll::Yes);
         bench.answer_report();
+        bench.membership(RingId::new(1, RING.seq + 1), &[1, 2, 3]);
         bench.membership(OTHER_RING, members);
         bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);

@@ -277,3 +277,40 @@ fn proof_does_not_grow_before_first_vote() {
     bench.notify(Quorate::Yes);
     assert_eq!(bench.at(60_000).poll(Wish::Cast), Some(false));
 }
+
+/// The daemon has hung for 100 s, and reads only then that its node is alone.
+#[test]
+fn vote_does_not_replace_failed_withdrawal_of_old_quorum() {
+    let mut bench = keeper(&[1, 2]);
+    bench.at(100_000).enter(NEXT_RING, &[1]);
+    assert_eq!(bench.poll(Wish::NoPoll), Some(false));
+    bench.guard.on_busy(bench.now);
+    get_vote(bench.at(101_000));
+    assert_eq!(bench.poll(Wish::Cast), Some(false));
+}
+
+/// The absent node may have served in its present ring, and then no longer waits for all.
+#[test]
+fn proof_needs_no_gap_since_ring_of_all_nodes() {
+    let histories: [(fn() -> Bench, bool); 3] = [
+        (|| keeper(&[1]), true),
+        (|| started(&[1], Quorate::No), false),
+        (
+            || {
+                let mut bench = keeper(&[1]);
+                bench.poll(Wish::Withdraw);
+                bench
+            },
+            false,
+        ),
+    ];
+    for (history, holds) in histories {
+        let mut bench = history();
+        bench.enter(NEXT_RING, &[1]);
+        get_vote(&mut bench);
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+        bench.notify(Quorate::Yes);
+        renew(&mut bench);
+        assert_eq!(has_proof_at(40_000, &mut bench), holds);
+    }
+}
