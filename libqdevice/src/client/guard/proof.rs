@@ -70,8 +70,8 @@ impl Proof {
     /// Whether this node is alone without quorum and no longer waits for all, although the others may rely on that.
     ///
     /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
-    /// votequorum begins to wait again. A node that has served in this ring may do so again, because the others have then
-    /// had a gap in their vote.
+    /// votequorum begins to wait again. A node that has served in this ring may do so again, or a short loss of its arbiter
+    /// would stop it for good. The others have then withdrawn their vote, unless they noticed the split only after its service.
     pub fn has_lost_wait(&self, local: &Local) -> bool {
         let membership = &local.membership;
         membership.has_ended_wait
