@@ -261,7 +261,7 @@ pub(super) fn report_vote(
         ),
         State::NeedsTakeOver(_) => format!(
             "{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet. \
-             Fix: make sure that the arbiters that you have replaced are off, then run this command again with --take-over"
+             Fix: make sure that the earlier arbiters are off, also those that stay in the list, then run this command again with --take-over"
         ),
         State::OtherServer(_) => bail!(
             "The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different \

@@ -58,6 +58,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let new = plan.change(node, Edits(edits))?;
     if !node.conf.has_working_device() {
         check_new_device(node, &new)?;
+        plan.questions.extend(danger_of_unseen_nodes(node, &new));
     }
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
@@ -137,6 +138,18 @@ fn danger_of_cold_start(node: Node<'_>) -> Option<String> {
              without quorum until then.",
             node.conf.phrase(&missing)
         )
+    })
+}
+
+/// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
+///
+/// The vote of this node makes up for a device with a single vote.
+fn danger_of_unseen_nodes(node: Node<'_>, new: &CorosyncConf) -> Option<String> {
+    let is_at_risk = node.corosync.is_none() && new.votes().device_votes() > 1;
+    is_at_risk.then(|| {
+        "corosync does not run here, so this command cannot see the other nodes. If some of them are down, the rest can lose \
+         their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
+            .to_owned()
     })
 }
 

@@ -41,6 +41,18 @@ fn half_joined() -> World {
 }
 
 #[test]
+fn join_with_lms_asks_while_corosync_is_stopped() {
+    for (nodes, algorithm, asks) in [(5, Algorithm::Lms, true), (4, Algorithm::FfSplit, false)] {
+        let mut world = cluster(nodes, "", None);
+        world.nodes[0].switch_off();
+        let questions = whole(&mut world, 0, &join("a", algorithm))
+            .unwrap()
+            .questions;
+        assert_eq!(questions.contains("cannot see the other nodes"), asks);
+    }
+}
+
+#[test]
 fn first_join_needs_all_nodes() {
     let mut world = cluster(3, "", None);
     world.nodes[2].switch_off();
