@@ -280,7 +280,7 @@ fn proof_does_not_grow_before_first_vote() {
 
 /// The daemon has hung for 100 s, and reads only then that its node is alone.
 #[test]
-fn vote_does_not_replace_failed_withdrawal_of_old_quorum() {
+fn vote_never_replaces_failed_withdrawal() {
     let mut bench = keeper(&[1, 2]);
     bench.at(100_000).enter(NEXT_RING, &[1]);
     assert_eq!(bench.poll(Wish::NoPoll), Some(false));

@@ -216,7 +216,7 @@ fn take_over_waits_only_for_leases() {
 
 /// The report was true when node 1 sent it. A longer heartbeat has begun the recovery again since.
 #[test]
-fn late_report_of_kept_vote_counts_only_after_other_grants() {
+fn late_kept_vote_waits_for_other_grants() {
     for (now, is_accepted) in [(24_999, false), (25_000, true)] {
         let mut bench = Bench::new();
         bench.guard.prolong_recovery(at(13_000));
@@ -232,7 +232,7 @@ fn late_report_of_kept_vote_counts_only_after_other_grants() {
 
 /// The node may know the earlier process by another name, with a longer lease than on the new connection.
 #[test]
-fn new_grant_lasts_at_least_as_long_as_unknown_one() {
+fn new_grant_keeps_expiry_of_unknown_one() {
     let mut bench = Bench::crashed();
     bench.report(1, &ring(8, &[1, 2, 3, 4]));
     assert_eq!(bench.grant(&ring(8, &[1, 2, 3, 4])), [1]);
