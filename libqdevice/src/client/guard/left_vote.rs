@@ -21,7 +21,7 @@ pub struct LeftVote {
     /// Arguments of [`Lease::new`], by the host name of the server.
     leases: BTreeMap<String, (Millis, Time)>,
     /// The server that has given each lease. Earlier releases have not stored that.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     identities: BTreeMap<String, ServerIdentity>,
 }
 
