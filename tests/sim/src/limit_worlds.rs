@@ -216,7 +216,8 @@ impl Limit {
             },
             Self::LongTimeout => Plan {
                 timeout: 200_000,
-                ..two(FfSplit, [split, (later, EVER, KillDevice(0))])
+                // Before that, the server also waits for the grants of an earlier process.
+                ..two(FfSplit, [split, (later + 300_000, EVER, KillDevice(0))])
             },
             Self::DeadDaemon => two(FfSplit, [(FIRST - 500, EVER, KillDevice(0)), split]),
             Self::MajorityWithoutArbiter => world(
