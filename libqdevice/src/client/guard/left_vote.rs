@@ -32,8 +32,7 @@ impl Guard {
     /// `None` if too few leases outlast the vote. That is so with the short heartbeat: the cluster is then quorate without it.
     pub fn leave_vote(&self, hosts: &[&str], local: &Local, quorum: &Quorum) -> Option<Permit> {
         let cast_at = self.polls.cast_at()?;
-        let mut leases = BTreeMap::new();
-        let mut identities = BTreeMap::new();
+        let mut kept = BTreeMap::new();
         // The next daemon does not know yet which name leads to another server than the agreed one.
         for (server, grant) in self.grants.iter().enumerate() {
             if !quorum.counts(&[server]) || !grant.is_active(local) {
@@ -44,20 +43,24 @@ impl Guard {
                 limit.is_some_and(|limit| cast_at <= limit)
             });
             if let Some(lease) = lease {
-                leases.insert(hosts[server].to_owned(), lease.terms());
-                identities.insert(hosts[server].to_owned(), grant.identity());
+                kept.insert(hosts[server], (lease.terms(), grant.identity()));
             }
         }
         // The next daemon may know a server only by its other name.
         for &(other, connected) in quorum.other_names() {
-            if let Some(&terms) = leases.get(hosts[connected]) {
-                leases.insert(hosts[other].to_owned(), terms);
-                identities.insert(hosts[other].to_owned(), self.grants[connected].identity());
+            if let Some(&grant) = kept.get(hosts[connected]) {
+                kept.insert(hosts[other], grant);
             }
         }
-        if !quorum.suffice(|server| leases.contains_key(hosts[server])) {
+        if !quorum.suffice(|server| kept.contains_key(hosts[server])) {
             return None;
         }
+        let (leases, identities) = kept
+            .into_iter()
+            .map(|(host, (terms, identity))| {
+                ((host.to_owned(), terms), (host.to_owned(), identity))
+            })
+            .unzip();
         let left = LeftVote {
             ring: local.membership.ring?,
             cast_at,
