@@ -193,6 +193,11 @@ impl Guard {
         self.proof.on_ring(now, local);
     }
 
+    /// Records that a reload has changed the configured nodes.
+    pub fn on_node_list(&mut self, local: &Local) {
+        self.proof.on_node_list(local);
+    }
+
     pub fn on_quorum(&mut self, local: &Local) {
         self.proof.on_quorum(local);
         if local.membership.quorate == Quorate::Yes && self.polls.cast_at().is_some() {

@@ -47,7 +47,7 @@ enum AbsentQuorum {
     /// They may have their old quorum until this time.
     Until(Time),
     /// They may have had the vote since the last ring of all nodes: this daemon has withdrawn its own, or has started later.
-    /// Or a ring has begun without `wait_for_all`.
+    /// Or a ring has begun without `wait_for_all`, or a reload has changed the configured nodes.
     #[default]
     Unknown,
 }
@@ -119,6 +119,15 @@ impl Proof {
         } else if self.own_quorum == OwnQuorum::Current {
             self.own_quorum = OwnQuorum::Until(now.after(sync_timeout));
         }
+    }
+
+    /// Records a change of the configured nodes. What this node knew of the earlier ones says nothing about these.
+    pub(super) fn on_node_list(&mut self, local: &Local) {
+        self.absent_quorum = if local.absent_nodes() == 0 {
+            AbsentQuorum::Lost
+        } else {
+            AbsentQuorum::Unknown
+        };
     }
 
     /// Records a poll in favour. Until the first one in this ring, the absent node may have had the vote and begun another ring.

@@ -169,6 +169,9 @@ impl Node {
         let has_new_commands = commands != config.heuristics.commands;
         self.shared.local.votes = config.configured_votes();
         let turn = &mut self.shared.turn(now, output);
+        if nodes == ReloadedNodes::Changed {
+            turn.guard.on_node_list(turn.local);
+        }
         self.parts
             .servers
             .each(turn, |link, turn| link.on_reload(nodes, turn));

@@ -198,6 +198,30 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
     }
 }
 
+/// The daemon has started while node 3 was down. A reload that removes that node forms no new ring.
+#[test]
+fn removal_of_absent_node_brings_proof_back() {
+    let mut bench = Bench::init_sent(ClientConfig {
+        strategy: Strategy::of(Algorithm::Lms),
+        nodes: NodeList::of_ids([1, 2, 3]),
+        expected_votes: Some(3),
+        ..config()
+    });
+    bench.receive(Message::InitReply(init_reply(2)));
+    bench.receive(vote_info(1, Vote::Ack, RING));
+    bench.start_with(WaitForAll::Yes);
+    bench.take_part();
+    let config = Ok(ClusterConfig {
+        expected_votes: Some(3),
+        wait_for_all: WaitForAll::Yes,
+        ..cluster_config()
+    });
+    let facts = VoteFacts::default();
+    bench.corosync(Corosync::Reloaded { config, facts });
+    bench.hear_waits_for_all(WaitForAll::Yes);
+    assert!(keeps_vote(&mut bench));
+}
+
 /// The absent node may have a dead daemon, and get the vote from a restarted server before its ring has formed.
 #[test]
 fn lease_outlasts_quorum_of_absent_node() {

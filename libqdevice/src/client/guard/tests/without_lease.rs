@@ -314,3 +314,14 @@ fn proof_needs_no_gap_since_ring_of_all_nodes() {
         assert_eq!(has_proof_at(40_000, &mut bench), holds);
     }
 }
+
+/// A reload forms no ring. A node that returns to the list may have served while it was out of it.
+#[test]
+fn proof_follows_node_list() {
+    let mut bench = keeper(&[1, 2]);
+    for (nodes, holds) in [(3, false), (2, true), (3, false)] {
+        bench.configure_nodes(nodes, Some(5));
+        bench.guard.on_node_list(&bench.local);
+        assert_eq!(has_proof_at(0, &mut bench), holds);
+    }
+}
