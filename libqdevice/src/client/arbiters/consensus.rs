@@ -342,11 +342,20 @@ impl Consensus {
             ([], None) => Some(self.step_to(vec![self.wanted_by_lowest(&all)?])),
             ([.., _, new], _) => Some(self.step_to(vec![new.clone()])),
             ([agreed], Some(wanted)) if are_ready && is_new(&wanted, agreed) => {
-                Some(self.step_to(vec![agreed.clone(), wanted]))
+                Some(self.step_to(vec![agreed.clone(), self.with_agreed_ids(&wanted)]))
             }
             ([agreed], _) if !current.former.is_empty() => Some(self.step_to(vec![agreed.clone()])),
             ([_], _) => None,
         }
+    }
+
+    /// Returns these arbiters with the identities that the agreement has for them, where no node has reached them since its start.
+    fn with_agreed_ids(&self, wanted: &BTreeSet<Arbiter>) -> BTreeSet<Arbiter> {
+        let newest_first = self.own.agreement.sets.iter().rev();
+        wanted
+            .iter()
+            .map(|arbiter| identified(arbiter, newest_first.clone()))
+            .collect()
     }
 
     /// Returns the next step, with these sets.
@@ -420,7 +429,7 @@ impl Consensus {
         (!self.own.counts_wanted() && !self.own.has_agreed_arbiters).then(|| Agreement {
             take_overs: current.take_overs.saturating_add(1),
             step: 0,
-            sets: vec![self.own.wanted.clone()],
+            sets: vec![self.with_agreed_ids(&self.own.wanted)],
             former: current.hosts().map(str::to_owned).collect(),
         })
     }
@@ -457,16 +466,15 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     Some(
         wanted
             .iter()
-            .map(|arbiter| identified(arbiter, all))
+            .map(|arbiter| identified(arbiter, all.iter().map(|peer| &peer.wanted)))
             .collect(),
     )
 }
 
-/// Returns an arbiter with the first identity that a node has announced under its name.
-fn identified(arbiter: &Arbiter, all: &[&Announcement]) -> Arbiter {
-    let id = all
-        .iter()
-        .flat_map(|peer| &peer.wanted)
+/// Returns an arbiter with the first identity that is known for it: its own, or one that a set has under its name.
+fn identified<'a>(arbiter: &Arbiter, sets: impl Iterator<Item = &'a BTreeSet<Arbiter>>) -> Arbiter {
+    let id = sets
+        .flatten()
         .filter(|other| is_same_host(&other.host, &arbiter.host))
         .fold(arbiter.id, |id, other| id.or(other.id));
     Arbiter {
@@ -717,6 +725,26 @@ mod tests {
             id: Known(6),
         };
         assert!(!new.is("a", known.id) && new.is("a", Unknown) && !new.is("b", Unknown));
+    }
+
+    /// Arbiter a is down, and no daemon has reached it since its start.
+    #[test]
+    fn change_keeps_identity_of_absent_arbiter() {
+        let known = Arbiter {
+            host: "a".into(),
+            id: Known(5),
+        };
+        let mut cluster = Cluster::new(&[&["a", "b", "c"], &["a", "b", "c"]], &[]);
+        for node in 0..2 {
+            cluster.nodes[node].own.agreement.sets = vec![[known.clone()].into()];
+            cluster.announce(node);
+        }
+        let mut expected = set(&["b", "c"]);
+        expected.insert(known);
+        let expected = [expected];
+        assert_eq!(cluster.nodes[0].take_over().unwrap().sets, expected);
+        cluster.settle();
+        assert_eq!(cluster.sets(1), expected);
     }
 
     /// Goes through all states that can follow from `start` with `changes` changes of corosync.conf and `restarts`.
