@@ -85,11 +85,18 @@ impl World {
             // The absent node has then kept its old quorum.
             let has_other_slept = overlap.any_side(|side| {
                 side != voter && self.nodes[side].resumed_at > self.nodes[side].met_at[voter]
-            }) && self.heard_servers(node) == 0;
+            }) && self.heard_servers(node) == 0
+                && (self.is_c_node(voter) || self.lacks_one_node(voter));
             let has_slept = self.is_c_node(voter) && node.suspended_at > node.device.admitted_at;
             self.keeps_votes(voter)
                 && (has_slept || has_other_slept || outlasts_wait || self.has_missed_restart(voter))
         })
+    }
+
+    /// Returns whether just one configured node is outside the ring of this one. Only then may our nodes keep a vote.
+    fn lacks_one_node(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        node.votequorum.conf().nodes.len() == node.members().count() + 1
     }
 
     /// Returns whether another node has started without `wait_for_all`, and has been apart from this one since.
