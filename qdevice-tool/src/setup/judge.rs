@@ -41,6 +41,8 @@ enum Harm {
     NoStart(Conflict),
     NoQuorum,
     NoQuorumAfterReboot,
+    /// The quorum needs the arbiter again, because only the present daemon may keep the vote without it.
+    EndOfKeptVote,
     /// The running sbd does not trust the quorum.
     Distrust(Shortfall),
     DistrustAfterReboot(Shortfall),
@@ -68,6 +70,10 @@ impl Harm {
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
                  quorum after a reboot, until every node has finished this command."
                 .to_owned(),
+            Self::EndOfKeptVote => format!(
+                "{absent} is down, and this partition would now keep its quorum without the arbiter (wait_for_all). This \
+                 command restarts corosync-qdevice. Until that node is back, a failure of the arbiter then ends the quorum."
+            ),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
                 let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
                 if shortfall.is_certain {
@@ -102,6 +108,14 @@ impl Harm {
             ),
         })
     }
+}
+
+/// Whether the vote outlasts the arbiter because the daemon has heard that the absent node waits for all.
+fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
+    let report = node.site.daemon.report();
+    report.is_some_and(|report| report.keeps_vote == Some(true))
+        && node.conf.text.is_set("quorum.wait_for_all")
+        && !node.absent().is_empty()
 }
 
 fn loss_of_quorum(node: Node<'_>) -> String {
@@ -147,6 +161,7 @@ struct State<'a> {
     /// Whether the device casts a vote that will not expire by itself.
     has_vote: bool,
     has_changed_ca: bool,
+    has_restarted_daemon: bool,
 }
 
 impl<'a> State<'a> {
@@ -164,6 +179,7 @@ impl<'a> State<'a> {
             daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
             has_vote: is_lasting && node.view().is_some_and(|view| view.has_vote(view.node)),
             has_changed_ca: false,
+            has_restarted_daemon: false,
         }
     }
 
@@ -185,6 +201,7 @@ impl<'a> State<'a> {
             Step::StartDaemon => self.daemon_runs = true,
             Step::RestartDaemon => {
                 self.daemon_runs = true;
+                self.has_restarted_daemon = true;
                 self.has_vote &= self.survives_restart();
             }
             Step::StopDaemon => (self.daemon_runs, self.has_vote) = (false, false),
@@ -219,6 +236,9 @@ impl<'a> State<'a> {
         let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
         if node.is_new_machine() || !node.view().is_some_and(|view| self.is_quorate(view)) {
             harms.push(Harm::NoQuorum);
+        }
+        if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
+            harms.push(Harm::EndOfKeptVote);
         }
         let has_device = self.file.has_device();
         let of_nodes = self.file.votes().node_votes();

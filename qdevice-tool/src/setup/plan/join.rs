@@ -58,8 +58,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let new = plan.change(node, Edits(edits))?;
     if !node.conf.has_working_device() {
         check_new_device(node, &new)?;
-        plan.questions.extend(danger_of_unseen_nodes(node, &new));
     }
+    plan.questions
+        .extend(danger_of_unseen_nodes(node, &new, wish));
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
     if !node.has_used_device() || !node.runs_with(&config) {
@@ -143,11 +144,14 @@ fn danger_of_cold_start(node: Node<'_>) -> Option<String> {
 
 /// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
 ///
-/// The vote of this node makes up for a device with a single vote.
-fn danger_of_unseen_nodes(node: Node<'_>, new: &CorosyncConf) -> Option<String> {
-    let is_at_risk = node.corosync.is_none() && new.votes().device_votes() > 1;
+/// The vote of this node makes up for a device with a single vote. Nodes that are connected to the arbiter expect its votes already.
+fn danger_of_unseen_nodes(node: Node<'_>, new: &CorosyncConf, wish: &Join) -> Option<String> {
+    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
+        && !node.has_used_device()
+        && wish.terms.connected.is_empty()
+        && new.votes().device_votes() > 1;
     is_at_risk.then(|| {
-        "corosync does not run here, so this command cannot see the other nodes. If some of them are down, the rest can lose \
+        "This node is not in its cluster now, so this command cannot see the other nodes. If some of them are down, the rest can lose \
          their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
             .to_owned()
     })

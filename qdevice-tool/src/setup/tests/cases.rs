@@ -52,6 +52,22 @@ fn join_with_lms_asks_while_corosync_is_stopped() {
     }
 }
 
+/// The file is a copy from a node that has joined, or an editor has added the device.
+#[test]
+fn join_asks_before_first_start_with_device() {
+    for (connected, asks) in [(vec![], true), (vec![NodeId(2)], false)] {
+        let mut world = cluster(5, "", None);
+        world.nodes[0].switch_off();
+        world.nodes[0].file = joined(5, Algorithm::Lms).nodes[0].file.clone();
+        let Wish::Join(mut wish) = join("a", Algorithm::Lms) else {
+            unreachable!()
+        };
+        wish.terms.connected = connected;
+        let run = whole(&mut world, 0, &Wish::Join(wish)).unwrap();
+        assert_eq!(run.questions.contains("cannot see the other nodes"), asks);
+    }
+}
+
 #[test]
 fn first_join_needs_all_nodes() {
     let mut world = cluster(3, "", None);
@@ -174,6 +190,30 @@ fn restart_asks_only_if_it_ends_a_lasting_vote() {
             asks,
             "{state:?} {keeps_vote}"
         );
+    }
+}
+
+#[test]
+fn restart_asks_if_vote_then_needs_arbiter() {
+    for (is_down, keeps_vote, asks) in [
+        (true, true, true),
+        (true, false, false),
+        (false, true, false),
+    ] {
+        let mut world = cluster(2, "wait_for_all: 1\n", None);
+        for node in 0..2 {
+            whole(&mut world, node, &join("a", Algorithm::Lms)).unwrap();
+        }
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.keeps_vote = Some(keeps_vote);
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("a failure of the arbiter"), asks);
     }
 }
 
