@@ -193,7 +193,7 @@ impl Agreeing {
     ) {
         let server = turn.server;
         if relay.server.is_some() {
-            servers[server].identify(ServerIdentity::from(relay.server), turn);
+            servers.identify(ServerIdentity::from(relay.server), turn);
             self.channels.entry(server).or_default();
         }
         if let Some((node, channel)) = relay.node.zip(self.channels.get_mut(&server)) {

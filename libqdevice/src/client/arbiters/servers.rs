@@ -230,10 +230,25 @@ impl Servers {
         // A server with the relay sends its identity next.
         match self[server].session().map(Session::server) {
             Some(features) if !features.relay && turn.local.agreed.is_some() => {
-                self[server].identify(features.certified, turn);
+                self.identify(features.certified, turn);
             }
             Some(_) | None => {}
         }
+    }
+
+    /// Records the identity of this turn's server. If it is a new one, the other names of that link may no longer lead there.
+    pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
+        let server = turn.server;
+        if turn.grant().identity() != identity {
+            self.same_as.retain(|&other, connected| {
+                if *connected == server {
+                    self.links[other].rest(Some(turn.now.after(LATER)));
+                    self.links[other].connect_soon(turn.now);
+                }
+                *connected != server
+            });
+        }
+        self[server].identify(identity, turn);
     }
 
     /// Lets the link of this turn take the place of link `old`, which reaches the same server under a name that corosync.conf

@@ -68,6 +68,21 @@ fn old_name_is_tried_soon_without_vote() {
     assert_eq!(next_step(&node, 1), Some(100));
 }
 
+/// The agreed name has led to a server with another identity, which then gets that of the agreed one.
+#[test]
+fn other_name_ends_with_identity() {
+    let mut node = renamed();
+    node.connect(0, 6);
+    node.vote(0, Vote::Ack);
+    refuse(&mut node, 1);
+    assert_eq!(other_names(&node), [("old", "new")]);
+    node.link(0, CLOSED);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert!(!node.servers.view().is_cast());
+    assert_eq!(next_step(&node, 1), Some(100));
+}
+
 #[test]
 fn old_name_is_left_after_agreement_on_new_one() {
     let mut node = moving(Vote::Ack);
