@@ -306,23 +306,20 @@ impl Guard {
     /// Assumes a grant for an unknown ring for exactly those configured nodes that may have one beside `winner`.
     ///
     /// The earlier process has kept the invariant too. So beside a kept vote, it can have given the vote only to a ring that a
-    /// member of the kept one has formed. The kept ring then has no token, and its own grants do no harm.
+    /// member of the kept one has formed. The kept ring then has no token, and its own grants do no harm. No report rules out
+    /// such a ring, because that member may not have heard of it yet.
     pub(super) fn assume_unknown_grants(&mut self, view: View<'_>, winner: Option<&Grant>) {
         let Some(recovery) = &self.recovery else {
             return;
         };
         let kept = recovery.kept.as_ref();
-        let is_intact = kept.is_some_and(|kept| is_reported_by_all(kept, view));
         let mut suspects = BTreeSet::new();
-        if kept.is_none() || !is_intact && winner.is_some() && winner != kept {
+        if kept.is_none() || winner.is_some() && winner != kept {
             suspects.extend(view.members().flat_map(|(_, member)| member.config.ids()));
         }
         self.holders
             .retain(|node, holder| !holder.grant.is_unknown() || suspects.contains(node));
         recovery.assume(&suspects, &Grant::default(), &mut self.holders);
-        if is_intact {
-            self.recovery = None;
-        }
     }
 
     /// Learns from the vote that `node` has `kept` which ring has got the vote of the earlier server process.
@@ -336,11 +333,6 @@ impl Guard {
             Some(_) | None => {}
         }
     }
-}
-
-fn is_reported_by_all(grant: &Grant, view: View<'_>) -> bool {
-    let mut members = grant.nodes.iter().map(|node| view.member(*node));
-    members.all(|member| member.is_some_and(|member| member.ring == grant.ring))
 }
 
 impl Recovery {

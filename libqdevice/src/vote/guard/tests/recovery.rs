@@ -53,11 +53,12 @@ fn kept_vote_limits_unknown_grants_to_its_ring() {
     assert!(bench.keep(2, &ring(8, &[1, 2])));
 }
 
-/// Node 2 may have left the kept ring, and have got the vote together with node 3 just before the crash.
+/// Node 2 may have left the kept ring, and have got the vote together with node 3 just before the crash. Its own corosync
+/// may tell it of that ring only later.
 #[test]
-fn kept_ring_must_be_intact_to_end_recovery() {
+fn kept_ring_does_not_end_recovery() {
     let kept = ring(8, &[1, 2]);
-    for (of_second, blocked_until) in [(&kept, None), (&ring(12, &[2, 3]), Some(15_000))] {
+    for of_second in [&kept, &ring(12, &[2, 3])] {
         let mut bench = Bench::crashed();
         bench.report(2, of_second);
         assert!(bench.keep(1, &kept));
@@ -65,7 +66,7 @@ fn kept_ring_must_be_intact_to_end_recovery() {
         assert_eq!(bench.holders(), [1, 2]);
         bench.withdraw(2);
         bench.report(1, &ring(16, &[1]));
-        assert_eq!(bench.blocked_until(&ring(16, &[1])), blocked_until);
+        assert_eq!(bench.blocked_until(&ring(16, &[1])), Some(15_000));
     }
 }
 
