@@ -181,10 +181,13 @@ impl Grant {
     /// Whether this link has had an answer to a request that it has sent after `other` was accepted.
     ///
     /// A server accepts one connection of each node, so a message on `other` then cannot end the grant of this link. That this
-    /// link is open shows nothing: the server may have seen its end first.
+    /// link is open shows nothing: the server may have seen its end first. Nor does the answer show anything about a kept grant,
+    /// which may be that of another server.
     pub(super) fn has_outlived_accept_of(&self, other: &Self) -> bool {
-        self.connection_lease()
-            .is_some_and(|lease| lease.renewed_at() > other.accepted_at)
+        !self.is_kept()
+            && self
+                .connection_lease()
+                .is_some_and(|lease| lease.renewed_at() > other.accepted_at)
     }
 
     /// Returns the latest time for a poll in favour, by the lease.

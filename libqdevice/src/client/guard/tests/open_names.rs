@@ -34,6 +34,17 @@ fn confirmation_waits_for_other_name() {
     assert_eq!(bench.settle(Wish::Cast), (Some(true), confirmed()));
 }
 
+/// The name of the grant may now lead to another server, which has not shown its identity yet.
+#[test]
+fn confirmation_waits_for_kept_grant() {
+    let mut bench = with_second_link(Known(5));
+    bench.at(200).connect(0, Known(5));
+    bench.push_nack(1);
+    assert_eq!(bench.settle(Wish::NoPoll), (None, Vec::new()));
+    bench.guard.on_reply(0, Vote::Ack, OTHER_RING);
+    assert_eq!(bench.settle(Wish::Cast), (Some(true), confirmed()));
+}
+
 #[test]
 fn closed_name_withdraws_vote_first() {
     let mut bench = with_second_link(Known(5));
