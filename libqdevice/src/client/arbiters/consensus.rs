@@ -9,6 +9,8 @@
 //!   agreements that are one step apart have a set in common.
 //! - A node stores only one agreement for each step. So it does not matter which node takes the step, or whether several do.
 //!
+//! A take-over begins anew, on the word of an administrator. A node follows it as soon as it hears of it.
+//!
 //! Before the first agreement, and while a node takes no part, each node counts the arbiters in its corosync.conf. This is
 //! what nodes of earlier releases do. If those turn out to be different servers, the list of the lowest node counts.
 
@@ -232,7 +234,7 @@ impl Consensus {
         self.newest().filter(|newest| !self.is_obsolete(newest))
     }
 
-    /// Returns the agreement with the highest number, if that is higher than this node's.
+    /// Returns the agreement with the highest [`rank`], if that is higher than this node's.
     fn newest(&self) -> Option<&Agreement> {
         self.own
             .nodes
@@ -241,8 +243,8 @@ impl Consensus {
                 let peer = self.heard.get(node)?;
                 (self.together.contains(node) || !self.refuses(peer)).then_some(&peer.agreement)
             })
-            .filter(|agreement| agreement.number() > self.own.agreement.number())
-            .max_by_key(|agreement| agreement.number())
+            .filter(|agreement| rank(agreement) > rank(&self.own.agreement))
+            .max_by_key(|agreement| rank(agreement))
     }
 
     /// Whether returning nodes have brought an agreement that would stop this node, and that they have no use for.
@@ -433,6 +435,20 @@ impl Consensus {
             former: current.hosts().map(str::to_owned).collect(),
         })
     }
+}
+
+/// Returns the key by which an agreement replaces another one.
+///
+/// Two take-overs can have one number, and share no set. The nodes cannot wait for a common step, because some of them are
+/// absent. So the sets decide, and all nodes that hear each other count the same ones.
+fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
+    let is_take_over = agreement.take_overs > 0 && agreement.step == 0;
+    let sets = if is_take_over {
+        &agreement.sets[..]
+    } else {
+        &[]
+    };
+    (agreement.number(), sets)
 }
 
 /// Whether a node can count its arbiters. If a name leads another node to another server, both could get a vote in a split.
@@ -699,6 +715,22 @@ mod tests {
             assert!(cluster.nodes[node].own.agreement.former.is_empty());
         }
         assert_eq!(cluster.nodes[0].take_over(), None, "it counts already");
+    }
+
+    #[test]
+    fn two_take_overs_end_as_one() {
+        let mut cluster = Cluster::new(&[&["x"], &["y"]], &[&["a"]]);
+        for node in 0..2 {
+            cluster.nodes[node].own.nodes.insert(NodeId(3));
+            cluster.nodes[node].own.agreement = cluster.nodes[node].take_over().unwrap();
+            cluster.announce(node);
+        }
+        cluster.deliver_all();
+        assert!(cluster.nodes[0].newer().is_some(), "it counts at once");
+        cluster.settle();
+        for node in 0..2 {
+            assert_eq!(cluster.sets(node), [set(&["y"])]);
+        }
     }
 
     #[test]
