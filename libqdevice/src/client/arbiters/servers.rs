@@ -280,16 +280,19 @@ impl Servers {
 
     /// Lets a link rest while its server is connected under another name.
     ///
-    /// After the end of that connection, the other link connects first if it has kept its vote, or is already connecting.
+    /// After the end of that connection, the other link connects first if it has kept its vote, or is already connecting. Only it
+    /// connects while that vote needs no lease: the vote would stop counting as soon as this link is accepted.
     pub(in crate::client) fn rest_other_names(&mut self, turn: &Turn<'_>) {
         self.same_as.retain(|&server, other| {
-            let has_kept_vote =
-                turn.is_backed_by(*other) && turn.guard.grant(*other).earlier_lease().is_some();
+            let grant = turn.guard.grant(*other);
+            let has_kept_vote = turn.is_backed_by(*other) && grant.is_kept();
+            let needs_no_lease = has_kept_vote && turn.guard.proof().holds(turn.local);
             let other = &self.links[*other];
             let is_connected = other.session().is_some();
             let goes_first =
                 is_connected || has_kept_vote || other.state() == ConnectionState::Connecting;
-            self.links[server].rest((!is_connected).then_some(turn.now.after(LATER)));
+            let may_connect = !is_connected && !needs_no_lease;
+            self.links[server].rest(may_connect.then_some(turn.now.after(LATER)));
             if !goes_first {
                 self.links[server].connect_soon(turn.now);
             }

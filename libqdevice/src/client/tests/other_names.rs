@@ -1,9 +1,10 @@
 //! One server that a node knows by several names.
 
 use super::agreeing_node::{Node, agreed_on};
-use super::harness::report_of;
-use crate::base::{Time, Verbosity, Vote};
-use crate::client::{Link, LinkFault, StoredAgreement, servers_text};
+use super::harness::{config_with_servers, report_of};
+use crate::base::{Algorithm, Time, Verbosity, Vote};
+use crate::client::{ClientConfig, Link, LinkFault, StoredAgreement, servers_text};
+use crate::vote::Strategy;
 use crate::wire::ReplyErrorCode;
 
 const CLOSED: Link = Link::Down(LinkFault::Closed);
@@ -57,6 +58,24 @@ fn vote_moves_to_configured_name() {
         Some(5_000),
         "the link with the vote goes first"
     );
+}
+
+#[test]
+fn vote_without_lease_counts_for_other_name() {
+    let config = ClientConfig {
+        strategy: Strategy::of(Algorithm::Test),
+        ..config_with_servers(&["new"])
+    };
+    let mut node = Node::with(config, agreed_on(&[&[("old", 5)]]));
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    refuse(&mut node, 1);
+    for _ in 0..30 {
+        node.link(0, CLOSED);
+        node.wait(1_000);
+    }
+    assert!(node.servers.view().is_cast());
+    assert_eq!(next_step(&node, 1), None);
 }
 
 #[test]
