@@ -78,6 +78,32 @@ fn only_first_kept_vote_names_the_ring() {
     assert!(!bench.keep(3, &ring(12, &[3, 4])));
 }
 
+#[test]
+fn second_kept_ring_gets_no_grant() {
+    let mut bench = Bench::crashed();
+    assert!(bench.keep(1, &ring(8, &[1])));
+    bench.withdraw(1);
+    assert!(!bench.keep(3, &ring(12, &[3, 4])));
+}
+
+/// Node 1 has left the ring of node 2, whose grant therefore blocks it only until 17 s.
+#[test]
+fn kept_vote_counts_once_old_ring_has_ended() {
+    for (now, is_accepted) in [(16_999, false), (17_000, true)] {
+        let mut bench = Bench::new();
+        let old = ring(4, &[1, 2]);
+        bench.report(2, &old);
+        bench.grant(&old);
+        let expiry = bench.guard.expiry_mut(NodeId(2)).unwrap();
+        expiry.set_keeps_vote(true);
+        bench.now = at(5_000);
+        bench.lose(2);
+        bench.guard.prolong_recovery(at(20_000));
+        bench.now = at(now);
+        assert_eq!(bench.keep(1, &ring(8, &[1])), is_accepted);
+    }
+}
+
 /// Returns a cluster in recovery, in which the disconnected `node` has a known grant for `ring` until 17 s.
 fn with_known_grant(node: u32, ring: &Grant) -> Bench {
     let mut bench = Bench::new();
