@@ -4,7 +4,7 @@ use super::corosync::COROSYNC;
 use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::NodeId;
-use libqdevice::client::{ClientConfig, JOINING_FILE, QdeviceSettings, server_names};
+use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::{AwaitedFor, DeviceReport};
 use std::collections::BTreeSet;
@@ -32,6 +32,8 @@ pub(crate) struct Daemon {
     pub(crate) is_joining: bool,
     /// Whether the daemon has stored the arbiters that gave it the vote.
     pub(crate) has_voted: bool,
+    /// Whether the nodes have agreed on their arbiters, so that they change them together.
+    pub(crate) has_agreement: bool,
     /// See [`INTERRUPTED_FILE`].
     pub(crate) is_interrupted: bool,
     pub(crate) has_certificates: bool,
@@ -67,7 +69,13 @@ impl Daemon {
             Err(Failed::Connect(_)) => Process::Stopped,
             Err(_) => Process::WithoutReport,
         };
+        let has_agreement = match &reply {
+            Ok(report) => report.agreement.is_some(),
+            Err(Failed::Connect(_)) => has_stored_agreement(Path::new(&settings.server_file)),
+            Err(_) => false,
+        };
         let daemon = Self {
+            has_agreement,
             process,
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             is_joining: Path::new(JOINING_FILE).exists(),
@@ -113,6 +121,14 @@ pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
     let awaited = report.joining.iter().flatten();
     let missing = awaited.filter(|one| one.reason == AwaitedFor::Connection);
     missing.map(|one| one.node).collect()
+}
+
+fn has_stored_agreement(file: &Path) -> bool {
+    let text = std::fs::read(file).unwrap_or_default();
+    let stored = serde_json::from_slice::<LastServers>(&text).unwrap_or_default();
+    stored
+        .agreement
+        .is_some_and(|stored| !stored.agreement.sets.is_empty())
 }
 
 fn certificates(settings: &QdeviceSettings) -> NodeCertificates {

@@ -105,6 +105,7 @@ impl Node {
                 start: Ok(Start::Together),
                 is_joining: false,
                 has_voted: true,
+                has_agreement: true,
                 is_interrupted: false,
                 has_certificates: true,
             },

@@ -36,7 +36,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
         plan.check_list(node, &wish.hosts, answers)?;
-        plan.questions.extend(dangers(node, wish.hosts.len())?);
+        plan.change_arbiters(node, &before, wish.hosts.len(), answers)?;
     }
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
@@ -70,32 +70,70 @@ fn check_new_arbiters(
     Ok(())
 }
 
-/// Returns the questions about a change that the nodes cannot make together.
-pub(super) fn dangers(node: Node<'_>, count: usize) -> Result<Vec<String>> {
-    let mut questions = Vec::new();
-    // A daemon that does not run has no vote to lose, and keeps its agreement in a file.
-    if let Some(report) = node.site.daemon.report() {
-        ensure!(
-            count == 1 || report.other_programs.is_empty(),
-            "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
-            node.conf.phrase(&report.other_programs)
-        );
-        let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-        let is_alone = report.agreement.is_none() && is_connected && !node.site.daemon.is_joining;
-        if is_alone && !report.other_host_names.is_empty() {
-            questions.push(format!(
-                "The nodes cannot change their arbiters together, because corosync.conf of {} has other names for them. Go \
-                 on only if the new names lead to the servers that count now. Otherwise a split can give two quorate halves.",
-                node.conf.phrase(&report.other_host_names)
-            ));
-        } else if is_alone {
-            questions.push(
-                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, or the \
-                 nodes have not all met yet. Until every node has run this command, a split can give two quorate halves. To \
-                 prevent that, stop the present arbiter first."
+impl Plan {
+    /// Guards a change to `count` other arbiters that the nodes cannot make together.
+    pub(super) fn change_arbiters(
+        &mut self,
+        node: Node<'_>,
+        present: &ClientConfig,
+        count: usize,
+        answers: &Answers,
+    ) -> Result<()> {
+        let daemon = &node.site.daemon;
+        if let Some(report) = daemon.report() {
+            ensure!(
+                count == 1 || report.other_programs.is_empty(),
+                "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
+                node.conf.phrase(&report.other_programs)
+            );
+        }
+        if daemon.has_agreement || daemon.is_joining || node.conf.nodes.len() == 1 {
+            return Ok(());
+        }
+        if count > 1 && daemon.report().is_none() && node.has_used_device() {
+            self.questions.push(
+                "Several arbiters need this release of corosync-qdevice on every node, and this command cannot see the other \
+                 nodes. With the C program on one of them, the failure of a node can end the quorum."
                     .to_owned(),
             );
         }
+        if !may_give_votes(node, present, answers) {
+            self.doubts.push(
+                "The nodes cannot change their arbiters together. Keep the earlier ones off until every node has run this \
+                 command. Otherwise a split can give two quorate halves."
+                    .to_owned(),
+            );
+            return Ok(());
+        }
+        let other_names = daemon.report().map(|report| &report.other_host_names[..]);
+        self.questions.push(match other_names {
+            Some(nodes @ [_, ..]) => format!(
+                "The nodes cannot change their arbiters together, because corosync.conf of {} has other names for them. Go \
+                 on only if the new list has exactly the servers that count now, no more and no fewer. Otherwise a split can \
+                 give two quorate halves.",
+                node.conf.phrase(nodes)
+            ),
+            Some([]) | None => {
+                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, or the \
+                 nodes have not all met yet. Until every node has run this command, a split can give two quorate halves. To \
+                 prevent that, stop the present arbiter first."
+                    .to_owned()
+            }
+        });
+        Ok(())
     }
-    Ok(questions)
+}
+
+/// Whether anything shows that a present arbiter still works, for this node or for another one.
+fn may_give_votes(node: Node<'_>, present: &ClientConfig, answers: &Answers) -> bool {
+    let has_peer_vote = node
+        .view()
+        .is_some_and(|view| node.peers().iter().any(|peer| view.has_vote(*peer)));
+    has_peer_vote
+        || match node.site.daemon.report() {
+            Some(report) => report.all_servers().iter().any(BackingServer::is_connected),
+            None => addresses(present)
+                .iter()
+                .any(|arbiter| answers.of(arbiter) == Answer::Accepts),
+        }
 }

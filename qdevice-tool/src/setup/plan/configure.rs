@@ -30,6 +30,9 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     plan.notes.append(&mut plan.questions);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
         plan.check_list(node, hosts, answers)?;
+        if let (Ok(present), true) = (node.present_device(), node.has_used_device()) {
+            plan.change_arbiters(node, &present, hosts.len(), answers)?;
+        }
     }
     let edits = node.corosync.filter(|_| !node.is_new_machine());
     let edits = edits.map(|it| it.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS));

@@ -1,6 +1,5 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
-use super::arbiters::dangers;
 use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
@@ -76,7 +75,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // An editor has named other arbiters, so this is the change of `arbiters set`.
         let hosts = addresses(&config);
         if wish.arbiter.is_none() && addresses(&present) != hosts {
-            plan.questions.extend(dangers(node, hosts.len())?);
+            plan.change_arbiters(node, &present, hosts.len(), answers)?;
         }
     }
     match node.corosync {

@@ -51,7 +51,13 @@ pub(super) fn arbiters_to_ask(
         Wish::Configure(_, port) => (Vec::new(), *port),
         Wish::Remove => return Vec::new(),
     };
-    if port != loaded.port || of_file.port != loaded.port {
+    let daemon = &node.site.daemon;
+    let sets_arbiters = matches!(wish, Wish::SetArbiters(_) | Wish::Configure(..));
+    let is_unseen = daemon.report().is_none() && !daemon.has_agreement;
+    if port != loaded.port
+        || of_file.port != loaded.port
+        || is_unseen && (sets_arbiters || !node.runs_with(&of_file))
+    {
         asked.extend(present);
     }
     asked.sort();

@@ -486,6 +486,38 @@ fn join_asks_about_edited_arbiters() {
 }
 
 #[test]
+fn change_without_agreement_is_asked_unseen() {
+    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
+    for wish in [set("copy"), configure] {
+        for (has_agreement, is_old_up) in [(false, true), (false, false), (true, true)] {
+            let mut world = joined(2, Algorithm::FfSplit);
+            world.nodes[0].switch_off();
+            if !is_old_up {
+                world.arbiters.remove("a");
+            }
+            let mut site = world.site(0);
+            site.daemon.has_agreement = has_agreement;
+            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+            let said = [plan.questions, plan.doubts]
+                .map(|texts| texts.concat().contains("two quorate halves"));
+            assert_eq!(said, [!has_agreement && is_old_up, !is_old_up]);
+        }
+    }
+}
+
+#[test]
+fn vote_of_peer_shows_that_old_arbiter_works() {
+    let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+    let mut site = world.site(0);
+    let Process::Running(report) = &mut site.daemon.process else {
+        panic!("no daemon");
+    };
+    report.link.state = ConnectionState::ConnectFailed;
+    let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+    assert!(plan.questions.concat().contains("two quorate halves"));
+}
+
+#[test]
 fn one_name_must_lead_to_one_server() {
     let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
     let site = world.site(0);

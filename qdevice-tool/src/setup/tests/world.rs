@@ -213,6 +213,7 @@ impl World {
                 }),
                 is_joining: node.is_joining,
                 has_voted: node.has_voted,
+                has_agreement: false,
                 is_interrupted: false,
                 has_certificates: node.ca.is_some(),
             },
