@@ -86,7 +86,8 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     let backup = server.certificates.check_restore(file)?;
     change.confirm(
         "This server takes the identity in the file. If it also has the name or address of the server that wrote the file, \
-         that server must stay off: otherwise both halves of a cluster can get a vote.",
+         that server must stay off: otherwise both halves of a cluster can get a vote. If this server has had another CA, \
+         nodes that still use that CA lose their vote.",
     )?;
     if was_running {
         QNETD.stop(change)?;
@@ -102,7 +103,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     match restored? {
         Some(Restored::Merged(merged)) => change.note(&merged.to_string()),
         Some(Restored::Replaced { old: Some(old) }) => change.note(&format!(
-            "The unused database that was here is now in {}.",
+            "The database that was here is now in {}.",
             old.display()
         )),
         Some(Restored::Replaced { old: None }) | None => {}

@@ -4,9 +4,9 @@ use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use corosync_net_certutil::{Revocation, TokenRequest, Uniqueness, ended_text, token_values};
-use libqdevice::base::{Fingerprint, Protection, shell_word};
+use libqdevice::base::{Fingerprint, Protection, TlsSupport, shell_word};
 use libqdevice::ipc::QnetdJson;
-use libqdevice::report::ClusterList;
+use libqdevice::report::{ClusterList, ServerReport};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::{Context, Format};
 use tool_common::tool::{Exit, print, print_json};
@@ -255,6 +255,9 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         selected.join("\n  ")
     )];
     danger.extend(revocation.limit().map(str::to_owned));
+    if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
+        danger.extend(without_effect(&status).map(str::to_owned));
+    }
     change.confirm(&danger.join("\n"))?;
     let revoke = || Ok(certificates.revoke(&revocation)?);
     if let Some(revoked) = change.step("Revoke the certificates", revoke)? {
@@ -267,8 +270,16 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
     // Only now, so that an unknown certificate does not keep the others and the tokens valid.
     certificates.check_connected(&revocation, server.daemon())?;
     change
-        .note("Unless the server runs with -s req, it also admits nodes that show no certificate.");
+        .note("Unless the server runs with -s req and -c on, it also admits nodes that show no certificate.");
     Ok(())
+}
+
+/// Warns that a server which asks for no certificate cannot notice a revoked one.
+fn without_effect(status: &ServerReport) -> Option<&'static str> {
+    let asks = status.tls != TlsSupport::Unsupported && status.client_certificate_required;
+    (!asks).then_some(
+        "But this server asks for no certificates, so it still admits these nodes until you set the options -s req -c on.",
+    )
 }
 
 fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Result<()> {
@@ -317,4 +328,26 @@ fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<(
          and this command again",
         shell_word(cluster)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+
+    #[test]
+    fn revocation_needs_server_that_asks() {
+        for (tls, client_certificate_required, warns) in [
+            (TlsSupport::Required, true, false),
+            (TlsSupport::Required, false, true),
+            (TlsSupport::Unsupported, true, true),
+        ] {
+            let status = ServerReport {
+                tls,
+                client_certificate_required,
+                ..fixture::server()
+            };
+            assert_eq!(without_effect(&status).is_some(), warns);
+        }
+    }
 }
