@@ -15,7 +15,6 @@
 //! what nodes of earlier releases do. If those turn out to be different servers, the list of the lowest node counts.
 
 use crate::base::{Millis, NodeId};
-use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
 use crate::wire::{Agreement, Announcement, Arbiter, is_same, is_same_host};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -386,42 +385,6 @@ impl Consensus {
             && all.all(|peer| peer.agreement.number() == current.number() && peer.counts_wanted())
     }
 
-    /// Describes the agreement. `None` if there is none.
-    pub(in crate::client) fn report(&self) -> Option<AgreementReport> {
-        // During a change, the set that counts already.
-        Some(AgreementReport {
-            servers: names(self.own.agreement.sets.first()?),
-            configured: names(&self.own.wanted),
-            is_configured: self.own.counts_wanted(),
-            awaited: self.awaited(),
-        })
-    }
-
-    /// Returns the nodes for which a change to the arbiters in this node's corosync.conf waits, with the reason.
-    fn awaited(&self) -> Vec<AwaitedNode> {
-        if self.own.counts_wanted() {
-            return Vec::new();
-        }
-        self.own
-            .nodes
-            .iter()
-            .filter_map(|&node| {
-                let reason = self.awaited_for(node)?;
-                Some(AwaitedNode { node, reason })
-            })
-            .collect()
-    }
-
-    fn awaited_for(&self, node: NodeId) -> Option<AwaitedFor> {
-        match self.announcement(node) {
-            None => Some(AwaitedFor::Connection),
-            Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
-            Some(peer) if !self.is_wanted(&peer.wanted) => Some(AwaitedFor::Configuration),
-            Some(peer) if peer.reaches_other_server(&self.own) => Some(AwaitedFor::OtherServer),
-            Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
-        }
-    }
-
     /// Returns the agreement that counts the arbiters in this node's corosync.conf at once. An administrator has confirmed
     /// that the absent nodes do not serve.
     ///
@@ -499,15 +462,12 @@ fn identified<'a>(arbiter: &Arbiter, sets: impl Iterator<Item = &'a BTreeSet<Arb
     }
 }
 
-fn names(set: &BTreeSet<Arbiter>) -> Vec<String> {
-    set.iter().map(|arbiter| arbiter.host.clone()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::base::ServerIdentity::{Known, Unknown};
     use crate::base::SplitMix64;
+    use crate::report::AwaitedFor;
 
     fn set(hosts: &[&str]) -> BTreeSet<Arbiter> {
         let arbiter = |host: &&str| Arbiter {

@@ -4,6 +4,7 @@ mod agreeing;
 mod consensus;
 mod joining;
 mod outsiders;
+mod progress;
 mod return_plan;
 mod servers;
 mod take_over;

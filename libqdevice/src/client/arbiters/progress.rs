@@ -1,0 +1,51 @@
+//! The agreement as an administrator sees it: which arbiters count, and for whom a change waits.
+
+use super::consensus::Consensus;
+use crate::base::NodeId;
+use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
+use crate::wire::{Arbiter, is_same};
+use std::collections::BTreeSet;
+
+impl Consensus {
+    /// Describes the agreement. `None` if there is none.
+    pub(in crate::client) fn report(&self) -> Option<AgreementReport> {
+        // During a change, the set that counts already.
+        Some(AgreementReport {
+            servers: names(self.own().agreement.sets.first()?),
+            configured: names(&self.own().wanted),
+            is_configured: self.own().counts_wanted(),
+            awaited: self.awaited(),
+        })
+    }
+
+    /// Returns the nodes for which a change to the arbiters in this node's corosync.conf waits, with the reason.
+    fn awaited(&self) -> Vec<AwaitedNode> {
+        if self.own().counts_wanted() {
+            return Vec::new();
+        }
+        self.own()
+            .nodes
+            .iter()
+            .filter_map(|&node| {
+                let reason = self.awaited_for(node)?;
+                Some(AwaitedNode { node, reason })
+            })
+            .collect()
+    }
+
+    fn awaited_for(&self, node: NodeId) -> Option<AwaitedFor> {
+        match self.announcement(node) {
+            None => Some(AwaitedFor::Connection),
+            Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
+            Some(peer) if !is_same(&peer.wanted, &self.own().wanted) => {
+                Some(AwaitedFor::Configuration)
+            }
+            Some(peer) if peer.reaches_other_server(self.own()) => Some(AwaitedFor::OtherServer),
+            Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
+        }
+    }
+}
+
+fn names(set: &BTreeSet<Arbiter>) -> Vec<String> {
+    set.iter().map(|arbiter| arbiter.host.clone()).collect()
+}
