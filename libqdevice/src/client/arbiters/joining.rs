@@ -7,6 +7,7 @@
 //! The node does not poll while it waits. So a device that votequorum calls alive has ended its wait, or has never had one.
 
 use super::agreeing::Agreeing;
+use super::progress::awaited_for;
 use super::servers::Servers;
 use crate::base::{Millis, NodeId, ServerIdentity};
 use crate::client::event::Action;
@@ -80,19 +81,10 @@ impl Peers<'_> {
             .filter(|node| !self.has_agreed(*node))
             .map(|node| AwaitedNode {
                 node,
-                reason: self.awaited_for(node),
+                reason: awaited_for(self.own(), self.announcement(node))
+                    .unwrap_or(AwaitedFor::NewServers),
             })
             .collect()
-    }
-
-    fn awaited_for(&self, node: NodeId) -> AwaitedFor {
-        match self.announcement(node) {
-            None => AwaitedFor::Connection,
-            Some(other) if other.cannot_store => AwaitedFor::Disk,
-            Some(other) if !is_same(&other.wanted, &self.own().wanted) => AwaitedFor::Configuration,
-            Some(other) if other.reaches_other_server(self.own()) => AwaitedFor::OtherServer,
-            Some(_) => AwaitedFor::NewServers,
-        }
     }
 
     /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.

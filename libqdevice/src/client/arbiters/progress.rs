@@ -1,9 +1,8 @@
 //! The agreement as an administrator sees it: which arbiters count, and for whom a change waits.
 
 use super::consensus::Consensus;
-use crate::base::NodeId;
 use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
-use crate::wire::{Arbiter, is_same};
+use crate::wire::{Announcement, Arbiter, is_same};
 use std::collections::BTreeSet;
 
 impl Consensus {
@@ -27,22 +26,21 @@ impl Consensus {
             .nodes
             .iter()
             .filter_map(|&node| {
-                let reason = self.awaited_for(node)?;
+                let reason = awaited_for(self.own(), self.announcement(node))?;
                 Some(AwaitedNode { node, reason })
             })
             .collect()
     }
+}
 
-    fn awaited_for(&self, node: NodeId) -> Option<AwaitedFor> {
-        match self.announcement(node) {
-            None => Some(AwaitedFor::Connection),
-            Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
-            Some(peer) if !is_same(&peer.wanted, &self.own().wanted) => {
-                Some(AwaitedFor::Configuration)
-            }
-            Some(peer) if peer.reaches_other_server(self.own()) => Some(AwaitedFor::OtherServer),
-            Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
-        }
+/// Returns why a node is not ready for the arbiters that this one wants. `peer` is its announcement, if it has been heard.
+pub(super) fn awaited_for(own: &Announcement, peer: Option<&Announcement>) -> Option<AwaitedFor> {
+    match peer {
+        None => Some(AwaitedFor::Connection),
+        Some(peer) if peer.cannot_store => Some(AwaitedFor::Disk),
+        Some(peer) if !is_same(&peer.wanted, &own.wanted) => Some(AwaitedFor::Configuration),
+        Some(peer) if peer.reaches_other_server(own) => Some(AwaitedFor::OtherServer),
+        Some(peer) => (!peer.is_ready).then_some(AwaitedFor::NewServers),
     }
 }
 
