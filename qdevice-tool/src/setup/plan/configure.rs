@@ -23,15 +23,16 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     let mut edits = vec![Edit::SetDevice(hosts.to_vec(), port)];
     edits.extend(end_two_node(node));
     plan.change(node, Edits(edits))?;
-    if let Ok(old) = node.present_device() {
-        plan.change_port(&old, port, answers)?;
+    let present = node.present_device().ok();
+    if let Some(present) = &present {
+        plan.change_port(present, port, answers)?;
     }
     // The certificate program has no way to ask. It refuses at any other question, but the old port is closed.
     plan.notes.append(&mut plan.questions);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
         plan.check_list(node, hosts, answers)?;
-        if let (Ok(present), true) = (node.present_device(), node.has_used_device()) {
-            plan.change_arbiters(node, &present, hosts.len(), answers)?;
+        if let (Some(present), true) = (&present, node.has_used_device()) {
+            plan.change_arbiters(node, present, hosts.len(), answers)?;
         }
     }
     let edits = node.corosync.filter(|_| !node.is_new_machine());
