@@ -3,7 +3,7 @@
 use super::corosync::COROSYNC;
 use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
-use libqdevice::base::NodeId;
+use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::{AwaitedFor, DeviceReport};
@@ -57,8 +57,8 @@ impl Process {
 }
 
 impl Daemon {
-    /// Also returns why the daemon has sent no report.
-    pub(super) fn look(socket: &Path) -> (Self, Option<Failed>) {
+    /// Also returns why the daemon has sent no report. `cluster` is the name in corosync.conf.
+    pub(super) fn look(socket: &Path, cluster: &ClusterName) -> (Self, Option<Failed>) {
         let source = Source::at(socket);
         let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
         let reply: Result<Box<DeviceReport>, Failed> = source.read(&QdeviceJson::Status.line());
@@ -71,7 +71,9 @@ impl Daemon {
         };
         let has_agreement = match &reply {
             Ok(report) => report.agreement.is_some(),
-            Err(Failed::Connect(_)) => has_stored_agreement(Path::new(&settings.server_file)),
+            Err(Failed::Connect(_)) => {
+                has_stored_agreement(Path::new(&settings.server_file), cluster)
+            }
             Err(_) => false,
         };
         let daemon = Self {
@@ -123,9 +125,10 @@ pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
     missing.map(|one| one.node).collect()
 }
 
-fn has_stored_agreement(file: &Path) -> bool {
+/// Whether a daemon that starts in this cluster would take an agreement from the file.
+fn has_stored_agreement(file: &Path, cluster: &ClusterName) -> bool {
     let text = std::fs::read(file).unwrap_or_default();
-    let stored = serde_json::from_slice::<LastServers>(&text).unwrap_or_default();
+    let stored = LastServers::from_text(&text, cluster).unwrap_or_default();
     stored
         .agreement
         .is_some_and(|stored| !stored.agreement.sets.is_empty())
@@ -133,4 +136,27 @@ fn has_stored_agreement(file: &Path) -> bool {
 
 fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
     NodeCertificates::at(PathBuf::from(&settings.net_nss_db_dir))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::client::StoredAgreement;
+    use libqdevice::wire::Arbiter;
+
+    #[test]
+    fn agreement_of_other_cluster_does_not_count() {
+        let arbiter = Arbiter {
+            host: "a".to_owned(),
+            id: Some(5).into(),
+        };
+        let mut stored = StoredAgreement::default();
+        stored.agreement.sets.push([arbiter].into());
+        let mut servers = LastServers::new(&"old".into());
+        servers.agreement = Some(stored);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, servers.to_text()).unwrap();
+        assert!(has_stored_agreement(file.path(), &"old".into()));
+        assert!(!has_stored_agreement(file.path(), &"new".into()));
+    }
 }

@@ -95,10 +95,16 @@ impl Site {
         votequorum: Votequorum,
     ) -> (Self, Option<Failed>) {
         let corosync = Corosync::look(votequorum);
-        let (daemon, silence) = Daemon::look(socket);
         let view = corosync.iter().flatten().next().map(|one| &one.view);
+        let conf = Conf::look(view);
+        let cluster = conf
+            .iter()
+            .flatten()
+            .find_map(|conf| conf.text.text("totem.cluster_name"))
+            .unwrap_or_default();
+        let (daemon, silence) = Daemon::look(socket, &cluster.as_str().into());
         let site = Self {
-            conf: Conf::look(view),
+            conf,
             corosync,
             is_corosync_masked: COROSYNC.is_masked(),
             daemon,
