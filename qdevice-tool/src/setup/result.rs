@@ -2,9 +2,12 @@
 
 use super::retry::retry;
 use super::step::Goal;
-use crate::site::{ConfFile, Node, Site, Votequorum, arbiters_of, not_joined};
+use crate::site::{
+    ConfFile, Corosync, END_TRACKED_VOTES, Node, Site, TWO_NODE, Votequorum, arbiters_of,
+    not_joined,
+};
 use crate::{order, reports};
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
@@ -391,14 +394,7 @@ pub(super) fn report_removal(
         return Ok(());
     }
     let view = votequorum.view().map_err(|why| anyhow!("{why}"))?;
-    if !view.quorate && node.absent().is_empty() {
-        bail!(
-            "The device is removed, but the cluster has only {} of the {} votes that it needs. Fix: run \
-             corosync-qdevice-tool doctor",
-            view.total_votes,
-            view.quorum
-        );
-    }
+    check_votes_after_removal(node, &view)?;
     change.detail("state", "removed");
     change.note(&format!(
         "The cluster has no quorum device, and needs {} of {} votes.",
@@ -407,6 +403,30 @@ pub(super) fn report_removal(
     if node.conf.file != ConfFile::Own && node_of(before)?.conf.text.has_device() {
         change.note("Run the same command on the other nodes too. It disables their daemons and deletes their certificates.");
     }
+    Ok(())
+}
+
+/// Fails if votequorum needs more votes than the nodes have, or than corosync.conf asks for.
+fn check_votes_after_removal(node: Node<'_>, view: &QuorumView) -> Result<()> {
+    let fix = match node.corosync.and_then(Corosync::tracked_votes) {
+        Some(tracked) if tracked >= view.expected_votes.into() => END_TRACKED_VOTES,
+        Some(_) | None => "run corosync-qdevice-tool doctor on every node",
+    };
+    ensure!(
+        view.quorate || !node.absent().is_empty(),
+        "The device is removed, but the cluster has only {} of the {} votes that it needs. Fix: {fix}",
+        view.total_votes,
+        view.quorum
+    );
+    let conf = &node.conf.text;
+    let one_less = view.quorum.saturating_sub(1).into();
+    // crmsh writes `two_node` without a reload.
+    ensure!(
+        !conf.is_quorate(one_less, false) || conf.is_set(TWO_NODE),
+        "The device is removed, but the cluster still needs {} of {} votes, which is more than corosync.conf asks for. Fix: {fix}",
+        view.quorum,
+        view.expected_votes
+    );
     Ok(())
 }
 

@@ -15,6 +15,13 @@ use tool_common::service::{Service, output_of};
 
 pub(crate) const COROSYNC: Service = Service("corosync");
 
+/// Key in which votequorum shows the highest expected votes, if it tracks them.
+const TRACKED_VOTES: &str = "runtime.votequorum.ev_tracking_barrier";
+
+/// Makes a cluster forget the expected votes that it tracks. A node that keeps running would tell the others again.
+pub(crate) const END_TRACKED_VOTES: &str = "stop the cluster on all nodes, including corosync. Run rm /var/lib/corosync/ev_tracking \
+                                            on each, and start the cluster again";
+
 /// A running corosync at one moment.
 #[derive(Debug, Clone)]
 pub(crate) struct Corosync {
@@ -89,6 +96,12 @@ impl Corosync {
             .into_iter()
             .filter(runs_with)
             .collect()
+    }
+
+    /// Returns the expected votes that `expected_votes_tracking` has stored. No reload and no command lowers them.
+    /// [C: exec/votequorum.c, `ev_tracking_barrier`]
+    pub(crate) fn tracked_votes(&self) -> Option<u64> {
+        self.key(TRACKED_VOTES)?.parse().ok()
     }
 
     /// Whether a reload has failed at the syntax of the file. votequorum then ignores cmap until the next reload.

@@ -3,7 +3,9 @@
 use super::join::end_two_node;
 use super::{check_cluster_name, check_edits};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
-use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, Node, Process, Site, TWO_NODE};
+use crate::site::{
+    CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE,
+};
 use anyhow::{Result, ensure};
 use libqdevice::client::QdeviceSettings;
 use tool_common::service::Start;
@@ -28,6 +30,9 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     plan.questions.push(consequence(node, two_node));
     if node.conf.nodes.len() > 2 || two_node.is_some() {
         plan.questions.push(MEANWHILE.to_owned());
+    }
+    if two_node.is_none() {
+        plan.questions.extend(danger_of_tracked_votes(node));
     }
 
     if node.conf.text.lets_minority_win() && node.has_working_peer() {
@@ -82,6 +87,19 @@ const MEANWHILE: &str = "Until the last node has finished this command, the fail
 
 const RELOADS: &str = "This reloads corosync.conf on every node. A node on which you have not run this command must have no \
                        unfinished edit there.";
+
+/// Warns that the quorum will stay above the majority of the nodes, because corosync remembers the votes of the device.
+fn danger_of_tracked_votes(node: Node<'_>) -> Option<String> {
+    let tracked = node.corosync?.tracked_votes()?;
+    let of_nodes = node.conf.text.votes().node_votes();
+    (tracked / 2 > of_nodes / 2).then(|| {
+        format!(
+            "corosync runs with expected_votes_tracking, so it will still need {} votes, although the nodes have only \
+             {of_nodes}. To end that after the removal, you must {END_TRACKED_VOTES}.",
+            tracked / 2 + 1
+        )
+    })
+}
 
 /// Whether votequorum still expects the votes of a device that no node has registered. It has learnt them from another node.
 fn has_stale_votes(node: Node<'_>) -> bool {

@@ -592,3 +592,20 @@ fn join_refuses_an_id_that_is_connected() {
         assert_eq!(run.is_err(), is_refused, "{run:?}");
     }
 }
+
+/// With four nodes and `ffsplit`, the vote of the device does not raise the quorum.
+#[test]
+fn remove_asks_if_tracked_votes_raise_the_quorum() {
+    for (nodes, algorithm, tracked, asks) in [
+        (3, Algorithm::Lms, "5", true),
+        (3, Algorithm::FfSplit, "4", true),
+        (4, Algorithm::FfSplit, "5", false),
+    ] {
+        let mut site = joined(nodes, algorithm).site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        let key = "runtime.votequorum.ev_tracking_barrier".to_owned();
+        corosync.loaded.insert(key, tracked.to_owned());
+        let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+        assert_eq!(plan.questions.concat().contains("ev_tracking"), asks);
+    }
+}

@@ -71,6 +71,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "three nodes remove the device at the same time, each while the other daemons run; none expects its vote afterwards",
             removal_at_once,
         ),
+        scenario(
+            "mistake-tracked-votes",
+            "corosync tracks the expected votes; remove asks, and fails until the cluster has forgotten those of the device",
+            tracked_votes,
+        ),
     ]
 }
 
@@ -369,4 +374,34 @@ fn removal_at_once(stage: &Stage<'_>) -> Result<Outcome> {
         }
         split(cluster, &[1, 2], &[3], &[1, 2])
     })
+}
+
+fn tracked_votes(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(
+        stage,
+        3,
+        " expected_votes_tracking: 1\n",
+        |cluster, join| {
+            for id in cluster.ids() {
+                on_node(cluster, id, &format!("{join} --algorithm lms"))?;
+            }
+            expect_no_change(cluster, 1, "remove", "will still need 3 votes")?;
+            for id in [1, 2, 3, 1] {
+                expect_state(&on_node(cluster, id, "remove --yes")?, "waiting")?;
+            }
+            let forget = "rm /var/lib/corosync/ev_tracking";
+            expect_refusal(cluster, 2, "remove --yes", forget)?;
+            split(cluster, &[1, 2], &[3], &[])?;
+            heal(cluster)?;
+            for id in cluster.ids() {
+                type_on(cluster, id, &format!("{STOP} && {forget}"))?;
+            }
+            for id in cluster.ids() {
+                type_on(cluster, id, "systemctl start corosync")?;
+            }
+            heal(cluster)?;
+            expect_state(&on_node(cluster, 2, "remove --yes")?, "removed")?;
+            split(cluster, &[1, 2], &[3], &[1, 2])
+        },
+    )
 }
