@@ -54,11 +54,13 @@ pub enum Difference {
     BusyLoser,
     /// A node has polled against without the token, and votequorum counts that poll only after the vote of the next ring.
     LateWithdrawal,
+    /// A node expects too many votes, and the poll against at its stop has passed them on to the others.
+    PollAtStop,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -76,6 +78,7 @@ impl Difference {
         Self::EarlierReload,
         Self::BusyLoser,
         Self::LateWithdrawal,
+        Self::PollAtStop,
     ];
 
     /// Returns the number of the row.
@@ -99,6 +102,7 @@ impl Difference {
             Self::EarlierReload => "V12",
             Self::BusyLoser => "D40",
             Self::LateWithdrawal => "V14",
+            Self::PollAtStop => "N4",
         }
     }
 }
@@ -180,6 +184,9 @@ impl World {
         }
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
+        }
+        if self.expects_votes_of_larger_device() {
+            return Some(Difference::PollAtStop);
         }
         if self.lacks_newly_expected_vote() {
             return Some(Difference::EarlierReload);
@@ -264,7 +271,7 @@ impl World {
             || self.has_just_heard_of_other_server()
         {
             Some(Difference::NewServer)
-        } else if self.have_read_different_lists() || self.has_unreported_list() {
+        } else if self.have_read_different_lists() || self.compares_different_lists() {
             Some(Difference::OtherList)
         } else if algorithm == Algorithm::TwoNodeLms && has_c_rival {
             Some(Difference::CNodeKeepsVote)
@@ -305,6 +312,29 @@ impl World {
                 && are_quorate_at_start(votequorum.conf(), |id| votequorum.members().contains(&id))
         };
         self.partitions.iter().any(lacks_vote)
+    }
+
+    /// Returns whether all nodes are together and cast the vote, but wait for more votes than exist.
+    ///
+    /// One node has shortened its list alone. The others have counted their vote once more, with the larger device of that list.
+    fn expects_votes_of_larger_device(&self) -> bool {
+        let edits_alone = |fault: &Fault| matches!(fault.kind, FaultKind::AddNode(_));
+        let waits_in_vain = |node: &Node| {
+            let votequorum = &node.votequorum;
+            let own = votequorum.info(node.id);
+            node.runs()
+                && node.casts()
+                && votequorum.waits_for_all()
+                && votequorum.members().len() == votequorum.conf().nodes.len()
+                && own.is_some_and(|info| info.total_votes < info.expected_votes)
+        };
+        self.plan.faults.iter().any(edits_alone) && self.nodes.iter().all(waits_in_vain)
+    }
+
+    /// Returns whether a server that runs has different lists from the nodes.
+    fn compares_different_lists(&self) -> bool {
+        let mut running = self.arbiters.iter().filter(|arbiter| arbiter.runs());
+        running.any(Arbiter::has_heard_different_lists)
     }
 
     /// Returns whether a node has just reconnected, so that it hears of a node that does not wait for all before its vote is renewed.

@@ -161,6 +161,34 @@ fn rebooted_node_expects_the_kept_vote() {
     assert_shows(&world(FfSplit, 3, &faults), Difference::EarlierReload);
 }
 
+/// Only node 1 lists a third node for a while. Node 2 expects four votes afterwards, and both daemons stop later.
+#[test]
+fn poll_at_stop_passes_expected_votes_on() {
+    let with_faults = |faults: &[_]| Plan {
+        wait_for_all: true,
+        ..world(Lms, 2, faults)
+    };
+    let mut faults = vec![
+        (10_000, 32_000, FaultKind::AddNode(0)),
+        (70_000, 2_000, FaultKind::EndDevice(0)),
+        (70_500, 2_000, FaultKind::EndDevice(1)),
+    ];
+    assert_shows(&with_faults(&faults), Difference::PollAtStop);
+
+    // Node 2 expects four votes with the C programs too.
+    let c_programs = World::new(&with_faults(&faults).with_c_programs(), Flaw::None);
+    assert_eq!(c_programs.measuring().run().end.quorate, [1]);
+
+    let same_lists = judge(&with_faults(&faults[1..]), Flaw::None);
+    assert_eq!(same_lists.end.quorate, [1, 2], "{same_lists:?}");
+
+    // The difference explains nothing while a node lacks the vote.
+    faults[2].1 = FOR_EVER;
+    let without_vote = judge(&with_faults(&faults), Flaw::None);
+    assert!(without_vote.end.lacks_quorum, "{without_vote:?}");
+    assert_ne!(without_vote.end.difference, Some(Difference::PollAtStop));
+}
+
 /// The nodes get two arbiters while they are apart. Node 2 has had the vote of only one when its daemon restarts.
 #[test]
 fn arbiter_is_new_until_first_agreement() {
