@@ -2,7 +2,7 @@
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms, TwoNodeLms};
 use sim::invariants::Rule;
-use sim::{Difference, Fault, FaultKind, Flaw, Key, OldQuorum, Plan, Votes, World, judge};
+use sim::{Difference, Fault, FaultKind, Flaw, Key, OldQuorum, Plan, RENAMED, Votes, World, judge};
 
 const FOR_EVER: u64 = u64::MAX;
 
@@ -215,6 +215,26 @@ fn arbiter_is_new_until_first_agreement() {
     faults.last_mut().unwrap().1 = 2_000;
     let all_connected = judge(&with_two_servers(&faults), Flaw::None);
     assert!(all_connected.end.is_served, "{all_connected:?}");
+}
+
+/// Node 1 is off when node 2 gets a new name for the arbiter. They have no agreement if node 1 has run the C program.
+/// [L12 in tests/differences.md]
+#[test]
+fn new_name_without_agreement_is_new_arbiter() {
+    let rename = FaultKind::List {
+        node: 1,
+        list: vec![RENAMED],
+    };
+    let faults = [
+        (10_000, FOR_EVER, FaultKind::Crash(0)),
+        (50_000, FOR_EVER, rename),
+    ];
+    let with_c_nodes = |c_nodes| Plan {
+        c_nodes,
+        ..world(FfSplit, 2, &faults)
+    };
+    assert_shows(&with_c_nodes(1), Difference::NewServer);
+    assert_eq!(judge(&with_c_nodes(0), Flaw::None).end.quorate, [2]);
 }
 
 /// The corosync of node 2 refuses polls during the split. Node 1 waits in vain only if that lasts for `sync_timeout`.
