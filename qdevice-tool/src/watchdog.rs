@@ -24,8 +24,19 @@ pub(crate) fn shortfall(
     let sync = u64::from(sync_timeout.0);
     let fits = |watchdog: &Watchdog| watchdog.seconds.saturating_mul(1000) > sync;
     let (is_certain, harm) = match watchdog {
-        Ok(watchdog) if fits(watchdog) => return None,
-        Ok(Watchdog { seconds, disk }) => (
+        Ok(watchdog) if fits(watchdog) && !watchdog.may_be_newer => return None,
+        Ok(
+            watchdog @ Watchdog {
+                disk: Some(disk), ..
+            },
+        ) if fits(watchdog) => (
+            false,
+            format!(
+                "SBD may reset this node as soon as {disk} hangs. sbd has read that disk anew, after a failure or a change \
+                 of its header. If the timeout in the header was raised since sbd has started, sbd still has the old one"
+            ),
+        ),
+        Ok(Watchdog { seconds, disk, .. }) => (
             disk.is_none(),
             format!(
                 "SBD resets this node {}, because its watchdog timeout ({seconds} s) is not longer than \

@@ -2,11 +2,13 @@
 //!
 //! sbd reads its file only when it starts, and then overwrites its command line and environment. So the file shows the
 //! timeout of the running sbd only if it has not changed since. With a disk, the timeout is in the header of that disk.
+//! sbd keeps the timeout of its start there too, although it restarts the watcher of a disk whose header has changed.
 
 use super::{Known, Unknown};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tool_common::service::output_of;
 
 /// Files of sbd. Tests use others.
@@ -44,6 +46,17 @@ pub(crate) struct Watchdog {
     pub(crate) seconds: u64,
     /// The first disk. sbd needs no quorum while its disks answer.
     pub(crate) disk: Option<String>,
+    /// Whether the header of the disk may be newer than sbd, which then runs with another timeout.
+    pub(crate) may_be_newer: bool,
+}
+
+/// Child process of a running sbd.
+#[derive(Debug)]
+struct Watcher {
+    /// What it watches, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`.
+    title: String,
+    /// Time from the start of sbd to the start of this process.
+    delay: Duration,
 }
 
 impl Sbd {
@@ -56,16 +69,19 @@ impl Sbd {
             .map_err(|error| Unknown(format!("{} cannot be read: {error}", file.display())));
         let watchers = watchers(&files.pid);
         let needs_quorum = match &watchers {
-            Some(titles) => titles.iter().any(|title| title == "Cluster"),
+            Some(watchers) => watchers.iter().any(|watcher| watcher.title == "Cluster"),
             None => files.link.is_symlink() && text.as_deref().map_or(true, watches_cluster),
         };
         if !needs_quorum {
             return None;
         }
         let configured = text.and_then(|text| configured(&text));
-        let running = watchers.map(|titles| {
-            if let Some(title) = titles.iter().find(|title| title.starts_with('/')) {
-                return of_watched_disk(title);
+        let running = watchers.map(|watchers| {
+            let of_disks = watchers
+                .iter()
+                .filter(|watcher| watcher.title.starts_with('/'));
+            if let Some(oldest) = of_disks.min_by_key(|watcher| watcher.delay) {
+                return of_watched_disk(oldest);
             }
             if has_changed_since(file, &files.pid) {
                 let file = file.display();
@@ -101,43 +117,63 @@ pub(crate) fn has_changed_since(file: &Path, other: &Path) -> bool {
     }
 }
 
-/// Returns what the children of sbd watch, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`. `None` if it does not run.
-fn watchers(pid_file: &Path) -> Option<Vec<String>> {
-    let title = |process: &Path| {
-        let line = fs::read_to_string(process.join("cmdline")).ok()?;
-        Some(
-            line.strip_prefix("sbd: ")?
-                .trim_end_matches(['\0', ' '])
-                .to_owned(),
-        )
-    };
-    let parent = fs::read_to_string(pid_file).ok()?.trim().to_owned();
-    title(&Path::new("/proc").join(&parent))?;
-    let watcher = |entry: fs::DirEntry| {
-        let watched = title(&entry.path())?.strip_prefix("watcher: ")?.to_owned();
-        let status = fs::read_to_string(entry.path().join("status")).ok()?;
-        status
-            .contains(&format!("\nPPid:\t{parent}\n"))
-            .then_some(watched)
-    };
-    Some(
-        fs::read_dir("/proc")
-            .ok()?
-            .flatten()
-            .filter_map(watcher)
-            .collect(),
-    )
+/// Returns the children of sbd. `None` if it does not run.
+fn watchers(pid_file: &Path) -> Option<Vec<Watcher>> {
+    let pid = fs::read_to_string(pid_file).ok()?;
+    let inquisitor = SbdProcess::read(&Path::new("/proc").join(pid.trim()))?;
+    let processes = fs::read_dir("/proc").ok()?.flatten();
+    let watchers = processes
+        .filter_map(|entry| SbdProcess::read(&entry.path()))
+        .filter(|process| process.parent == pid.trim())
+        .filter_map(|child| {
+            Some(Watcher {
+                title: child.title.strip_prefix("watcher: ")?.to_owned(),
+                delay: child.start.saturating_sub(inquisitor.start),
+            })
+        });
+    Some(watchers.collect())
 }
 
-/// Returns the watchdog of a running sbd from the title of a watcher. A new header has another UUID.
-fn of_watched_disk(title: &str) -> Known<Watchdog> {
+/// Process whose command line begins with `sbd: `.
+#[derive(Debug)]
+struct SbdProcess {
+    /// The rest of that line.
+    title: String,
+    parent: String,
+    /// Time since the boot.
+    start: Duration,
+}
+
+impl SbdProcess {
+    /// Reads a directory of `/proc`. Returns `None` for a process of another program.
+    fn read(directory: &Path) -> Option<Self> {
+        let line = fs::read_to_string(directory.join("cmdline")).ok()?;
+        let title = line.strip_prefix("sbd: ")?.trim_end_matches(['\0', ' ']);
+        let stat = fs::read_to_string(directory.join("stat")).ok()?;
+        // These are the fields from the third on. [Linux: proc_pid_stat(5)]
+        let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
+        let ticks: u64 = fields.get(19)?.parse().ok()?;
+        Some(Self {
+            title: title.to_owned(),
+            parent: (*fields.get(1)?).to_owned(),
+            start: Duration::from_millis(ticks.saturating_mul(MILLISECONDS_PER_TICK)),
+        })
+    }
+}
+
+/// Returns the watchdog of a running sbd from the watcher of a disk. A new header has another UUID.
+fn of_watched_disk(watcher: &Watcher) -> Known<Watchdog> {
+    let title = &watcher.title;
     let disk = title.split(" - ").next().unwrap_or(title);
     let uuid = title.split_once("uuid: ").map_or("", |(_, uuid)| uuid);
     let header = header(disk)?;
     if !header.contains(uuid) {
         return Err(Unknown(format!("{disk} has changed since sbd has started")));
     }
-    of_header(disk, &header)
+    Ok(Watchdog {
+        may_be_newer: watcher.delay >= FIRST_WATCHERS,
+        ..of_header(disk, &header)?
+    })
 }
 
 fn header(disk: &str) -> Known<String> {
@@ -151,6 +187,7 @@ fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
         Some(seconds) => Ok(Watchdog {
             seconds,
             disk: Some(disk.to_owned()),
+            may_be_newer: false,
         }),
         None => Err(Unknown(format!("the header of {disk} has no timeout"))),
     }
@@ -175,6 +212,7 @@ fn configured(text: &str) -> Known<Watchdog> {
     Ok(Watchdog {
         seconds,
         disk: None,
+        may_be_newer: false,
     })
 }
 
@@ -217,6 +255,12 @@ fn option<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 
 /// Watchdog timeout of an sbd without a setting.
 const DEFAULT_SECONDS: u64 = 5;
+
+/// sbd starts its first watchers at once. A watcher sleeps for at least this time before it notices a new header and is replaced.
+const FIRST_WATCHERS: Duration = Duration::from_secs(1);
+
+/// Unit of the times in `/proc` (`USER_HZ`).
+const MILLISECONDS_PER_TICK: u64 = 10;
 
 #[cfg(test)]
 mod tests {

@@ -194,6 +194,7 @@ impl World {
         let watchdog = |sbd: SbdModel, seconds| Watchdog {
             seconds,
             disk: sbd.has_disk.then(|| "/dev/disk".to_owned()),
+            may_be_newer: false,
         };
         let device = r#"<primitive id="power" class="stonith" type="fence_ipmilan"/>"#;
         Site {

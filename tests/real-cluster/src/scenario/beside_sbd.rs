@@ -40,6 +40,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the disk of sbd hangs, before and after its header has a timeout that fits the device",
             disk,
         ),
+        scenario(
+            "sbd-new-header",
+            "the header of the disk gets a longer timeout under a running sbd; join asks until the cluster has restarted",
+            new_header,
+        ),
     ]
 }
 
@@ -203,5 +208,23 @@ fn disk(stage: &Stage<'_>) -> Result<Outcome> {
         join_both(cluster, join)?;
         sbd.hang_disk()?;
         sbd.expect_no_reset(LONG.1 + Duration::from_secs(4))
+    })
+}
+
+fn new_header(stage: &Stage<'_>) -> Result<Outcome> {
+    with_two_nodes(stage, |cluster, join| {
+        let (_open, disk) = sbd::disk(cluster)?;
+        let host = cluster.node(1)?.host();
+        let create = format!("sbd -d {disk} -1 {} -4 {} create", SHORT.0, SHORT.0 * 2);
+        run_tool(cluster, host, &create)?;
+        let sbd = start(cluster, &format!("SBD_DEVICE={disk}"))?;
+        let create = of_guide("SBD with a disk", " create")?.replace("DISK", &disk);
+        run_tool(cluster, host, &create)?;
+        // By then, the watcher of the disk is replaced by one that shows the new header.
+        sbd.expect_no_reset(SHORT.1)?;
+        expect_refusal(cluster, 1, join, "sbd still has the old one")?;
+
+        let _sbd = restart(cluster, sbd, "true")?;
+        join_both(cluster, join)
     })
 }
