@@ -339,9 +339,12 @@ impl<'a> Case<'a> {
         } else if apart.iter().any(has_vote) {
             Finding::error(
                 Code::NodeApart,
-                text + ", but has a vote. After a split, both halves could serve",
-                "make cluster_name and quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a \
-                 copy of an arbiter runs: corosync-qnetd-tool nodes on each machine shows the nodes that use it",
+                text + ", but has a vote. If another arbiter gives it, both halves could serve after a split",
+                format!(
+                    "run corosync-qdevice-tool doctor on {who}. If an arbiter answers there, make cluster_name and \
+                     quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a copy of an arbiter \
+                     runs: corosync-qnetd-tool nodes on each machine shows the nodes that use it"
+                ),
             )
         } else {
             let risk = match self.votequorum {
