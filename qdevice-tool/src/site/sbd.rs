@@ -5,7 +5,7 @@
 //! sbd keeps the timeout of its start there too, although it restarts the watcher of a disk whose header has changed.
 
 use super::{Known, Unknown};
-use std::fs;
+use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(crate) struct Watchdog {
 /// Child process of a running sbd.
 #[derive(Debug)]
 struct Watcher {
-    /// What it watches, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`.
+    /// Name of the watched thing, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`.
     title: String,
     /// Time from the start of sbd to the start of this process.
     delay: Duration,
@@ -108,13 +108,30 @@ impl Sbd {
     }
 }
 
-/// Whether a file has changed after another one. Copying can keep the time of modification, but not this time.
+/// Whether a file, or a symbolic link that leads to it, has changed after another file.
 pub(crate) fn has_changed_since(file: &Path, other: &Path) -> bool {
-    let changed = |path| fs::metadata(path).map(|file| (file.ctime(), file.ctime_nsec()));
-    match (changed(file), changed(other)) {
-        (Ok(file), Ok(other)) => file > other,
+    match (fs::metadata(file), fs::metadata(other)) {
+        (Ok(content), Ok(other)) => {
+            let since = time_of_change(&other);
+            time_of_change(&content) > since || has_link_since(file, since)
+        }
         _ => true,
     }
+}
+
+/// Copying can keep the time of modification, but not this time.
+fn time_of_change(file: &Metadata) -> (i64, i64) {
+    (file.ctime(), file.ctime_nsec())
+}
+
+/// Whether a symbolic link on the way to a file is newer than a time. The file must exist, so that the links have no loop.
+fn has_link_since(file: &Path, since: (i64, i64)) -> bool {
+    file.ancestors().any(|link| {
+        let (Ok(target), Ok(own)) = (fs::read_link(link), fs::symlink_metadata(link)) else {
+            return false;
+        };
+        time_of_change(&own) > since || has_link_since(&link.with_file_name(target), since)
+    })
 }
 
 /// Returns the children of sbd. `None` if it does not run.
@@ -195,12 +212,18 @@ fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
 
 /// Returns the watchdog with which sbd starts from this file. Options in `SBD_OPTS` replace the variables.
 fn configured(text: &str) -> Known<Watchdog> {
-    let disks = option(text, "-d").or_else(|| variable(text, "SBD_DEVICE"));
+    let disks = options(text, 'd')
+        .first()
+        .copied()
+        .or_else(|| variable(text, "SBD_DEVICE"));
     let mut disks = disks.unwrap_or_default().split(';').map(str::trim);
     if let Some(disk) = disks.find(|disk| !disk.is_empty()) {
         return of_header(disk, &header(disk)?);
     }
-    let seconds = match option(text, "-1").or_else(|| variable(text, "SBD_WATCHDOG_TIMEOUT")) {
+    let seconds = match options(text, '1')
+        .pop()
+        .or_else(|| variable(text, "SBD_WATCHDOG_TIMEOUT"))
+    {
         None | Some("") => DEFAULT_SECONDS,
         Some(value) => seconds(value).ok_or_else(|| {
             Unknown(format!(
@@ -219,7 +242,7 @@ fn configured(text: &str) -> Known<Watchdog> {
 fn watches_cluster(text: &str) -> bool {
     let is_off = variable(text, "SBD_PACEMAKER")
         .is_some_and(|value| ["no", "n", "false", "off", "0"].contains(&&*value.to_lowercase()));
-    !is_off || option(text, "-c").is_some()
+    !is_off || !options(text, 'c').is_empty()
 }
 
 /// Parses a time such as `35` or `35s`. [Pacemaker: `crm_get_msec`]
@@ -244,14 +267,35 @@ fn variable<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     values.next_back()
 }
 
-/// Returns the word that follows an option in `SBD_OPTS`.
-fn option<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let mut words = variable(text, "SBD_OPTS")?.split_whitespace();
-    match words.find_map(|word| word.strip_prefix(name))? {
-        "" => Some(words.next().unwrap_or_default()),
-        attached => Some(attached),
+/// Returns the value of each occurrence of an option in `SBD_OPTS`, as `getopt` finds them. A flag has an empty value.
+fn options(text: &str, wanted: char) -> Vec<&str> {
+    let line = variable(text, "SBD_OPTS").unwrap_or_default();
+    let mut words = line
+        .split_whitespace()
+        .map(|word| word.trim_matches(['"', '\'']));
+    let mut values = Vec::new();
+    while let Some(word) = words.next() {
+        let mut letters = word.strip_prefix('-').unwrap_or_default().chars();
+        while let Some(letter) = letters.next() {
+            let takes_value = OPTIONS_WITH_VALUE.contains(letter);
+            let value = match (takes_value, letters.as_str()) {
+                (false, _) => "",
+                (true, "") => words.next().unwrap_or_default(),
+                (true, attached) => attached,
+            };
+            if letter == wanted {
+                values.push(value.trim_matches(['"', '\'']));
+            }
+            if takes_value {
+                break;
+            }
+        }
     }
+    values
 }
+
+/// [sbd: `main` in src/sbd-inquisitor.c]
+const OPTIONS_WITH_VALUE: &str = "Cwdnp12345tIFSsr";
 
 /// Watchdog timeout of an sbd without a setting.
 const DEFAULT_SECONDS: u64 = 5;
@@ -265,6 +309,7 @@ const MILLISECONDS_PER_TICK: u64 = 10;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::symlink;
 
     #[test]
     fn reads_the_timeout_as_sbd_does() {
@@ -275,6 +320,9 @@ mod tests {
             ("SBD_WATCHDOG_TIMEOUT=1min", Some(60)),
             ("SBD_WATCHDOG_TIMEOUT=3500ms", Some(3)),
             ("SBD_WATCHDOG_TIMEOUT=35\nSBD_OPTS=\"-n a -1 7\"", Some(7)),
+            ("SBD_WATCHDOG_TIMEOUT=35\nSBD_OPTS=\"-v1 7\"", Some(7)),
+            ("SBD_OPTS=\"-1 35 -vP17\"", Some(7)),
+            ("SBD_OPTS=\"-1 '7' -n -135 -nnode135\"", Some(7)),
             ("SBD_WATCHDOG_TIMEOUT=soon", None),
         ] {
             let found = configured(text).ok().map(|watchdog| watchdog.seconds);
@@ -287,5 +335,31 @@ mod tests {
         assert!(watches_cluster(""));
         assert!(!watches_cluster("SBD_PACEMAKER=no"));
         assert!(watches_cluster("SBD_PACEMAKER=no\nSBD_OPTS=-c"));
+        assert!(watches_cluster("SBD_PACEMAKER=no\nSBD_OPTS=-vc"));
+    }
+
+    #[test]
+    fn new_link_to_old_file_is_a_change() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        fs::create_dir(path("old")).unwrap();
+        fs::write(path("old/sbd"), "").unwrap();
+        symlink("old/sbd", path("old-link")).unwrap();
+        symlink("new-link", path("chain")).unwrap();
+        fs::write(path("pid"), "").unwrap();
+        // File times are as coarse as the tick of the kernel.
+        std::thread::sleep(Duration::from_millis(30));
+        symlink("old/sbd", path("new-link")).unwrap();
+        symlink(path("old"), path("new-folder")).unwrap();
+        for (name, is_change) in [
+            ("old/sbd", false),
+            ("old-link", false),
+            ("new-link", true),
+            ("chain", true),
+            ("new-folder/sbd", true),
+        ] {
+            let found = has_changed_since(&path(name), &path("pid"));
+            assert_eq!(found, is_change, "{name}");
+        }
     }
 }
