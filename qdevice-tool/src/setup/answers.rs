@@ -4,7 +4,7 @@ use super::plan::{addresses, arbiters_to_ask};
 use super::wish::{Address, Answer, Answers, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
-use libqdevice::base::ClusterName;
+use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::certs::JoinToken;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -41,6 +41,18 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
             }
         };
         answers.arbiters.insert(arbiter, answer);
+    }
+    if let (Wish::Configure(hosts, _), false) = (wish, config.tls == TlsSupport::Required) {
+        let accepts = |arbiter: &Address, tls| {
+            certificates
+                .check_server(&arbiter.host, arbiter.port, &config.cluster_name, tls)
+                .is_ok()
+        };
+        answers.only_without_tls = addresses(&config).into_iter().find(|arbiter| {
+            !hosts.contains(&arbiter.host)
+                && accepts(arbiter, config.tls)
+                && !accepts(arbiter, TlsSupport::Required)
+        });
     }
     answers
 }

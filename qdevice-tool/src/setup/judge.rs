@@ -301,6 +301,9 @@ impl<'a> State<'a> {
             {
                 harms.push(Harm::ResetOfSurvivor);
             }
+        } else if let (Some(loaded), None) = (&self.loaded, self.node.corosync) {
+            // sbd starts with corosync.
+            harms.extend(shortfall(loaded, &sbd.configured).map(Harm::Distrust));
         }
         harms.extend(shortfall(&self.file, &sbd.configured).map(Harm::DistrustAfterReboot));
         harms

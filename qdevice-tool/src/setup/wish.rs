@@ -101,6 +101,8 @@ pub(super) struct Answers {
     /// Statements of the arbiter of the token, if it has been asked.
     pub(super) terms: Option<Terms>,
     pub(super) arbiters: BTreeMap<Address, Answer>,
+    /// A present arbiter that the wish replaces, and that accepts this node only without TLS.
+    pub(super) only_without_tls: Option<Address>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
 }

@@ -2,8 +2,8 @@
 
 use super::join::{end_two_node, odd_nodes};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
-use crate::setup::wish::Answers;
-use crate::site::{CLUSTER_SECTIONS, CONF, Site, arbiters_of};
+use crate::setup::wish::{Address, Answers};
+use crate::site::{CLUSTER_SECTIONS, CONF, Node, Site, arbiters_of};
 use anyhow::{Context as _, Result, ensure};
 
 pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) -> Result<Plan> {
@@ -35,6 +35,9 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
             plan.change_arbiters(node, present, hosts.len(), answers)?;
         }
     }
+    if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {
+        plan.notes.push(loss_of_plain_arbiter(node, arbiter)?);
+    }
     let edits = node.corosync.filter(|_| !node.is_new_machine());
     let edits = edits.map(|it| it.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS));
     if let Some(edits @ [_, ..]) = edits.as_deref() {
@@ -54,4 +57,19 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         });
     }
     Ok(plan)
+}
+
+/// Returns the warning that `tls: required` ends the vote of the present arbiter. Fails if the new one cannot count soon.
+fn loss_of_plain_arbiter(node: Node<'_>, arbiter: &Address) -> Result<String> {
+    let text = format!(
+        "With the change, this node requires TLS, and can no longer use {arbiter}. It then has no vote until every node has \
+         the change."
+    );
+    let absent = node.absent();
+    ensure!(
+        absent.is_empty(),
+        "{text} Fix: start {}, then run this command again",
+        node.conf.phrase(&absent)
+    );
+    Ok(text)
 }

@@ -5,8 +5,8 @@ use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
-use crate::setup::wish::{Answers, Host, Join, SetArbiters, Wish};
-use crate::site::{Process, TWO_NODE};
+use crate::setup::wish::{Address, Answers, Host, Join, SetArbiters, Wish};
+use crate::site::{Process, Sbd, TWO_NODE, Watchdog};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::ConnectionState;
@@ -245,6 +245,44 @@ fn configure_has_the_guards_of_join() {
     whole(&mut world, 0, &configure).unwrap();
     assert!(world.nodes[0].is_joining);
     assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
+}
+
+#[test]
+fn configure_needs_all_nodes_to_leave_a_plain_arbiter() {
+    let wish = Wish::Configure(vec!["copy".to_owned()], 5403);
+    let planned = |world: &World| {
+        let mut site = world.site(0);
+        site.daemon.has_agreement = true;
+        let mut answers = world.answers(0, &site, &wish);
+        answers.only_without_tls = Some(Address::new("a", 5403));
+        plan(&site, &wish, &answers)
+    };
+    let mut world = joined(2, Algorithm::FfSplit);
+    let notes = planned(&world).unwrap().notes.concat();
+    assert!(notes.contains("requires TLS"), "{notes}");
+    world.nodes[1].switch_off();
+    let refusal = planned(&world).unwrap_err().to_string();
+    assert!(refusal.contains("Fix: start"), "{refusal}");
+}
+
+#[test]
+fn join_starts_no_corosync_that_sbd_would_distrust() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].switch_off();
+    let mut site = world.site(0);
+    site.sbd = Some(Sbd {
+        file: "/etc/default/sbd".into(),
+        running: None,
+        configured: Ok(Watchdog {
+            seconds: 5,
+            disk: None,
+            may_be_newer: false,
+        }),
+    });
+    let refusal = judge(&site, &[Step::StartCorosync])
+        .unwrap_err()
+        .to_string();
+    assert!(refusal.contains("SBD resets this node"), "{refusal}");
 }
 
 #[test]
