@@ -112,7 +112,11 @@ impl Server {
     pub(crate) fn cpu(&self) -> Result<f64> {
         let mut nanos = 0;
         for thread in fs::read_dir(format!("/proc/{}/task", self.child.id()))? {
-            let times = fs::read_to_string(thread?.path().join("schedstat"))?;
+            let thread = thread?.path();
+            let times = match fs::read_to_string(thread.join("schedstat")) {
+                Err(_) if !thread.exists() => continue,
+                times => times?,
+            };
             let own = times.split(' ').next().context("no time")?;
             nanos += own.parse::<u64>()?;
         }
