@@ -9,7 +9,7 @@ use crate::watchdog::{self, Shortfall};
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
-use libqdevice::report::QuorumView;
+use libqdevice::report::{DeviceReport, HeuristicsMode};
 use std::mem::discriminant;
 use tool_common::service::Start;
 use tool_common::words::sentence;
@@ -43,6 +43,8 @@ enum Harm {
     NoQuorumAfterReboot,
     /// The quorum needs the arbiter again, because only the present daemon may keep the vote without it.
     EndOfKeptVote,
+    /// The quorum needs the vote, which can end before the next daemon has it. The text can follow "because".
+    GapAtRestart(&'static str),
     /// The running sbd does not trust the quorum.
     Distrust(Shortfall),
     DistrustAfterReboot(Shortfall),
@@ -73,6 +75,11 @@ impl Harm {
             Self::EndOfKeptVote => format!(
                 "{absent} is down, and this partition would now keep its quorum without the arbiter (wait_for_all). This \
                  command restarts corosync-qdevice. Until that node is back, a failure of the arbiter then ends the quorum."
+            ),
+            Self::GapAtRestart(cause) => format!(
+                "This command restarts corosync-qdevice, and this partition needs its vote. The vote can end for a moment, \
+                 because {cause}. The services then stop, and a watchdog may reset this node. To prevent that, start the \
+                 other nodes first. With wait_for_all, the quorum may not return without them."
             ),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
                 let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
@@ -117,6 +124,22 @@ fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
         && node.conf.text.is_set("quorum.wait_for_all")
         && !node.absent().is_empty()
 }
+
+/// Returns why votequorum may lose the vote between this daemon and the next one, although the arbiters work.
+fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
+    let heuristics = &report.heuristics;
+    if heuristics.mode != HeuristicsMode::Off && heuristics.sync_timeout_ms >= SLOW_HEURISTICS_MS {
+        return Some("the new daemon first waits for its heuristics, which may take 4 s or more");
+    }
+    let servers = report.all_servers();
+    let has_c_arbiter = servers
+        .iter()
+        .any(|server| server.link.has_lease == Some(false));
+    (servers.len() > 1 && has_c_arbiter).then_some("one of the arbiters is the C program")
+}
+
+/// Heuristics that take this long outlast the vote of the earlier daemon. See "Restarts" in docs/timing.md.
+const SLOW_HEURISTICS_MS: u64 = 4000;
 
 fn loss_of_quorum(node: Node<'_>) -> String {
     let is_forced = node
@@ -234,8 +257,11 @@ impl<'a> State<'a> {
     fn harms(&self) -> Vec<Harm> {
         let node = self.node;
         let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
-        if node.is_new_machine() || !node.view().is_some_and(|view| self.is_quorate(view)) {
+        if node.is_new_machine() || !self.is_quorate(self.has_vote) {
             harms.push(Harm::NoQuorum);
+        } else if self.has_restarted_daemon && !self.is_quorate(false) {
+            let report = node.site.daemon.report();
+            harms.extend(report.and_then(cause_of_gap).map(Harm::GapAtRestart));
         }
         if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
             harms.push(Harm::EndOfKeptVote);
@@ -261,12 +287,15 @@ impl<'a> State<'a> {
         harms
     }
 
-    fn is_quorate(&self, view: &QuorumView) -> bool {
+    fn is_quorate(&self, has_vote: bool) -> bool {
+        let Some(view) = self.node.view() else {
+            return false;
+        };
         let members = view.nodes.iter().filter(|voter| view.is_member(voter.id));
         let votes: u32 = members.map(|voter| voter.votes).sum();
         let has_enough = match &self.loaded {
-            Some(loaded) => loaded.is_quorate(votes.into(), self.has_vote),
-            None if self.has_vote => votes + view.device_votes >= view.quorum,
+            Some(loaded) => loaded.is_quorate(votes.into(), has_vote),
+            None if has_vote => votes + view.device_votes >= view.quorum,
             None => votes >= view.quorum,
         };
         view.quorate && has_enough

@@ -9,7 +9,7 @@ use crate::setup::wish::{Address, Answers, Host, Join, SetArbiters, Wish};
 use crate::site::{Process, Sbd, TWO_NODE, Watchdog};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::ConnectionState;
+use libqdevice::report::{ConnectionState, HeuristicsMode};
 
 fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
     run(world, node, wish, usize::MAX, &mut |_, _| {})
@@ -190,6 +190,34 @@ fn restart_asks_only_if_it_ends_a_lasting_vote() {
             asks,
             "{state:?} {keeps_vote}"
         );
+    }
+}
+
+#[test]
+fn restart_asks_if_a_needed_vote_can_have_a_gap() {
+    for (is_down, heuristics_ms, c_arbiters, asks) in [
+        (true, 4000, 0, true),
+        (true, 3999, 1, false),
+        (true, 3999, 3, true),
+        (false, 4000, 3, false),
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.heuristics.mode = HeuristicsMode::Sync;
+        report.heuristics.sync_timeout_ms = heuristics_ms;
+        report.link.has_lease = Some(c_arbiters == 0);
+        if c_arbiters > 1 {
+            report.servers = vec![report.all_servers()[0].clone(); c_arbiters];
+        }
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        let has_asked = questions.contains("can end for a moment");
+        assert_eq!(has_asked, asks, "{is_down} {heuristics_ms} {c_arbiters}");
     }
 }
 
