@@ -45,6 +45,8 @@ enum Harm {
     EndOfKeptVote,
     /// The quorum needs the vote, which can end before the next daemon has it. The text can follow "because".
     GapAtRestart(&'static str),
+    /// corosync reads its expected votes from the file again, after the administrator has lowered them.
+    EndOfLoweredVotes,
     /// The running sbd does not trust the quorum.
     Distrust(Shortfall),
     DistrustAfterReboot(Shortfall),
@@ -81,6 +83,10 @@ impl Harm {
                  because {cause}. The services then stop, and a watchdog may reset this node. To prevent that, start the \
                  other nodes first. With wait_for_all, the quorum may not return without them."
             ),
+            Self::EndOfLoweredVotes => "The cluster now needs fewer votes than corosync.conf asks for, as after \
+                 corosync-quorumtool -e or pvecm expected. This command ends that, so the cluster survives fewer failures \
+                 until you lower the expected votes again."
+                .to_owned(),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
                 let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
                 if shortfall.is_certain {
@@ -123,6 +129,15 @@ fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
     report.is_some_and(|report| report.keeps_vote == Some(true))
         && node.conf.text.is_set("quorum.wait_for_all")
         && !node.absent().is_empty()
+}
+
+/// Whether a cluster with a device runs with a lower quorum than its file asks for, while nodes are down.
+fn has_lowered_votes(node: Node<'_>) -> bool {
+    let file = &node.conf.local;
+    let is_lowered = |corosync: &Corosync| {
+        corosync.has_device() && !file.is_quorate(corosync.view.quorum.into(), false)
+    };
+    node.corosync.is_some_and(is_lowered) && !node.absent().is_empty()
 }
 
 /// Returns why votequorum may lose the vote between this daemon and the next one, although the arbiters work.
@@ -265,6 +280,9 @@ impl<'a> State<'a> {
         }
         if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
             harms.push(Harm::EndOfKeptVote);
+        }
+        if self.loaded.is_some() && has_lowered_votes(node) {
+            harms.push(Harm::EndOfLoweredVotes);
         }
         let has_device = self.file.has_device();
         let of_nodes = self.file.votes().node_votes();

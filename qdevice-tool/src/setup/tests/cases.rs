@@ -222,6 +222,20 @@ fn restart_asks_if_a_needed_vote_can_have_a_gap() {
 }
 
 #[test]
+fn load_asks_if_it_ends_lowered_votes() {
+    for (quorum, asks) in [(2, true), (3, false)] {
+        let mut world = joined(4, Algorithm::FfSplit);
+        world.nodes[2].switch_off();
+        world.nodes[3].switch_off();
+        let mut site = world.site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        corosync.view.quorum = quorum;
+        let questions = judge(&site, &[Step::Load]).unwrap().concat();
+        assert_eq!(questions.contains("corosync-quorumtool -e"), asks);
+    }
+}
+
+#[test]
 fn restart_asks_if_vote_then_needs_arbiter() {
     for (is_down, keeps_vote, asks) in [
         (true, true, true),
