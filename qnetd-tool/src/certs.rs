@@ -251,7 +251,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         check_uses_own_key(server, cluster, node)?;
     }
     let mut danger = vec![format!(
-        "A node with one of these certificates loses the vote of this server at once, and needs a new token:\n  {}",
+        "A node with one of these certificates loses the vote of this server within seconds, and needs a new token:\n  {}",
         selected.join("\n  ")
     )];
     danger.extend(revocation.limit().map(str::to_owned));

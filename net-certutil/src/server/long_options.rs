@@ -116,7 +116,7 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     }
     env.print(format_args!(
         "The list is in {}. A running corosync-qnetd disconnects these clients\n\
-         at once. Without the options -s req and -c on, it also admits nodes that show no certificate.\n\
+         within seconds. Without the options -s req and -c on, it also admits nodes that show no certificate.\n\
          The corosync-qnetd of the C package ignores the list.",
         dir.join(DenyList::FILE).display()
     ));
