@@ -339,6 +339,10 @@ mod tests {
     }
 
     #[test]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "file times are as coarse as the tick of the kernel"
+    )]
     fn new_link_to_old_file_is_a_change() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
@@ -347,7 +351,6 @@ mod tests {
         symlink("old/sbd", path("old-link")).unwrap();
         symlink("new-link", path("chain")).unwrap();
         fs::write(path("pid"), "").unwrap();
-        // File times are as coarse as the tick of the kernel.
         std::thread::sleep(Duration::from_millis(30));
         symlink("old/sbd", path("new-link")).unwrap();
         symlink(path("old"), path("new-folder")).unwrap();

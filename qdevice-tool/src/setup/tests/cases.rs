@@ -290,7 +290,7 @@ fn configure_has_the_guards_of_join() {
 }
 
 #[test]
-fn configure_needs_all_nodes_to_leave_a_plain_arbiter() {
+fn leaving_plain_arbiter_needs_all_nodes() {
     let wish = Wish::Configure(vec!["copy".to_owned()], 5403);
     let planned = |world: &World| {
         let mut site = world.site(0);
@@ -308,7 +308,7 @@ fn configure_needs_all_nodes_to_leave_a_plain_arbiter() {
 }
 
 #[test]
-fn join_starts_no_corosync_that_sbd_would_distrust() {
+fn start_of_corosync_checks_sbd() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].switch_off();
     let mut site = world.site(0);
