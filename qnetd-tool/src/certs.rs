@@ -254,6 +254,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         "A node with one of these certificates loses the vote of this server within seconds, and needs a new token:\n  {}",
         selected.join("\n  ")
     )];
+    danger.extend(certificates.danger_to_other_nodes(&revocation, server.daemon())?);
     danger.extend(revocation.limit().map(str::to_owned));
     if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
         danger.extend(without_effect(&status).map(str::to_owned));

@@ -107,6 +107,15 @@ impl ServerCertificates {
         revocation::check_connected(&self.dir, revocation, daemon).map_err(error)
     }
 
+    /// Warns if the revocation of one node would also lock out others that are connected to `daemon`.
+    pub fn danger_to_other_nodes(
+        &self,
+        revocation: &Revocation,
+        daemon: Source<'_>,
+    ) -> Result<Option<String>, CommandError> {
+        revocation::danger_to_other_nodes(&self.dir, revocation, daemon).map_err(error)
+    }
+
     /// Returns a warning if the list of revoked certificates is damaged or has invalid lines.
     pub fn fault_of_revocations(&self) -> Option<String> {
         revocation::fault_of_list(&self.dir)

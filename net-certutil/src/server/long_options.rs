@@ -92,6 +92,14 @@ pub(crate) fn revoke_tokens(env: &mut Env<'_>, call: &ServerCall) -> Result<(), 
 pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
     let selection = selection(call)?;
+    let daemon = Daemon::find();
+    // No refusal, because whoever has stolen a key could then prevent its revocation.
+    if daemon.uses(&dir) {
+        if let Some(danger) = revocation::danger_to_other_nodes(&dir, &selection, daemon.source())?
+        {
+            env.print_error(format_args!("Warning: {danger}"));
+        }
+    }
     let revoked = revocation::revoke(&dir, &selection)?;
     for warning in revoked.warnings("corosync-qnetd-certutil --revoke -n") {
         env.print_error(warning);
@@ -100,7 +108,6 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
         env.print(line);
     }
     warn_of_invalid_list(env);
-    let daemon = Daemon::find();
     if daemon.uses(&dir) {
         revocation::check_connected(&dir, &selection, daemon.source())?;
     }

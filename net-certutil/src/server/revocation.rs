@@ -163,17 +163,9 @@ pub(super) fn check_connected(
         Revocation::Node { cluster, node } => (cluster.as_str(), Some(node)),
         Revocation::Fingerprint(_) | Revocation::File(_) => return Ok(()),
     };
-    // Without a running server of this release, nothing is known of the connections.
-    let Ok(list) = daemon.ask::<ClusterList>(&QnetdJson::List(Some(cluster.into()))) else {
+    let mut users = users_of_certificates(cluster, daemon);
+    if users.is_empty() {
         return Ok(());
-    };
-    let mut users: BTreeMap<&String, Vec<String>> = BTreeMap::new();
-    for node in list.clusters.iter().flat_map(|cluster| &cluster.nodes) {
-        if let Some(certificate) = &node.certificate {
-            let name = node.name.as_ref().map(ToString::to_string);
-            let name = name.unwrap_or_else(|| format!("node {}", node.id));
-            users.entry(certificate).or_default().push(name);
-        }
     }
     let recorded = inventory::from_files(dir, Utc::now())?;
     let denied = read_deny_list(dir)?;
@@ -184,7 +176,7 @@ pub(super) fn check_connected(
         .map(ToString::to_string)
         .collect();
     users.retain(|certificate, names| {
-        !known.contains(*certificate) && only_node.is_none_or(|node| names.contains(node))
+        !known.contains(certificate) && only_node.is_none_or(|node| names.contains(node))
     });
     if users.is_empty() {
         return Ok(());
@@ -201,6 +193,52 @@ pub(super) fn check_connected(
          signed them, or they are newer than a restored backup. Fix: run the following, then this command again:\n{}",
         commands.join("\n")
     )))
+}
+
+/// Warns if other nodes are connected with a certificate of the node that a revocation names, as after a copy of its key.
+pub(super) fn danger_to_other_nodes(
+    dir: &Path,
+    revocation: &Revocation,
+    daemon: Source<'_>,
+) -> Result<Option<String>, Failure> {
+    let Revocation::Node { cluster, node } = revocation else {
+        return Ok(None);
+    };
+    let now = Utc::now();
+    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let mut users = users_of_certificates(cluster, daemon);
+    let others: Vec<String> = selected(revocation, dir, &entries, now)?
+        .iter()
+        .filter_map(|one| users.remove(&one.fingerprint.to_string()))
+        .flatten()
+        .filter(|name| name != node)
+        .collect();
+    if others.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "This also locks out {}, connected with the key of {node}. Fix: unless that is the same machine, run \
+         corosync-qnetd-tool certs renew {}, and there the command that it prints",
+        others.join(", "),
+        shell_word(cluster)
+    )))
+}
+
+/// Returns the names of the connected nodes of a cluster, by the fingerprint of their certificate.
+///
+/// Without a running server of this release, nothing is known of the connections.
+fn users_of_certificates(cluster: &str, daemon: Source<'_>) -> BTreeMap<String, Vec<String>> {
+    let list = daemon.ask::<ClusterList>(&QnetdJson::List(Some(cluster.into())));
+    let clusters = list.into_iter().flat_map(|list| list.clusters);
+    let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for node in clusters.flat_map(|cluster| cluster.nodes) {
+        if let Some(certificate) = node.certificate {
+            let name = node.name.as_ref().map(ToString::to_string);
+            let name = name.unwrap_or_else(|| format!("node {}", node.id));
+            users.entry(certificate).or_default().push(name);
+        }
+    }
+    users
 }
 
 /// Returns a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.

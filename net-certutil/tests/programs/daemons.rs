@@ -53,6 +53,12 @@ $TOOL certs revoke --yes $(echo "$said" | grep -o -e '--fingerprint [0-9a-f]\{64
 $TOOL certs revoke c --yes
 "#;
 
+/// Shell script that revokes node n0 while n1 is connected with its key.
+const REVOKE_COPY: &str = r"
+$TOOL certs revoke c --node n0 2>&1 && exit 5
+$CERTUTIL --revoke -n c --node n0 2>&1
+";
+
 pub(crate) const CONF: &str = "totem {
  version: 2
  cluster_name: c
@@ -239,17 +245,34 @@ fn certificate_reload_keeps_connection() {
     assert!(output.contains(shown), "{output}");
 }
 
+/// Records the certificate of the cluster as that of one node, as a join does.
+fn record_owner(host: &Host, node: &str) {
+    let certificate = parse_certificate(&fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap());
+    let heading = format!("Node: {node}\n").into_bytes();
+    let record = [heading, certificate.unwrap().to_pem().unwrap()].concat();
+    fs::create_dir_all(host.path("qnetd/nssdb/joined")).unwrap();
+    fs::write(host.path("qnetd/nssdb/joined/node-1.crt"), record).unwrap();
+}
+
+#[test]
+fn revocation_names_other_users_of_the_key() {
+    let Some(host) = enrolled_with_key(OURS, OURS, "p256") else {
+        return;
+    };
+    record_owner(&host, "n0");
+    let tool = servers::ours("corosync-qnetd-tool");
+    let variables = format!("CERTUTIL={} TOOL={}", OURS.server, tool.display());
+    let output = run_daemons(&host, Daemons::Ours, &variables, REVOKE_COPY);
+    assert_eq!(output.matches("also locks out n1").count(), 2, "{output}");
+}
+
 #[test]
 fn revocation_fails_beside_unknown_certificate() {
     const BACKUP: &str = "/etc/corosync/old.tar";
     let Some(host) = enrolled_with_key(OURS, OURS, "p256") else {
         return;
     };
-    // The backup has a certificate of node n1, as after a join.
-    let first = parse_certificate(&fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap());
-    let record = [b"Node: n1\n".to_vec(), first.unwrap().to_pem().unwrap()].concat();
-    fs::create_dir_all(host.path("qnetd/nssdb/joined")).unwrap();
-    fs::write(host.path("qnetd/nssdb/joined/node-1.crt"), record).unwrap();
+    record_owner(&host, "n1");
     host.run_ok(OURS.server, &["--backup", BACKUP]);
     host.run_ok(OURS.node, &["--renew"]);
     host.run_ok(OURS.server, &["-s", "-c", REQUEST, "-n", "c"]);
