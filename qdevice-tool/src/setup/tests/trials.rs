@@ -9,7 +9,7 @@ use crate::setup::step::{Edit, Edits, Step};
 use crate::setup::wish::{Join, SetArbiters, Wish};
 use crate::site::{TWO_NODE, arbiters_of};
 use libqdevice::base::{Algorithm, SplitMix64};
-use libqdevice::corosync_conf::Remedy;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 
 #[derive(Debug)]
 pub(super) struct Dice(pub(super) SplitMix64);
@@ -85,6 +85,10 @@ struct Trial {
     world: World,
     /// Whether the cluster has had `two_node` from the start, and has never had the vote.
     may_get_two_node_back: bool,
+    /// The file of all nodes before the first command.
+    first_file: CorosyncConf,
+    /// Whether a node has begun to vote without one that had not joined.
+    has_taken_over: bool,
     /// Whether the judge gets every damaged plan, or a random one.
     tries_all_damages: bool,
     history: Vec<String>,
@@ -97,6 +101,8 @@ impl Trial {
         Self {
             dice,
             may_get_two_node_back: world.nodes[0].file.is_set(TWO_NODE),
+            first_file: world.nodes[0].file.clone(),
+            has_taken_over: false,
             world,
             tries_all_damages: false,
             history: vec![format!("seed {seed}")],
@@ -106,6 +112,7 @@ impl Trial {
     /// Starts a trial for a situation that random ones reach too rarely.
     fn thorough(world: World) -> Self {
         Self {
+            first_file: world.nodes[0].file.clone(),
             world,
             may_get_two_node_back: false,
             tries_all_damages: true,
@@ -142,6 +149,9 @@ impl Trial {
         let run = run(&mut self.world, node, wish, limit, &mut |world, asked| {
             check(world, &known, asked, history);
         });
+        self.has_taken_over |= run
+            .as_ref()
+            .is_ok_and(|run| run.steps.contains(&Step::ReleaseVote));
         self.may_get_two_node_back &= !self.world.nodes.iter().any(|node| node.has_voted);
         run
     }
@@ -294,11 +304,23 @@ impl Trial {
         }
     }
 
-    /// Whether a node counts the votes as the first one does, and has `two_node` only where a fence device decides.
+    /// Whether a node counts the votes as the others do, and has `two_node` only where a fence device decides.
+    ///
+    /// A node that has missed a take-over and has never joined keeps its own file. No command has a reason to change it.
     fn has_safe_rules(&self, node: &Machine) -> bool {
+        let has_missed_device =
+            |node: &Machine| self.has_taken_over && node.file == self.first_file;
+        if has_missed_device(node) {
+            return true;
+        }
+        let mut others = self
+            .world
+            .nodes
+            .iter()
+            .filter(|other| !has_missed_device(other));
         let rules = |node: &Machine| (node.file.is_set(TWO_NODE), node.file.algorithm());
         let is_fenced = self.world.has_fence_devices && node.sbd.is_none_or(|sbd| sbd.has_disk);
-        rules(node) == rules(&self.world.nodes[0])
+        others.all(|other| rules(other) == rules(node))
             && (!node.file.is_set(TWO_NODE) || is_fenced || self.may_get_two_node_back)
     }
 
@@ -431,4 +453,30 @@ fn only_consent_at_remove_excuses_two_node() {
         assert!(found.contains(&(Fault::SplitBrainWithVote, When::Now)));
         assert_eq!(found.is_subset(&known), is_excused);
     }
+}
+
+/// Node 2 has `two_node` from the start, and node 1 has none after `remove`.
+#[test]
+fn only_a_missed_take_over_excuses_two_node() {
+    let mut trial = Trial::thorough(cluster(2, "two_node: 1\n", None));
+    let take_over = Wish::Join(Join {
+        take_over: true,
+        ..Join::default()
+    });
+    trial.tries_all_damages = false;
+    trial.run_on(&[0], &join("a", Algorithm::FfSplit));
+    trial.world.nodes[1].switch_off();
+    trial.run_on(&[0], &take_over);
+    trial.boot(1);
+    assert_eq!(trial.finish(&Wish::Remove), None);
+    trial.check_goal(&Wish::Remove);
+    assert!(!faults(&trial.world).contains(&(Fault::SplitBrain, When::Now)));
+
+    trial.has_taken_over = false;
+    assert!(!trial.has_safe_rules(&trial.world.nodes[1]));
+    trial.has_taken_over = true;
+    trial.world.nodes[1]
+        .file
+        .apply(&Remedy::Set("quorum.wait_for_all", "1".to_owned()));
+    assert!(!trial.has_safe_rules(&trial.world.nodes[1]));
 }
