@@ -12,7 +12,8 @@ use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
 use libqdevice::report::{
-    AwaitedFor, BackingServer, DeviceReport, HealthState, QuorumView, check_take_over, judge,
+    AwaitedFor, BackingServer, DeviceReport, FailureCause, HealthState, QuorumView,
+    check_take_over, judge,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -120,6 +121,7 @@ impl<'a> Wait<'a> {
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
         }
+        check_no_namesake(&report)?;
         let missing = not_joined(&report);
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
@@ -148,6 +150,25 @@ impl<'a> Wait<'a> {
 fn node_of(site: &Site) -> Result<Node<'_>> {
     site.node()?
         .context("Another program has removed corosync.conf")
+}
+
+/// Fails if an arbiter has another node of this cluster name and id. The other arbiters may give the vote all the same.
+pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
+    for server in report.all_servers() {
+        let cause = server
+            .link
+            .last_failure
+            .as_ref()
+            .and_then(|failure| failure.cause);
+        ensure!(
+            server.is_connected() || cause != Some(FailureCause::DuplicateNodeId),
+            "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
+             failure, both clusters can lose their vote. Fix: take that arbiter out of the list again, or give this cluster a \
+             name of its own",
+            server.host
+        );
+    }
+    Ok(())
 }
 
 /// Returns the nodes for which the daemon waits, because the name of an arbiter leads them to another server.

@@ -36,6 +36,11 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
         plan.check_list(node, &wish.hosts, answers)?;
+        // No arbiter tells a node about its other clusters.
+        plan.notes.push(format!(
+            "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
+            after.cluster_name
+        ));
         plan.change_arbiters(node, &before, wish.hosts.len(), answers)?;
     }
     if node.corosync.is_some() {

@@ -4,12 +4,13 @@ use super::world::{Machine, SbdModel, World};
 use super::{Run, cluster, conf, join, run};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
+use crate::setup::result::check_no_namesake;
 use crate::setup::step::Step;
 use crate::setup::wish::{Address, Answers, Host, Join, SetArbiters, Wish};
 use crate::site::{Process, Sbd, TWO_NODE, Watchdog};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::{ConnectionState, HeuristicsMode};
+use libqdevice::report::{ConnectionState, FailureCause, HeuristicsMode, LinkFailure};
 
 fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
     run(world, node, wish, usize::MAX, &mut |_, _| {})
@@ -687,5 +688,33 @@ fn remove_asks_if_tracked_votes_raise_the_quorum() {
         corosync.loaded.insert(key, tracked.to_owned());
         let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
         assert_eq!(plan.questions.concat().contains("ev_tracking"), asks);
+    }
+}
+
+#[test]
+fn arbiter_with_a_namesake_is_no_success() {
+    for (state, cause, is_success) in [
+        (
+            ConnectionState::ConnectFailed,
+            Some(FailureCause::DuplicateNodeId),
+            false,
+        ),
+        (
+            ConnectionState::Connected,
+            Some(FailureCause::DuplicateNodeId),
+            true,
+        ),
+        (ConnectionState::ConnectFailed, None, true),
+    ] {
+        let mut report = crate::fixture::device();
+        report.servers = vec![report.all_servers()[0].clone(); 3];
+        let link = &mut report.servers[2].link;
+        link.state = state;
+        link.last_failure = Some(LinkFailure {
+            at_ms: link.connected_at_ms.unwrap(),
+            text: String::new(),
+            cause,
+        });
+        assert_eq!(check_no_namesake(&report).is_ok(), is_success, "{state:?}");
     }
 }
