@@ -76,19 +76,20 @@ fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<
     if *resource.get("class")? != "stonith" || NO_FENCE_DEVICES.contains(resource.get("type")?) {
         return None;
     }
+    if is_stopped(configuration, resource.get("id")?, body) {
+        return None;
+    }
     let mut targets = Vec::new();
     for (pair, _) in elements(body, "nvpair") {
-        match (*pair.get("name")?, pair.get("value")) {
-            ("target-role", Some(role)) if role.eq_ignore_ascii_case("stopped") => return None,
-            // Such as "n1,n2", and in a map "n1:1;n2:2,3". The last two belong to the agents of Linux-HA.
-            ("pcmk_host_list" | "pcmk_host_map" | "hostname" | "hostlist", Some(list)) => {
-                let entries = list
-                    .split([' ', ',', ';'])
-                    .filter(|entry| !entry.is_empty());
-                let nodes = entries.filter_map(|entry| entry.split([':', '=']).next());
-                targets.extend(nodes.map(str::to_owned));
-            }
-            _ => {}
+        // Such as "n1,n2", and in a map "n1:1;n2:2,3". The last two belong to the agents of Linux-HA.
+        if let ("pcmk_host_list" | "pcmk_host_map" | "hostname" | "hostlist", Some(list)) =
+            (*pair.get("name")?, pair.get("value"))
+        {
+            let entries = list
+                .split([' ', ',', ';'])
+                .filter(|entry| !entry.is_empty());
+            let nodes = entries.filter_map(|entry| entry.split([':', '=']).next());
+            targets.extend(nodes.map(str::to_owned));
         }
     }
     let bans = elements(configuration, "rsc_location").filter(|(location, _)| {
@@ -99,6 +100,25 @@ fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<
         targets,
         banned_from: banned_from.collect(),
     })
+}
+
+/// Whether a resource has the role `Stopped`. Without a role of its own, it inherits that of its group or clone, or the default.
+fn is_stopped(configuration: &str, id: &str, body: &str) -> bool {
+    let id = format!(" id=\"{id}\"");
+    let parents = elements(configuration, "group").chain(elements(configuration, "clone"));
+    let of_parents = parents
+        .filter(|(_, members)| members.contains(&id))
+        .flat_map(|(_, members)| members.split("</primitive>"))
+        .filter_map(|part| part.split("<primitive ").next());
+    let defaults = configuration.split("<rsc_defaults>").skip(1);
+    let defaults = defaults.filter_map(|rest| rest.split("</rsc_defaults>").next());
+    let role = std::iter::once(body)
+        .chain(of_parents)
+        .chain(defaults)
+        .flat_map(|text| elements(text, "nvpair"))
+        .find(|(pair, _)| pair.get("name") == Some(&"target-role"));
+    role.and_then(|(pair, _)| pair.get("value").copied())
+        .is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
 }
 
 type Attributes<'a> = BTreeMap<&'a str, &'a str>;
@@ -177,6 +197,29 @@ mod tests {
         ] {
             let found = can_fence("fence_ipmilan", &pair(name, value), "");
             assert_eq!(found, counts, "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn device_inherits_its_role() {
+        let stopped = pair("target-role", "Stopped");
+        let defaults = format!("<rsc_defaults>{stopped}</rsc_defaults>");
+        assert!(!can_fence("fence_ipmilan", "", &defaults));
+        assert!(can_fence(
+            "fence_ipmilan",
+            &pair("target-role", "Started"),
+            &defaults
+        ));
+
+        let device = r#"<primitive id="bmc" class="stonith" type="fence_ipmilan"></primitive>"#;
+        let other = format!(r#"<primitive id="other" class="ocf">{stopped}</primitive>"#);
+        for (rest, counts) in [(&stopped, false), (&other, true)] {
+            let group = format!(r#"<group id="all">{device}{rest}</group>"#);
+            assert_eq!(
+                Fencing::parse(&group).can_fence("n1", "n2"),
+                counts,
+                "{rest}"
+            );
         }
     }
 
