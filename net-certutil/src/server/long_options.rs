@@ -93,7 +93,7 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     let dir = env.existing_database(Side::Server)?;
     let selection = selection(call)?;
     let daemon = Daemon::find();
-    // No refusal, because whoever has stolen a key could then prevent its revocation.
+    // No refusal, because the thief of a key could then prevent its revocation.
     if daemon.uses(&dir) {
         if let Some(danger) = revocation::danger_to_other_nodes(&dir, &selection, daemon.source())?
         {
