@@ -115,7 +115,7 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
             now["health"]["code"] == "changing-arbiters" && now["health"]["remedy"] == fix
         })?;
 
-        expect_refusal(cluster, 1, &set, "lead to the servers that count now")?;
+        expect_refusal(cluster, 1, &set, "exactly the servers that count now")?;
         on_node(cluster, 1, &format!("{set} --yes"))?;
         wait_for_agreement(cluster)?;
         split(cluster, &[1], &[2], &[1])
