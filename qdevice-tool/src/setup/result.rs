@@ -121,7 +121,6 @@ impl<'a> Wait<'a> {
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
         }
-        check_no_namesake(&report)?;
         let missing = not_joined(&report);
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
@@ -134,6 +133,8 @@ impl<'a> Wait<'a> {
             return Ok(State::OtherServer(elsewhere));
         }
         match state_of_daemon(node, &view, &report) {
+            // Before that, an arbiter may reject this node because of its own connection under the earlier name.
+            Some(State::Voting) => check_no_namesake(&report).map(|()| State::Voting),
             Some(state) => Ok(state),
             None => bail!(
                 "The node is set up, but the cluster does not get the vote. {}",
@@ -161,7 +162,9 @@ pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
             .as_ref()
             .and_then(|failure| failure.cause);
         ensure!(
-            server.is_connected() || cause != Some(FailureCause::DuplicateNodeId),
+            server.is_connected()
+                || server.same_as.is_some()
+                || cause != Some(FailureCause::DuplicateNodeId),
             "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
              failure, both clusters can lose their vote. Fix: take that arbiter out of the list again, or give this cluster a \
              name of its own",
