@@ -254,7 +254,7 @@ impl<'a> State<'a> {
         let (Some(report), Some(config)) = (daemon.report(), self.config(&self.file)) else {
             return false;
         };
-        let has_agreement = report.agreement.is_some() && report.server.port == config.port;
+        let has_agreement = daemon.has_agreement && report.server.port == config.port;
         let counts_the_same = has_agreement || daemon.uses_arbiters(&config);
         counts_the_same
             && report.reaches_arbiters()

@@ -69,15 +69,8 @@ impl Daemon {
             Err(Failed::Connect(_)) => Process::Stopped,
             Err(_) => Process::WithoutReport,
         };
-        let has_agreement = match &reply {
-            Ok(report) => report.agreement.is_some(),
-            Err(Failed::Connect(_)) => {
-                has_stored_agreement(Path::new(&settings.server_file), cluster)
-            }
-            Err(_) => false,
-        };
         let daemon = Self {
-            has_agreement,
+            has_agreement: keeps_agreement(&process, Path::new(&settings.server_file), cluster),
             process,
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             is_joining: Path::new(JOINING_FILE).exists(),
@@ -125,6 +118,16 @@ pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
     missing.map(|one| one.node).collect()
 }
 
+/// Whether the next daemon will have an agreement. It gets one only from the file, whatever the present daemon reports.
+fn keeps_agreement(process: &Process, file: &Path, cluster: &ClusterName) -> bool {
+    let may_have_one = match process {
+        Process::Running(report) => report.agreement.is_some(),
+        Process::Stopped | Process::Starting => true,
+        Process::WithoutReport => false,
+    };
+    may_have_one && has_stored_agreement(file, cluster)
+}
+
 /// Whether a daemon that starts in this cluster would take an agreement from the file.
 fn has_stored_agreement(file: &Path, cluster: &ClusterName) -> bool {
     let text = std::fs::read(file).unwrap_or_default();
@@ -142,10 +145,11 @@ fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
 mod tests {
     use super::*;
     use libqdevice::client::StoredAgreement;
+    use libqdevice::report::AgreementReport;
     use libqdevice::wire::Arbiter;
 
     #[test]
-    fn agreement_of_other_cluster_does_not_count() {
+    fn only_own_stored_agreement_counts() {
         let arbiter = Arbiter {
             host: "a".to_owned(),
             id: Some(5).into(),
@@ -158,5 +162,17 @@ mod tests {
         std::fs::write(&file, servers.to_text()).unwrap();
         assert!(has_stored_agreement(file.path(), &"old".into()));
         assert!(!has_stored_agreement(file.path(), &"new".into()));
+
+        // A running daemon may have an agreement that no file holds, as with an empty `server_file`.
+        let mut report = crate::fixture::device();
+        report.agreement = Some(AgreementReport {
+            servers: vec!["a".to_owned()],
+            configured: vec!["a".to_owned()],
+            is_configured: true,
+            awaited: Vec::new(),
+        });
+        let process = Process::Running(Box::new(report));
+        assert!(keeps_agreement(&process, file.path(), &"old".into()));
+        assert!(!keeps_agreement(&process, Path::new(""), &"old".into()));
     }
 }

@@ -19,7 +19,7 @@ settings! {
         local_socket_backlog: u32 = 10, 1..=INT_MAX;
         /// Number of retries, one per second, while corosync is not ready.
         max_cs_try_again: u32 = 10, 1..=INT_MAX;
-        /// File with the ids of the servers that gave this node the vote. Empty disables it. Not in the C program.
+        /// File with the ids of the servers that gave this node the vote. Empty disables it: a change of the arbiter can then cause split brain, as with C. Not in the C program.
         server_file: String = "/var/lib/corosync/qdevice-servers.json".into();
         /// Name of the device in votequorum.
         votequorum_device_name: String = "Qdevice".into();

@@ -119,8 +119,8 @@ impl Plan {
                 node.conf.phrase(nodes)
             ),
             Some([]) | None => {
-                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, or the \
-                 nodes have not all met yet. Until every node has run this command, a split can give two quorate halves. To \
+                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, the \
+                 nodes have not all met yet, or this node has not stored their agreement. Until every node has run this command, a split can give two quorate halves. To \
                  prevent that, stop the present arbiter first."
                     .to_owned()
             }
