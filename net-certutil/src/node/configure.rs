@@ -139,7 +139,14 @@ impl Change {
             )),
             None => env.print(format_args!("{file} already has this quorum device.")),
         }
-        print_conflicts(env, "Other settings were changed", &self.conflicts);
+        // The tool deletes the key, but beside sbd it writes 0.
+        let two_node = "switch off quorum.two_node";
+        print_conflicts(
+            env,
+            "Other settings were changed",
+            &self.conflicts,
+            two_node,
+        );
         env.print(next_steps(&self.conflicts));
         Ok(())
     }
@@ -233,10 +240,20 @@ pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
     let Ok(conf) = corosync_conf::read(&file(env)) else {
         return;
     };
-    let Ok(conflicts) = CorosyncConf::parse(&conf).add_device(host, port) else {
+    let mut conf = CorosyncConf::parse(&conf);
+    let nodes = conf.votes().node_count();
+    if nodes > 1 && nodes % 2 == 1 && !conf.has_device() {
+        env.print(format_args!(
+            "With this section, {nodes} nodes survive the loss of one only while the arbiter runs. To choose another \
+             algorithm, run corosync-qdevice-tool join TOKEN on every node instead."
+        ));
+    }
+    let Ok(conflicts) = conf.add_device(host, port) else {
         return;
     };
-    print_conflicts(env, "Change these settings too", &conflicts);
+    // A running sbd does not notice that the key is deleted, and would reset the node that survives.
+    let two_node = "set quorum.two_node to 0";
+    print_conflicts(env, "Change these settings too", &conflicts, two_node);
     if conflicts.iter().any(|found| found.remedy.needs_restart()) {
         env.print(format_args!(
             "corosync reads some of them only when it starts. So after the change, {RESTART_CLUSTER}."
@@ -244,12 +261,18 @@ pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
     }
 }
 
-fn print_conflicts(env: &mut Env<'_>, heading: &str, conflicts: &[Conflict]) {
+/// `two_node` is the text for the end of that setting.
+fn print_conflicts(env: &mut Env<'_>, heading: &str, conflicts: &[Conflict], two_node: &str) {
     if !conflicts.is_empty() {
         env.print(format_args!("{heading}:"));
     }
     for conflict in conflicts {
-        env.print(format_args!("  {} ({conflict})", conflict.remedy));
+        let remedy = if conflict.remedy.keys() == ["quorum.two_node"] {
+            two_node.to_owned()
+        } else {
+            conflict.remedy.to_string()
+        };
+        env.print(format_args!("  {remedy} ({conflict})"));
     }
 }
 
@@ -293,6 +316,18 @@ mod tests {
         assert_eq!((&*new, names.len()), ("quorum {\n}\n", 1));
         assert!(out.contains("host: h\n"), "{out}");
         assert!(out.contains("add 1 to config_version"), "{out}");
+    }
+
+    #[test]
+    fn section_for_an_editor_names_its_dangers() {
+        let conf = |nodes, quorum| {
+            let list = "node {\nname: n\n}\n".repeat(nodes);
+            format!("quorum {{\n{quorum}}}\nnodelist {{\n{list}}}\n")
+        };
+        let two = configured(&conf(2, "two_node: 1\n")).2;
+        assert!(two.contains("set quorum.two_node to 0"), "{two}");
+        let warning = "only while the arbiter runs";
+        assert!(!two.contains(warning) && configured(&conf(3, "")).2.contains(warning));
     }
 
     #[test]
