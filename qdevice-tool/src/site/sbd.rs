@@ -14,8 +14,8 @@ use tool_common::service::output_of;
 /// Files of sbd. Tests use others.
 #[derive(Debug)]
 pub(crate) struct SbdFiles {
-    /// Its configuration, first on Debian and then on other distributions.
-    pub(crate) conf: [PathBuf; 2],
+    /// The configuration that its unit reads.
+    pub(crate) conf: PathBuf,
     pub(crate) pid: PathBuf,
     /// Link that exists while sbd starts with corosync.
     pub(crate) link: PathBuf,
@@ -24,11 +24,21 @@ pub(crate) struct SbdFiles {
 impl Default for SbdFiles {
     fn default() -> Self {
         Self {
-            conf: ["/etc/default/sbd".into(), "/etc/sysconfig/sbd".into()],
+            conf: conf_file(Path::new("/etc")),
             pid: "/run/sbd.pid".into(),
             link: "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
         }
     }
+}
+
+/// Returns the file of sbd on this distribution. sbd ignores a file in the place of another distribution.
+fn conf_file(etc: &Path) -> PathBuf {
+    let is_debian = etc.join("debian_version").exists();
+    etc.join(if is_debian {
+        "default/sbd"
+    } else {
+        "sysconfig/sbd"
+    })
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,8 +72,7 @@ struct Watcher {
 impl Sbd {
     /// Returns `None` unless an sbd that depends on the quorum runs, or starts with corosync.
     pub(crate) fn look(files: &SbdFiles) -> Option<Self> {
-        let [debian, other] = &files.conf;
-        let file = if debian.exists() { debian } else { other };
+        let file = &files.conf;
         let text = fs::read(file)
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
             .map_err(|error| Unknown(format!("{} cannot be read: {error}", file.display())));
@@ -328,6 +337,18 @@ mod tests {
             let found = configured(text).ok().map(|watchdog| watchdog.seconds);
             assert_eq!(found, seconds, "{text}");
         }
+    }
+
+    #[test]
+    fn distribution_decides_about_the_file() {
+        let etc = tempfile::tempdir().unwrap();
+        let etc = etc.path();
+        fs::create_dir(etc.join("default")).unwrap();
+        fs::write(etc.join("default/sbd"), "").unwrap();
+        assert_eq!(conf_file(etc), etc.join("sysconfig/sbd"));
+        fs::remove_file(etc.join("default/sbd")).unwrap();
+        fs::write(etc.join("debian_version"), "").unwrap();
+        assert_eq!(conf_file(etc), etc.join("default/sbd"));
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl Node {
                 has_certificates: true,
             },
             sbd: Sbd::look(&SbdFiles {
-                conf: [place("sbd"), place("sbd2")],
+                conf: place("sbd"),
                 pid: place("sbd.pid"),
                 link: place("sbd.service"),
             }),
