@@ -1,61 +1,15 @@
 //! Compares the running daemon with corosync.conf.
 
 use super::conf::RESTART_DEVICE;
-use libqdevice::base::TlsSupport;
+use crate::site;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, DeviceReport};
-use std::collections::BTreeSet;
-use tool_common::words;
 
 /// Finds settings in corosync.conf that the daemon reads only when it starts.
 pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
-    let server = &report.server;
-    let servers = config.each_server();
-    let wanted: BTreeSet<&str> = servers.iter().map(|server| &*server.host).collect();
-    let used: BTreeSet<&str> = match (&report.agreement, &report.servers[..]) {
-        (Some(agreement), _) => agreement.configured.iter().map(|host| &**host).collect(),
-        (None, []) => BTreeSet::from([&*server.host]),
-        (None, servers) => servers.iter().map(|server| &*server.host).collect(),
-    };
-    let names = |set: &BTreeSet<&str>| set.iter().copied().collect::<Vec<_>>().join(", ");
-    let algorithm = config.strategy.algorithm();
-    let values = [
-        ("host", names(&used), names(&wanted)),
-        ("port", server.port.to_string(), config.port.to_string()),
-        ("tls", tls_word(server.tls), tls_word(config.tls)),
-        (
-            "algorithm",
-            server.algorithm.word().to_owned(),
-            algorithm.word().to_owned(),
-        ),
-        (
-            "tie_breaker",
-            words::tie_breaker(&config.names, server.tie_breaker),
-            words::tie_breaker(&config.names, config.tie_breaker),
-        ),
-        (
-            "timeout",
-            report.timeout_ms.to_string(),
-            config.timeout.0.to_string(),
-        ),
-        (
-            "sync_timeout",
-            report.sync_timeout_ms.to_string(),
-            config.sync_timeout.0.to_string(),
-        ),
-    ];
-    let differing: Vec<String> = values
-        .iter()
-        .filter(|(_, used, wanted)| used != wanted)
-        .map(|(key, used, wanted)| {
-            format!(
-                "{key} {} instead of {}",
-                used.escape_debug(),
-                wanted.escape_debug()
-            )
-        })
-        .collect();
+    let settings = site::old_settings(report, config);
+    let differing: Vec<String> = settings.iter().map(ToString::to_string).collect();
     if differing.is_empty() {
         return None;
     }
@@ -67,16 +21,6 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
         ),
         format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
     ))
-}
-
-/// Returns the value in corosync.conf.
-fn tls_word(tls: TlsSupport) -> String {
-    let word = match tls {
-        TlsSupport::Unsupported => "off",
-        TlsSupport::Supported => "on",
-        TlsSupport::Required => "required",
-    };
-    word.to_owned()
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
         answers.arbiters.insert(arbiter, Answer::Accepts);
     }
     let plan = plan(site, &wish, &answers)?;
-    judge(site, &[&plan.steps[..], &plan.by_hand].concat())
+    judge(site, &answers, &[&plan.steps[..], &plan.by_hand].concat())
 }
 
 const NEW_ARBITER: &str = "HOST";

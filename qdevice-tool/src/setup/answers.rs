@@ -29,18 +29,35 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     let Ok(config) = node.present_device() else {
         return answers;
     };
+    let answer_of = |host: &str, port| match certificates.check_server(
+        host,
+        port,
+        &config.cluster_name,
+        config.tls,
+    ) {
+        Ok(()) => Answer::Accepts,
+        Err(fault @ ServerFault::Unreachable(_)) => Answer::Unreachable(fault.to_string()),
+        Err(fault @ ServerFault::NoTls) => Answer::WithoutTls(fault.to_string()),
+        Err(fault @ (ServerFault::Rejected(_) | ServerFault::Certificates(_))) => {
+            Answer::Rejects(fault.to_string())
+        }
+    };
     for arbiter in arbiters_to_ask(node, wish, answers.enrolment) {
-        let Address { host, port } = &arbiter;
-        let answer = match certificates.check_server(host, *port, &config.cluster_name, config.tls)
-        {
-            Ok(()) => Answer::Accepts,
-            Err(fault @ ServerFault::Unreachable(_)) => Answer::Unreachable(fault.to_string()),
-            Err(fault @ ServerFault::NoTls) => Answer::WithoutTls(fault.to_string()),
-            Err(fault @ (ServerFault::Rejected(_) | ServerFault::Certificates(_))) => {
-                Answer::Rejects(fault.to_string())
-            }
-        };
+        let answer = answer_of(&arbiter.host, arbiter.port);
         answers.arbiters.insert(arbiter, answer);
+    }
+    // A connection outlasts the name, the route and the certificates with which it has begun.
+    if let (Some(report), Wish::Join(_) | Wish::SetArbiters(_)) = (site.daemon.report(), wish) {
+        for server in report.all_servers() {
+            if !server.counts || !server.is_connected() {
+                continue;
+            }
+            if let Some(fault) = answer_of(&server.host, server.port).fault() {
+                answers
+                    .lost_at_restart
+                    .insert(server.host, fault.to_owned());
+            }
+        }
     }
     if let (Wish::Configure(hosts, _), false) = (wish, config.tls == TlsSupport::Required) {
         let accepts = |arbiter: &Address, tls| {

@@ -4,22 +4,23 @@
 
 use super::plan::check_reload;
 use super::step::{Step, Stored};
-use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
+use super::wish::Answers;
+use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog, old_settings};
 use crate::watchdog::{self, Shortfall};
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
-use libqdevice::report::{DeviceReport, HeuristicsMode};
+use libqdevice::report::{BackingServer, DeviceReport, HeuristicsMode, QuorumView, VoterReport};
 use std::mem::discriminant;
 use tool_common::service::Start;
 use tool_common::words::sentence;
 
 /// Returns the dangers to which the administrator must agree. Fails if the steps would certainly do harm.
-pub(super) fn judge(site: &Site, steps: &[Step]) -> Result<Vec<String>> {
+pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Vec<String>> {
     let Some(node) = site.node()? else {
         return Ok(Vec::new());
     };
-    let mut state = State::of(node);
+    let mut state = State::of(node, answers);
     let mut known: Vec<_> = state.harms().iter().map(discriminant).collect();
     let mut questions = Vec::new();
     for step in steps {
@@ -35,6 +36,18 @@ pub(super) fn judge(site: &Site, steps: &[Step]) -> Result<Vec<String>> {
     Ok(questions)
 }
 
+/// Whether the partition has a quorum that lasts, and should keep it through these steps.
+pub(super) fn keeps_quorum(site: &Site, answers: &Answers, steps: &[Step]) -> bool {
+    let Ok(Some(node)) = site.node() else {
+        return false;
+    };
+    let mut state = State::of(node, answers);
+    state.has_quorum()
+        && steps
+            .iter()
+            .all(|step| state.take(step).is_ok() && state.has_quorum())
+}
+
 #[derive(Debug)]
 enum Harm {
     /// corosync does not start with the file.
@@ -45,8 +58,10 @@ enum Harm {
     EndOfKeptVote,
     /// The quorum needs the vote, which can end before the next daemon has it. The text can follow "because".
     GapAtRestart(&'static str),
-    /// corosync reads its expected votes from the file again, after the administrator has lowered them.
-    EndOfLoweredVotes,
+    /// The next daemon has other settings than the command has chosen. The text names them.
+    OtherSettings(String),
+    /// corosync reads the votes from the file again, after the administrator has changed them.
+    EndOfChangedVotes,
     /// The running sbd does not trust the quorum.
     Distrust(Shortfall),
     DistrustAfterReboot(Shortfall),
@@ -83,9 +98,14 @@ impl Harm {
                  because {cause}. The services then stop, and a watchdog may reset this node. To prevent that, start the \
                  other nodes first. With wait_for_all, the quorum may not return without them."
             ),
-            Self::EndOfLoweredVotes => "The cluster now needs fewer votes than corosync.conf asks for, as after \
-                 corosync-quorumtool -e or pvecm expected. This command ends that, so the cluster survives fewer failures \
-                 until you lower the expected votes again."
+            Self::OtherSettings(settings) => format!(
+                "This command restarts corosync-qdevice, which still runs {settings}. With the new settings, this node may \
+                 lose its vote, and with it the quorum. To prevent that, undo those edits. Or first restart corosync-qdevice on \
+                 every node, while all nodes are up."
+            ),
+            Self::EndOfChangedVotes => "The cluster now counts other votes than corosync.conf has, as after \
+                 corosync-quorumtool -e or -v, or pvecm expected. This command ends that, so the cluster may survive fewer \
+                 failures until you change the votes again."
                 .to_owned(),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
                 let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
@@ -140,6 +160,16 @@ fn has_lowered_votes(node: Node<'_>) -> bool {
     node.corosync.is_some_and(is_lowered) && !node.absent().is_empty()
 }
 
+/// Whether a member has other votes than corosync.conf gives it.
+fn has_changed_node_votes(node: Node<'_>) -> bool {
+    let differs = |voter: &VoterReport| voter.votes != node.conf.votes_of(voter.id);
+    node.view().is_some_and(|view| members(view).any(differs))
+}
+
+fn members(view: &QuorumView) -> impl Iterator<Item = &VoterReport> {
+    view.nodes.iter().filter(|voter| view.is_member(voter.id))
+}
+
 /// Returns why votequorum may lose the vote between this daemon and the next one, although the arbiters work.
 fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
     let heuristics = &report.heuristics;
@@ -190,6 +220,7 @@ fn loss_of_quorum(node: Node<'_>) -> String {
 struct State<'a> {
     /// The site before the first step.
     node: Node<'a>,
+    answers: &'a Answers,
     file: CorosyncConf,
     /// The file, once a step has made corosync load it.
     loaded: Option<CorosyncConf>,
@@ -203,13 +234,14 @@ struct State<'a> {
 }
 
 impl<'a> State<'a> {
-    fn of(node: Node<'a>) -> Self {
+    fn of(node: Node<'a>, answers: &'a Answers) -> Self {
         let daemon = &node.site.daemon;
         let is_lasting = daemon.report().is_none_or(|report| {
             report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote == Some(true)
         });
         Self {
             node,
+            answers,
             file: node.conf.text.clone(),
             loaded: None,
             is_held_back: daemon.is_joining,
@@ -258,8 +290,34 @@ impl<'a> State<'a> {
         let counts_the_same = has_agreement || daemon.uses_arbiters(&config);
         counts_the_same
             && report.reaches_arbiters()
+            && self.reaches_arbiters_again(report)
             && report.forced.is_none()
             && !self.has_changed_ca
+    }
+
+    /// Whether more than half of the arbiters that count would accept a new connection.
+    fn reaches_arbiters_again(&self, report: &DeviceReport) -> bool {
+        let lost = &self.answers.lost_at_restart;
+        let mut counted = report.all_servers();
+        counted.retain(|server| server.counts && server.same_as.is_none());
+        let stays =
+            |server: &&BackingServer| server.is_connected() && !lost.contains_key(&server.host);
+        lost.is_empty() || counted.iter().filter(stays).count() * 2 > counted.len()
+    }
+
+    /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".
+    fn other_settings(&self) -> Option<String> {
+        let daemon = &self.node.site.daemon;
+        let mut settings = old_settings(daemon.report()?, &self.config(&self.file)?);
+        settings.retain(|setting| !setting.is_address());
+        let mut parts: Vec<String> = settings.iter().map(|one| format!("with {one}")).collect();
+        parts.extend(
+            daemon
+                .pending_options
+                .iter()
+                .map(|options| format!("without the options {options}")),
+        );
+        (!parts.is_empty()).then(|| parts.join(", and "))
     }
 
     fn config(&self, text: &CorosyncConf) -> Option<ClientConfig> {
@@ -272,7 +330,7 @@ impl<'a> State<'a> {
     fn harms(&self) -> Vec<Harm> {
         let node = self.node;
         let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
-        if node.is_new_machine() || !self.is_quorate(self.has_vote) {
+        if !self.has_quorum() {
             harms.push(Harm::NoQuorum);
         } else if self.has_restarted_daemon && !self.is_quorate(false) {
             let report = node.site.daemon.report();
@@ -281,8 +339,11 @@ impl<'a> State<'a> {
         if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
             harms.push(Harm::EndOfKeptVote);
         }
-        if self.loaded.is_some() && has_lowered_votes(node) {
-            harms.push(Harm::EndOfLoweredVotes);
+        if self.has_restarted_daemon && State::of(node, self.answers).has_vote {
+            harms.extend(self.other_settings().map(Harm::OtherSettings));
+        }
+        if self.loaded.is_some() && (has_lowered_votes(node) || has_changed_node_votes(node)) {
+            harms.push(Harm::EndOfChangedVotes);
         }
         let has_device = self.file.has_device();
         let of_nodes = self.file.votes().node_votes();
@@ -305,16 +366,21 @@ impl<'a> State<'a> {
         harms
     }
 
+    fn has_quorum(&self) -> bool {
+        !self.node.is_new_machine() && self.is_quorate(self.has_vote)
+    }
+
     fn is_quorate(&self, has_vote: bool) -> bool {
         let Some(view) = self.node.view() else {
             return false;
         };
-        let members = view.nodes.iter().filter(|voter| view.is_member(voter.id));
-        let votes: u32 = members.map(|voter| voter.votes).sum();
-        let has_enough = match &self.loaded {
-            Some(loaded) => loaded.is_quorate(votes.into(), has_vote),
-            None if has_vote => votes + view.device_votes >= view.quorum,
-            None => votes >= view.quorum,
+        let has_enough = if let Some(loaded) = &self.loaded {
+            // A node that has not loaded its file keeps its votes, so the lower number is the safe one.
+            let votes = |voter: &VoterReport| voter.votes.min(self.node.conf.votes_of(voter.id));
+            loaded.is_quorate(members(view).map(votes).map(u64::from).sum(), has_vote)
+        } else {
+            let of_device = if has_vote { view.device_votes } else { 0 };
+            members(view).map(|voter| voter.votes).sum::<u32>() + of_device >= view.quorum
         };
         view.quorate && has_enough
     }

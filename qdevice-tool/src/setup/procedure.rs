@@ -1,19 +1,20 @@
 //! The procedure of every command: look, plan, judge, apply, and look again.
 
 use super::apply::Machine;
-use super::judge::judge;
+use super::judge::{judge, keeps_quorum};
 use super::load::BUSY;
 use super::plan::plan;
 use super::result::{self, State};
 use super::retry::retry;
 use super::step::{Edit, Edits, Goal, Plan, Step};
-use super::wish::Wish;
+use super::wish::{Answers, Wish};
 use super::{answers, conf_file};
 use crate::doctor::daemon_socket;
-use crate::site::{ConfFile, Corosync, Site, Votequorum, arbiters_of};
+use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
 use anyhow::{Context as _, Result, bail, ensure};
 use libqdevice::certs::JoinToken;
 use std::path::PathBuf;
+use std::time::Duration;
 use tool_common::change::Change;
 use tool_common::cli::Context;
 
@@ -37,6 +38,7 @@ pub(super) fn run(
         wish,
         token,
         said: Vec::new(),
+        expects_quorum: false,
     };
     procedure.run()
 }
@@ -50,6 +52,8 @@ struct Procedure<'a> {
     token: Option<&'a JoinToken>,
     /// Questions that are answered, and notes that are shown.
     said: Vec<String>,
+    /// Whether the judge has found that the partition keeps its quorum through the steps.
+    expects_quorum: bool,
 }
 
 impl Procedure<'_> {
@@ -89,6 +93,9 @@ impl Procedure<'_> {
             self.reload_if_last()?;
         }
         let after = self.look_again(&plan.steps)?;
+        if self.expects_quorum && !plan.steps.is_empty() {
+            self.check_quorum(&before, &after)?;
+        }
         match (&state, &plan.goal) {
             (Some(state), _) => result::report_vote(&before, &after, state, self.change),
             (None, Goal::Removed) => {
@@ -126,7 +133,7 @@ impl Procedure<'_> {
             let answers = answers::ask(&site, &self.wish, self.token);
             self.wish.note_terms(answers.terms.clone());
             let plan = plan(&site, &self.wish, &answers)?;
-            let dangers = judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?;
+            let dangers = judge(&site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?;
             let mut questions = [plan.questions.clone(), dangers].concat();
             if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
                 bail!(
@@ -154,6 +161,7 @@ impl Procedure<'_> {
             let is_outdated = !questions.is_empty() && self.change.asks();
             self.said.extend(questions.into_iter().chain(notes));
             if !is_outdated {
+                self.expects_quorum = keeps_quorum(&site, &answers, &plan.steps);
                 return Ok((site, plan));
             }
         }
@@ -220,6 +228,25 @@ impl Procedure<'_> {
         Ok(site)
     }
 
+    /// Fails if the steps have cost the quorum for a reason that the judge has not seen.
+    ///
+    /// votequorum keeps the vote of a stopped daemon for some seconds, so its own word is not enough.
+    fn check_quorum(&self, before: &Site, after: &Site) -> Result<()> {
+        let absent = |site: &Site| site.node().ok().flatten().map(Node::absent);
+        // The command cannot prevent that a node fails meanwhile.
+        let is_fine = |site: &Site| {
+            keeps_quorum(site, &Answers::default(), &[]) || absent(site) != absent(before)
+        };
+        if is_fine(after) {
+            return Ok(());
+        }
+        retry(RECONNECT_TIME, || {
+            let site = self.look();
+            ensure!(is_fine(&site), "{}", result::lost_quorum(&site));
+            Ok(())
+        })
+    }
+
     fn machine<'s>(&self, site: &'s Site) -> Machine<'s>
     where
         Self: 's,
@@ -231,3 +258,6 @@ impl Procedure<'_> {
         }
     }
 }
+
+/// Time in which a new daemon gets the vote of arbiters that work.
+const RECONNECT_TIME: Duration = Duration::from_secs(15);

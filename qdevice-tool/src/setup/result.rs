@@ -314,6 +314,19 @@ pub(super) fn report_vote(
     Ok(())
 }
 
+/// Explains that the partition has no lasting quorum, although the plan should have kept it.
+pub(super) fn lost_quorum(after: &Site) -> String {
+    let view = after.node().ok().flatten().and_then(Node::view);
+    let health = after.daemon.report().map(|report| judge(report, view));
+    format!(
+        "All steps are done, but they have cost this node its quorum, or will within seconds. {}",
+        match health.filter(|health| !health.is_ok()) {
+            Some(health) => health.to_string(),
+            None => "Fix: run corosync-qdevice-tool doctor".to_owned(),
+        }
+    )
+}
+
 /// Returns what the administrator still has to do, although the nodes have the vote.
 fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
     let mut tasks = Vec::new();

@@ -103,6 +103,8 @@ pub(super) struct Answers {
     pub(super) arbiters: BTreeMap<Address, Answer>,
     /// A present arbiter that the wish replaces, and that accepts this node only without TLS.
     pub(super) only_without_tls: Option<Address>,
+    /// Arbiters that count and are connected, but that would not accept a new connection. Each has a reason.
+    pub(super) lost_at_restart: BTreeMap<String, String>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
 }

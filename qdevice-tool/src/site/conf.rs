@@ -69,6 +69,8 @@ pub(crate) struct Conf {
     /// Empty without a node list.
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) names: NodeNames,
+    /// The values of `quorum_votes`.
+    votes: BTreeMap<NodeId, u32>,
     addresses: NodeAddresses,
 }
 
@@ -114,11 +116,16 @@ impl Conf {
         let mut cmap = cmap_with(&text, &addresses);
         // The parser of the daemon reads the nodes only beside a device.
         cmap.set("quorum.device.model", "net".into());
-        let (nodes, names) = match ClusterConfig::from_cmap(&cmap, &QdeviceSettings::default()) {
-            Ok(config) => (config.nodes.ids().collect(), config.names),
-            Err(ConfigFault::NoNodes) => (Vec::new(), NodeNames::default()),
-            Err(fault) => return Err(fault).with_context(|| format!("Cannot use {CONF}")),
-        };
+        let (nodes, names, votes) =
+            match ClusterConfig::from_cmap(&cmap, &QdeviceSettings::default()) {
+                Ok(config) => (
+                    config.nodes.ids().collect(),
+                    config.names,
+                    config.node_votes,
+                ),
+                Err(ConfigFault::NoNodes) => (Vec::new(), NodeNames::default(), BTreeMap::new()),
+                Err(fault) => return Err(fault).with_context(|| format!("Cannot use {CONF}")),
+            };
         Ok(Self {
             file: ConfFile::Own,
             local: text.clone(),
@@ -126,6 +133,7 @@ impl Conf {
             before_join: None,
             nodes,
             names,
+            votes,
             addresses,
         })
     }
@@ -138,6 +146,11 @@ impl Conf {
     /// Whether the file has a device that corosync accepts. An edit by hand may have left `two_node` beside it.
     pub(crate) fn has_working_device(&self) -> bool {
         self.text.has_device() && !self.text.is_set(TWO_NODE)
+    }
+
+    /// Returns the votes that a node has after corosync has loaded the file.
+    pub(crate) fn votes_of(&self, node: NodeId) -> u32 {
+        self.votes.get(&node).copied().unwrap_or(1)
     }
 
     /// Returns the settings that the daemon would take from a version of the file.

@@ -26,6 +26,8 @@ pub(crate) const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
 pub(crate) struct Daemon {
     pub(crate) settings: QdeviceSettings,
     pub(crate) process: Process,
+    /// Options in the files of the unit that the running daemon does not have.
+    pub(crate) pending_options: Option<String>,
     /// When the daemon starts, compared with corosync.
     pub(crate) start: Known<Start>,
     /// See [`JOINING_FILE`].
@@ -72,6 +74,7 @@ impl Daemon {
         let daemon = Self {
             has_agreement: keeps_agreement(&process, Path::new(&settings.server_file), cluster),
             process,
+            pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             is_joining: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),

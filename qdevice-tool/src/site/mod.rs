@@ -10,6 +10,7 @@
 //! unloaded   the keys in which the file differs from those
 //! key_file   whether corosync has read its present authkey
 //! daemon     corosync-qdevice: its report, its files, and when it starts
+//! outdated   the settings in which the file differs from that daemon
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
 //! names      resolves host names
@@ -23,6 +24,7 @@ mod fencing;
 mod key_file;
 mod names;
 mod other_file;
+mod outdated;
 mod sbd;
 mod unloaded;
 mod votequorum;
@@ -35,6 +37,7 @@ pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
 pub(crate) use key_file::{AUTHKEY, changed_key_file};
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
+pub(crate) use outdated::old_settings;
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
 pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};

@@ -38,6 +38,11 @@ impl DaemonOptions {
         }
     }
 
+    /// Lists the options in the files of the unit that the running daemon does not have. `None` if there are none.
+    pub fn pending(daemon: Source<'_>, name: &'static str) -> Option<String> {
+        Self::in_files(name).missing_in(&Self::of(daemon, name))
+    }
+
     /// Returns the options in the files that the unit reads.
     fn in_files(name: &'static str) -> Self {
         Self::of_words(OptionFiles::read(Path::new("/etc"), name).used())
@@ -134,7 +139,7 @@ pub fn check_options(
 
 /// Finds options in the files of the unit that the running daemon does not have.
 pub fn check_pending_options(daemon: Source<'_>, name: &'static str) -> Option<Finding> {
-    let pending = DaemonOptions::in_files(name).missing_in(&DaemonOptions::of(daemon, name))?;
+    let pending = DaemonOptions::pending(daemon, name)?;
     Some(Finding::warning(
         Code::RestartDaemon,
         format!("{name} gets other options at its next start: {pending}"),

@@ -101,6 +101,7 @@ impl Node {
             is_corosync_masked: false,
             daemon: Daemon {
                 settings: QdeviceSettings::default(),
+                pending_options: None,
                 process: Process::Stopped,
                 start: Ok(Start::Together),
                 is_joining: false,

@@ -46,7 +46,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
         plan.load(node, &new)?;
-        plan.run_daemon(node, &after);
+        plan.run_daemon(node, &after, answers);
     }
     Ok(plan)
 }

@@ -93,7 +93,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     if changes_ca(wish, answers) && site.daemon.process.answers() {
         plan.steps.push(Step::RestartDaemon);
     } else {
-        plan.run_daemon(node, &config);
+        plan.run_daemon(node, &config, answers);
     }
     Ok(plan)
 }

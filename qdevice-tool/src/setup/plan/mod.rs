@@ -189,13 +189,19 @@ impl Plan {
     }
 
     /// Starts the daemon, or restarts it if it uses other arbiters than `config` names.
-    fn run_daemon(&mut self, node: Node<'_>, config: &ClientConfig) {
+    fn run_daemon(&mut self, node: Node<'_>, config: &ClientConfig, answers: &Answers) {
         let daemon = &node.site.daemon;
         let is_outdated = self.steps.contains(&Step::ReleaseVote);
         if !daemon.process.answers() && !is_outdated {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.steps.push(Step::RestartDaemon);
+            for (arbiter, fault) in &answers.lost_at_restart {
+                self.doubts.push(format!(
+                    "This command restarts corosync-qdevice, which then cannot connect to {arbiter} again, because {fault}. \
+                     So this node goes without the vote of that arbiter until every node has run this command."
+                ));
+            }
         }
     }
 

@@ -2,21 +2,24 @@
 
 use super::world::{Machine, SbdModel, World};
 use super::{Run, cluster, conf, join, run};
-use crate::setup::judge::judge;
 use crate::setup::plan::plan;
 use crate::setup::result::check_no_namesake;
 use crate::setup::step::Step;
 use crate::setup::wish::{Address, Answers, Host, Join, SetArbiters, Wish};
-use crate::site::{Process, Sbd, TWO_NODE, Watchdog};
+use crate::site::{Process, Sbd, Site, TWO_NODE, Watchdog};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::{ConnectionState, FailureCause, HeuristicsMode, LinkFailure};
+use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
 
-fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
+pub(super) fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, String> {
     run(world, node, wish, usize::MAX, &mut |_, _| {})
 }
 
-fn joined(nodes: usize, algorithm: Algorithm) -> World {
+pub(super) fn judge(site: &Site, steps: &[Step]) -> anyhow::Result<Vec<String>> {
+    crate::setup::judge::judge(site, &Answers::default(), steps)
+}
+
+pub(super) fn joined(nodes: usize, algorithm: Algorithm) -> World {
     let mut world = cluster(nodes, "", None);
     for node in 0..nodes {
         whole(&mut world, node, &join("a", algorithm)).unwrap();
@@ -24,7 +27,7 @@ fn joined(nodes: usize, algorithm: Algorithm) -> World {
     world
 }
 
-fn set(host: &str) -> Wish {
+pub(super) fn set(host: &str) -> Wish {
     Wish::SetArbiters(SetArbiters {
         hosts: vec![host.to_owned()],
         port: None,
@@ -168,95 +171,6 @@ fn single_node_keeps_its_quorum_during_remove() {
         world.nodes[0].boot();
         assert_eq!(world.nodes[0].file.bytes(), conf(1, "").bytes());
         assert!(world.is_quorate(0, &[0], false));
-    }
-}
-
-#[test]
-fn restart_asks_only_if_it_ends_a_lasting_vote() {
-    let mut world = joined(2, Algorithm::Lms);
-    world.nodes[1].switch_off();
-    for (state, keeps_vote, asks) in [
-        (ConnectionState::Connected, true, false),
-        (ConnectionState::ConnectFailed, true, true),
-        (ConnectionState::ConnectFailed, false, false),
-    ] {
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        (report.link.state, report.keeps_vote) = (state, Some(keeps_vote));
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap();
-        assert_eq!(
-            questions.concat().contains("no quorum"),
-            asks,
-            "{state:?} {keeps_vote}"
-        );
-    }
-}
-
-#[test]
-fn restart_asks_if_a_needed_vote_can_have_a_gap() {
-    for (is_down, heuristics_ms, c_arbiters, asks) in [
-        (true, 4000, 0, true),
-        (true, 3999, 1, false),
-        (true, 3999, 3, true),
-        (false, 4000, 3, false),
-    ] {
-        let mut world = joined(2, Algorithm::FfSplit);
-        if is_down {
-            world.nodes[1].switch_off();
-        }
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        report.heuristics.mode = HeuristicsMode::Sync;
-        report.heuristics.sync_timeout_ms = heuristics_ms;
-        report.link.has_lease = Some(c_arbiters == 0);
-        if c_arbiters > 1 {
-            report.servers = vec![report.all_servers()[0].clone(); c_arbiters];
-        }
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        let has_asked = questions.contains("can end for a moment");
-        assert_eq!(has_asked, asks, "{is_down} {heuristics_ms} {c_arbiters}");
-    }
-}
-
-#[test]
-fn load_asks_if_it_ends_lowered_votes() {
-    for (quorum, asks) in [(2, true), (3, false)] {
-        let mut world = joined(4, Algorithm::FfSplit);
-        world.nodes[2].switch_off();
-        world.nodes[3].switch_off();
-        let mut site = world.site(0);
-        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
-        corosync.view.quorum = quorum;
-        let questions = judge(&site, &[Step::Load]).unwrap().concat();
-        assert_eq!(questions.contains("corosync-quorumtool -e"), asks);
-    }
-}
-
-#[test]
-fn restart_asks_if_vote_then_needs_arbiter() {
-    for (is_down, keeps_vote, asks) in [
-        (true, true, true),
-        (true, false, false),
-        (false, true, false),
-    ] {
-        let mut world = cluster(2, "wait_for_all: 1\n", None);
-        for node in 0..2 {
-            whole(&mut world, node, &join("a", Algorithm::Lms)).unwrap();
-        }
-        if is_down {
-            world.nodes[1].switch_off();
-        }
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        report.keeps_vote = Some(keeps_vote);
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        assert_eq!(questions.contains("a failure of the arbiter"), asks);
     }
 }
 

@@ -3,6 +3,7 @@
 mod advice;
 mod cases;
 mod faults;
+mod running;
 mod trials;
 mod votes;
 mod world;
@@ -64,9 +65,10 @@ fn run(
     let (mut wish, mut run) = (wish.clone(), Run::default());
     'planning: loop {
         let site = world.site(node);
-        let decided = plan(&site, &wish, &world.answers(node, &site, &wish)).and_then(|plan| {
+        let answers = world.answers(node, &site, &wish);
+        let decided = plan(&site, &wish, &answers).and_then(|plan| {
             Ok((
-                judge(&site, &[&plan.steps[..], &plan.by_hand].concat())?,
+                judge(&site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?,
                 plan,
             ))
         });

@@ -181,13 +181,14 @@ impl Trial {
     /// Checks the judge alone: it must find the harm of plans that the planner would not make.
     fn try_damaged_plans(&mut self, node: usize, wish: &Wish, known: &Faults) {
         let site = self.world.site(node);
-        let plan = plan(&site, wish, &self.world.answers(node, &site, wish)).unwrap();
+        let answers = self.world.answers(node, &site, wish);
+        let plan = plan(&site, wish, &answers).unwrap();
         let mut plans = damaged(&plan.steps);
         if !self.tries_all_damages && !plans.is_empty() {
             plans = vec![self.dice.pick(&plans)];
         }
         for steps in plans {
-            let Ok(dangers) = judge(&site, &steps) else {
+            let Ok(dangers) = judge(&site, &answers, &steps) else {
                 continue;
             };
             let asked = plan.questions.concat() + &dangers.concat();

@@ -9,7 +9,7 @@ use crate::site::{
     Conf, Corosync, Daemon, Fencing, Process, Sbd, Site, TWO_NODE, Watchdog, arbiters_of,
 };
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::{NodeId, NodeState};
+use libqdevice::base::{NodeId, NodeState, TieBreaker, TlsSupport};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::{AwaitedFor, AwaitedNode, ConnectionState, QuorumView};
@@ -206,6 +206,7 @@ impl World {
             is_corosync_masked: false,
             daemon: Daemon {
                 settings: QdeviceSettings::default(),
+                pending_options: None,
                 process: self.process(node),
                 start: Ok(if node.is_enabled {
                     Start::Together
@@ -263,6 +264,12 @@ impl World {
         };
         let mut report = fixture::device();
         report.server.host.clone_from(&hosts[0]);
+        report.server.algorithm = node.file.algorithm();
+        report.server.tie_breaker = TieBreaker::Lowest;
+        report.server.tls = match node.file.text("quorum.device.net.tls").as_deref() {
+            Some("required") => TlsSupport::Required,
+            Some(_) | None => TlsSupport::Supported,
+        };
         if !self.reaches_arbiter(node) {
             report.link.state = ConnectionState::ConnectFailed;
         }

@@ -12,6 +12,7 @@ mod changed_arbiters;
 mod claims;
 mod command_guards;
 mod command_mistakes;
+mod command_restarts;
 mod command_sites;
 mod commands;
 mod copied_arbiter;
@@ -132,6 +133,7 @@ pub fn all() -> Vec<Scenario> {
         commands::scenarios(),
         command_guards::scenarios(),
         command_mistakes::scenarios(),
+        command_restarts::scenarios(),
         command_sites::scenarios(),
         copied_arbiter::scenarios(),
         beside_sbd::scenarios(),

@@ -1,0 +1,152 @@
+//! State that exists only in the running programs, and that a load or a restart would end.
+
+use super::cases::{joined, judge, set, whole};
+use super::{cluster, join};
+use crate::setup::judge::keeps_quorum;
+use crate::setup::plan::plan;
+use crate::setup::step::Step;
+use crate::site::Process;
+use libqdevice::base::{Algorithm, TieBreaker};
+use libqdevice::report::{ConnectionState, HeuristicsMode};
+
+#[test]
+fn restart_asks_only_if_it_ends_a_lasting_vote() {
+    let mut world = joined(2, Algorithm::Lms);
+    world.nodes[1].switch_off();
+    for (state, keeps_vote, asks) in [
+        (ConnectionState::Connected, true, false),
+        (ConnectionState::ConnectFailed, true, true),
+        (ConnectionState::ConnectFailed, false, false),
+    ] {
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        (report.link.state, report.keeps_vote) = (state, Some(keeps_vote));
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap();
+        assert_eq!(
+            questions.concat().contains("no quorum"),
+            asks,
+            "{state:?} {keeps_vote}"
+        );
+    }
+}
+
+#[test]
+fn restart_asks_if_a_needed_vote_can_have_a_gap() {
+    for (is_down, heuristics_ms, c_arbiters, asks) in [
+        (true, 4000, 0, true),
+        (true, 3999, 1, false),
+        (true, 3999, 3, true),
+        (false, 4000, 3, false),
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.heuristics.mode = HeuristicsMode::Sync;
+        report.heuristics.sync_timeout_ms = heuristics_ms;
+        report.link.has_lease = Some(c_arbiters == 0);
+        if c_arbiters > 1 {
+            report.servers = vec![report.all_servers()[0].clone(); c_arbiters];
+        }
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        let has_asked = questions.contains("can end for a moment");
+        assert_eq!(has_asked, asks, "{is_down} {heuristics_ms} {c_arbiters}");
+    }
+}
+
+#[test]
+fn load_asks_if_it_ends_lowered_votes() {
+    for (quorum, asks) in [(2, true), (3, false)] {
+        let mut world = joined(4, Algorithm::FfSplit);
+        world.nodes[2].switch_off();
+        world.nodes[3].switch_off();
+        let mut site = world.site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        corosync.view.quorum = quorum;
+        let questions = judge(&site, &[Step::Load]).unwrap().concat();
+        assert_eq!(questions.contains("corosync-quorumtool -e"), asks);
+    }
+}
+
+#[test]
+fn restart_asks_if_vote_then_needs_arbiter() {
+    for (is_down, keeps_vote, asks) in [
+        (true, true, true),
+        (true, false, false),
+        (false, true, false),
+    ] {
+        let mut world = cluster(2, "wait_for_all: 1\n", None);
+        for node in 0..2 {
+            whole(&mut world, node, &join("a", Algorithm::Lms)).unwrap();
+        }
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.keeps_vote = Some(keeps_vote);
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("a failure of the arbiter"), asks);
+    }
+}
+
+#[test]
+fn load_asks_if_it_ends_raised_node_votes() {
+    for (votes, asks) in [(3, true), (1, false)] {
+        let mut world = joined(3, Algorithm::Lms);
+        world.nodes[2].switch_off();
+        world.arbiters.remove("a");
+        let mut site = world.site(0);
+        let view = &mut site.corosync.as_mut().unwrap().as_mut().unwrap().view;
+        (view.nodes[0].votes, view.quorate) = (votes, asks);
+        let questions = judge(&site, &[Step::Load]).unwrap().concat();
+        assert_eq!(questions.contains("-e or -v"), asks);
+        assert_eq!(questions.contains("has no quorum"), asks);
+    }
+}
+
+#[test]
+fn restart_asks_if_arbiter_takes_no_new_connection() {
+    for (is_down, is_lost) in [(true, true), (false, true), (true, false)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        site.daemon.has_agreement = true;
+        let mut answers = world.answers(0, &site, &set("copy"));
+        if is_lost {
+            let fault = "its name is unknown".to_owned();
+            answers.lost_at_restart.insert("a".to_owned(), fault);
+        }
+        let plan = plan(&site, &set("copy"), &answers).unwrap();
+        assert_eq!(plan.doubts.concat().contains("name is unknown"), is_lost);
+        let questions = crate::setup::judge::judge(&site, &answers, &plan.steps).unwrap();
+        let loses_quorum = is_down && is_lost;
+        assert_eq!(questions.concat().contains("has no quorum"), loses_quorum);
+        assert_eq!(keeps_quorum(&site, &answers, &plan.steps), !loses_quorum);
+    }
+}
+
+#[test]
+fn restart_asks_if_it_brings_other_edits_into_effect() {
+    let mut site = joined(3, Algorithm::Lms).site(0);
+    assert_eq!(judge(&site, &[Step::RestartDaemon]).unwrap(), [""; 0]);
+    site.daemon.pending_options = Some("-S server_file=/x".to_owned());
+    let Process::Running(report) = &mut site.daemon.process else {
+        panic!("no daemon");
+    };
+    report.server.tie_breaker = TieBreaker::Highest;
+    let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+    let edits = "the highest node id instead of the lowest node id, and without the options -S server_file=/x";
+    assert!(questions.contains(edits), "{questions}");
+    assert_eq!(judge(&site, &[Step::Load]).unwrap(), [""; 0]);
+}

@@ -1,0 +1,82 @@
+//! Differences between corosync.conf and the settings with which the daemon runs.
+
+use libqdevice::base::TlsSupport;
+use libqdevice::client::ClientConfig;
+use libqdevice::report::DeviceReport;
+use std::collections::BTreeSet;
+use std::fmt;
+use tool_common::words;
+
+/// A setting that the daemon reads only when it starts, and that has changed since.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OldSetting {
+    key: &'static str,
+    used: String,
+    wanted: String,
+}
+
+impl OldSetting {
+    /// Whether the setting says where the arbiters are.
+    pub(crate) fn is_address(&self) -> bool {
+        ["host", "port"].contains(&self.key)
+    }
+}
+
+impl fmt::Display for OldSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (used, wanted) = (self.used.escape_debug(), self.wanted.escape_debug());
+        write!(f, "{} {used} instead of {wanted}", self.key)
+    }
+}
+
+/// Returns the settings in which the next daemon would differ from the one that runs.
+pub(crate) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Vec<OldSetting> {
+    let server = &report.server;
+    let servers = config.each_server();
+    let wanted: BTreeSet<&str> = servers.iter().map(|server| &*server.host).collect();
+    let used: BTreeSet<&str> = match (&report.agreement, &report.servers[..]) {
+        (Some(agreement), _) => agreement.configured.iter().map(|host| &**host).collect(),
+        (None, []) => BTreeSet::from([&*server.host]),
+        (None, servers) => servers.iter().map(|server| &*server.host).collect(),
+    };
+    let names = |set: &BTreeSet<&str>| set.iter().copied().collect::<Vec<_>>().join(", ");
+    let algorithm = config.strategy.algorithm();
+    let values = [
+        ("host", names(&used), names(&wanted)),
+        ("port", server.port.to_string(), config.port.to_string()),
+        ("tls", tls_word(server.tls), tls_word(config.tls)),
+        (
+            "algorithm",
+            server.algorithm.word().to_owned(),
+            algorithm.word().to_owned(),
+        ),
+        (
+            "tie_breaker",
+            words::tie_breaker(&config.names, server.tie_breaker),
+            words::tie_breaker(&config.names, config.tie_breaker),
+        ),
+        (
+            "timeout",
+            report.timeout_ms.to_string(),
+            config.timeout.0.to_string(),
+        ),
+        (
+            "sync_timeout",
+            report.sync_timeout_ms.to_string(),
+            config.sync_timeout.0.to_string(),
+        ),
+    ];
+    let settings = values.map(|(key, used, wanted)| OldSetting { key, used, wanted });
+    let differs = |setting: &OldSetting| setting.used != setting.wanted;
+    settings.into_iter().filter(differs).collect()
+}
+
+/// Returns the value in corosync.conf.
+fn tls_word(tls: TlsSupport) -> String {
+    let word = match tls {
+        TlsSupport::Unsupported => "off",
+        TlsSupport::Supported => "on",
+        TlsSupport::Required => "required",
+    };
+    word.to_owned()
+}

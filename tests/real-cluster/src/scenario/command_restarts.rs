@@ -1,0 +1,96 @@
+//! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a restart would end.
+
+use super::administrator::{edit, run_tool, shell};
+use super::commands::{STOP, expect_partitions, expect_refusal, start_joined};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::addresses;
+use crate::cluster::Cluster;
+use crate::conf::{Conf, Device, QNETD};
+use anyhow::Result;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "command-running-state",
+            "arbiters set asks before it ends raised votes or a connection that cannot return, or applies other edits",
+            only_ours(running_state),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "command-unforeseen",
+            "arbiters set fails if the restart costs the quorum for a reason that appears only then",
+            only_ours(unforeseen),
+        )
+        .by_name_only(),
+    ]
+}
+
+fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
+    with_last_node(stage, |cluster, set| {
+        let host = cluster.node(1)?.host();
+        shell(cluster, cluster.qnetd_host(), &refuse_connections("-I"))?;
+        expect_refusal(cluster, 1, set, "then has no quorum")?;
+        shell(cluster, cluster.qnetd_host(), &refuse_connections("-D"))?;
+
+        let (plain, edited) = ("net {\n", "net {\ntie_breaker: highest\n");
+        edit(cluster, 1, |text| text.replace(plain, edited))?;
+        shell(cluster, host, "corosync-cfgtool -R")?;
+        expect_refusal(cluster, 1, set, "instead of the highest node id")?;
+        edit(cluster, 1, |text| text.replace(edited, plain))?;
+        shell(cluster, host, "corosync-cfgtool -R")?;
+
+        shell(cluster, host, "corosync-quorumtool -v 3")?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "systemctl stop corosync-qnetd",
+        )?;
+        expect_refusal(cluster, 1, set, "corosync-quorumtool -e or -v")?;
+        expect_partitions(cluster, &[1], &[], &[1])
+    })
+}
+
+fn unforeseen(stage: &Stage<'_>) -> Result<Outcome> {
+    with_last_node(stage, |cluster, set| {
+        // The command calls this program after it has asked the arbiters, and before the restart.
+        let wrapper = format!(
+            "#!/bin/sh\n[ \"$1\" != -s ] || iptables -w -I OUTPUT -d {QNETD} -p tcp --syn -j REJECT\n\
+             PATH=${{PATH#/run/bin:}} exec corosync-cmapctl \"$@\"\n"
+        );
+        let host = cluster.node(1)?.host();
+        host.write("/var/lib/corosync/wrapper", &wrapper)?;
+        shell(
+            cluster,
+            host,
+            "install /var/lib/corosync/wrapper /run/bin/corosync-cmapctl",
+        )?;
+        expect_refusal(cluster, 1, set, "have cost this node its quorum")
+    })
+}
+
+/// Returns the command that inserts or deletes a rule against new connections.
+fn refuse_connections(action: &str) -> String {
+    format!("iptables -w {action} INPUT -p tcp --syn -j REJECT")
+}
+
+/// Stops node 2 of two joined nodes. `body` gets the arguments that name a copy of the arbiter.
+fn with_last_node(stage: &Stage<'_>, body: fn(&Cluster, &str) -> Result<()>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_joined(cluster)?;
+        let second = cluster.add_host("second", addresses(2)[1])?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "corosync-qnetd-tool backup qnetd.tar",
+        )?;
+        let backup = cluster.qnetd_host().outside("/etc/corosync/qnetd.tar")?;
+        let restore = format!(
+            "mkdir -p qnetd && corosync-qnetd-tool restore --yes '{}' && systemctl start corosync-qnetd",
+            backup.display()
+        );
+        run_tool(cluster, &second, &restore)?;
+        run_tool(cluster, cluster.node(2)?.host(), STOP)?;
+        expect_partitions(cluster, &[1], &[], &[1])?;
+        body(cluster, &format!("arbiters set {}", addresses(2)[1]))
+    })
+}
