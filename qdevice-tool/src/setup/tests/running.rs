@@ -114,7 +114,7 @@ fn load_asks_if_it_ends_raised_node_votes() {
 }
 
 #[test]
-fn restart_asks_if_arbiter_takes_no_new_connection() {
+fn restart_asks_if_arbiter_is_then_lost() {
     for (is_down, is_lost) in [(true, true), (false, true), (true, false)] {
         let mut world = joined(2, Algorithm::FfSplit);
         if is_down {
@@ -137,7 +137,7 @@ fn restart_asks_if_arbiter_takes_no_new_connection() {
 }
 
 #[test]
-fn restart_asks_if_it_brings_other_edits_into_effect() {
+fn restart_asks_about_other_edits() {
     let mut site = joined(3, Algorithm::Lms).site(0);
     assert_eq!(judge(&site, &[Step::RestartDaemon]).unwrap(), [""; 0]);
     site.daemon.pending_options = Some("-S server_file=/x".to_owned());
