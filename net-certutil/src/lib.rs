@@ -96,12 +96,18 @@ pub fn qdevice_net_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
                     node::join::run(env, &call)
                 }
                 NodeOperation::Configure => node::configure::run(env, &call),
-                NodeOperation::Init => node::database::init(env, &call),
+                NodeOperation::Init => {
+                    node::lockout::watch(env, |env| node::database::init(env, &call))
+                }
                 NodeOperation::Request => cluster_name(&call.name).and_then(|name| {
                     node::database::request(env, &name, call.key_kind.unwrap_or_default())
                 }),
-                NodeOperation::ImportSigned => node::database::import_signed(env, &call.file),
-                NodeOperation::ImportBundle => node::database::import_bundle(env, &call.file),
+                NodeOperation::ImportSigned => {
+                    node::lockout::watch(env, |env| node::database::import_signed(env, &call.file))
+                }
+                NodeOperation::ImportBundle => {
+                    node::lockout::watch(env, |env| node::database::import_bundle(env, &call.file))
+                }
                 NodeOperation::QuickStart => node::quick_start::run(env, call),
                 NodeOperation::List => listing::list(env, Side::Node, call.format),
                 NodeOperation::Check => return check(env, Side::Node, call.format),

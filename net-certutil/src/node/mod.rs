@@ -8,6 +8,7 @@ pub(crate) mod database;
 mod enrolment;
 mod identity;
 pub(crate) mod join;
+pub(crate) mod lockout;
 mod probe;
 pub(crate) mod quick_start;
 pub(crate) mod renewal;

@@ -51,6 +51,30 @@ fn join_can_add_the_device() {
     assert_eq!(refused.exit, Some(3), "{refused:?}");
 }
 
+#[test]
+fn replacing_working_certificates_warns() {
+    let Some(server) = Arbiter::start() else {
+        return;
+    };
+    let node = Host::new().unwrap();
+    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
+    fs::write(node.path("corosync.conf"), conf).unwrap();
+    node.run_ok(OURS.node, &["--join", &server.token(&[]), "--configure"]);
+    let own = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
+    let authority = server.host.path("qnetd/nssdb/qnetd-cacert.crt");
+    let replace = ["-i", "--replace", "-c", authority.to_str().unwrap()];
+    // The last run finds a database that has not worked before either.
+    for (args, warns) in [
+        (&["-m", "-c", own][..], false),
+        (&replace, true),
+        (&replace, false),
+    ] {
+        let ran = node.run(OURS.node, args);
+        assert_eq!(ran.exit, Some(0), "{ran:?}");
+        assert_eq!(ran.err.contains("loses its vote"), warns, "{ran:?}");
+    }
+}
+
 /// Containers often mount only this file.
 #[test]
 fn mounted_file_gets_the_device() {
