@@ -6,7 +6,7 @@ use crate::setup::wish::{Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site};
 use anyhow::{Result, bail, ensure};
 use libqdevice::client::ClientConfig;
-use libqdevice::report::BackingServer;
+use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.text.has_device()) else {
@@ -41,7 +41,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
             after.cluster_name
         ));
-        plan.change_arbiters(node, &before, wish.hosts.len(), answers)?;
+        plan.change_arbiters(node, &before, &wish.hosts, answers)?;
     }
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
@@ -76,15 +76,19 @@ fn check_new_arbiters(
 }
 
 impl Plan {
-    /// Guards a change to `count` other arbiters that the nodes cannot make together.
+    /// Guards a change to other arbiters that the nodes cannot make together.
     pub(super) fn change_arbiters(
         &mut self,
         node: Node<'_>,
         present: &ClientConfig,
-        count: usize,
+        hosts: &[String],
         answers: &Answers,
     ) -> Result<()> {
-        let daemon = &node.site.daemon;
+        let (daemon, count) = (&node.site.daemon, hosts.len());
+        let mut counted = daemon
+            .report()
+            .map_or(Vec::new(), DeviceReport::all_servers);
+        counted.retain(|server| server.counts);
         if let Some(report) = daemon.report() {
             ensure!(
                 count == 1 || report.other_programs.is_empty(),
@@ -92,7 +96,16 @@ impl Plan {
                 node.conf.phrase(&report.other_programs)
             );
         }
-        if daemon.has_agreement || daemon.is_joining || node.conf.nodes.len() == 1 {
+        if daemon.has_agreement {
+            self.questions
+                .extend(danger_of_two_names(&counted, hosts, answers));
+        }
+        // A C arbiter does not report a node that has gone back to C. Such a node does not start with several arbiters.
+        let may_hide_c_node = matches!(&counted[..], [only] if is_c_program(only));
+        if daemon.has_agreement && !may_hide_c_node
+            || daemon.is_joining
+            || node.conf.nodes.len() == 1
+        {
             return Ok(());
         }
         if count > 1 && daemon.report().is_none() && node.has_used_device() {
@@ -127,6 +140,48 @@ impl Plan {
         });
         Ok(())
     }
+}
+
+/// Warns of new names that may lead to the C arbiters which they replace.
+///
+/// During a change, the daemon connects under the old and the new name. A C arbiter admits only one of these connections, and
+/// has no number by which the daemon could recognize it.
+fn danger_of_two_names(
+    counted: &[BackingServer],
+    hosts: &[String],
+    answers: &Answers,
+) -> Option<String> {
+    let may_be_c_program = |host: &String| {
+        !counted.iter().any(|server| server.host == *host)
+            && answers
+                .hosts
+                .get(host)
+                .is_none_or(|known| known.processes.is_empty())
+    };
+    let leaves = |server: &&BackingServer| is_c_program(server) && !hosts.contains(&server.host);
+    let leaving: Vec<&str> = counted
+        .iter()
+        .filter(leaves)
+        .map(|server| &*server.host)
+        .collect();
+    let connected = counted
+        .iter()
+        .filter(|server| server.is_connected())
+        .count();
+    let others_suffice = (connected - leaving.len()) * 2 > counted.len();
+    let is_at_risk = !leaving.is_empty() && !others_suffice && hosts.iter().any(may_be_c_program);
+    is_at_risk.then(|| {
+        format!(
+            "The C program runs on {}, and admits a node only once. Go on only if no new name or address leads to the same \
+             server. The nodes could otherwise stay without the vote. To rename such an arbiter, first update it to this release.",
+            leaving.join(" and ")
+        )
+    })
+}
+
+/// Whether the daemon is connected to a C arbiter there.
+fn is_c_program(server: &BackingServer) -> bool {
+    server.is_connected() && server.link.has_lease == Some(false)
 }
 
 /// Whether anything shows that a present arbiter still works, for this node or for another one.

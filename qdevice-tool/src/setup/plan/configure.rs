@@ -32,7 +32,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
         plan.check_list(node, hosts, answers)?;
         if let (Some(present), true) = (&present, node.has_used_device()) {
-            plan.change_arbiters(node, present, hosts.len(), answers)?;
+            plan.change_arbiters(node, present, hosts, answers)?;
         }
     }
     if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {

@@ -75,7 +75,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // An editor has named other arbiters, so this is the change of `arbiters set`.
         let hosts = addresses(&config);
         if wish.arbiter.is_none() && addresses(&present) != hosts {
-            plan.change_arbiters(node, &present, hosts.len(), answers)?;
+            let names: Vec<String> = hosts.into_iter().map(|one| one.host).collect();
+            plan.change_arbiters(node, &present, &names, answers)?;
         }
     }
     match node.corosync {

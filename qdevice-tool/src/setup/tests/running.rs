@@ -5,6 +5,7 @@ use super::{cluster, join};
 use crate::setup::judge::keeps_quorum;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
+use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, TieBreaker};
 use libqdevice::report::{ConnectionState, HeuristicsMode};
@@ -149,4 +150,50 @@ fn restart_asks_about_other_edits() {
     let edits = "the highest node id instead of the lowest node id, and without the options -S server_file=/x";
     assert!(questions.contains(edits), "{questions}");
     assert_eq!(judge(&site, &[Step::Load]).unwrap(), [""; 0]);
+}
+
+#[test]
+fn agreement_is_not_enough_beside_c_arbiters() {
+    // Each letter is an arbiter, and a capital one runs the C program.
+    for (present, wanted, may_hide_node, may_be_renamed) in [
+        ("a", "x", false, false),
+        ("A", "x", true, true),
+        ("aBC", "axy", false, true),
+        ("aBC", "abx", false, false),
+        ("aBC", "b", false, false),
+    ] {
+        let mut site = joined(2, Algorithm::FfSplit).site(0);
+        site.daemon.has_agreement = true;
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        let model = report.all_servers().remove(0);
+        for letter in present.chars() {
+            let mut server = model.clone();
+            server.host = letter.to_lowercase().to_string();
+            server.link.has_lease = Some(letter.is_lowercase());
+            report.servers.push(server);
+        }
+        let hosts: Vec<String> = wanted.chars().map(String::from).collect();
+        let mut answers = Answers::default();
+        for host in &hosts {
+            answers
+                .arbiters
+                .insert(Address::new(host, 5403), Answer::Accepts);
+        }
+        let wish = Wish::SetArbiters(SetArbiters {
+            hosts,
+            port: None,
+            take_over: false,
+        });
+        let asked = plan(&site, &wish, &answers).map(|plan| plan.questions.concat());
+        let asked = asked.unwrap();
+        let found =
+            ["two quorate halves", "admits a node only once"].map(|text| asked.contains(text));
+        assert_eq!(
+            found,
+            [may_hide_node, may_be_renamed],
+            "{present} to {wanted}"
+        );
+    }
 }
