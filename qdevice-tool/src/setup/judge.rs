@@ -36,16 +36,47 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Ve
     Ok(questions)
 }
 
-/// Whether the partition has a quorum that lasts, and should keep it through these steps.
-pub(super) fn keeps_quorum(site: &Site, answers: &Answers, steps: &[Step]) -> bool {
-    let Ok(Some(node)) = site.node() else {
-        return false;
-    };
-    let mut state = State::of(node, answers);
-    state.has_quorum()
-        && steps
-            .iter()
-            .all(|step| state.take(step).is_ok() && state.has_quorum())
+/// Whether a node has a quorum and a vote that do not end by themselves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Standing {
+    pub(super) has_quorum: bool,
+    pub(super) has_vote: bool,
+}
+
+impl Standing {
+    pub(super) fn of(site: &Site) -> Self {
+        Self::through(site, &Answers::default(), &[])
+    }
+
+    /// Returns what the node has now, and should keep through all these steps.
+    pub(super) fn through(site: &Site, answers: &Answers, steps: &[Step]) -> Self {
+        let Ok(Some(node)) = site.node() else {
+            return Self::default();
+        };
+        let mut state = State::of(node, answers);
+        let mut has_quorum = state.has_quorum();
+        for step in steps {
+            if state.take(step).is_err() {
+                return Self::default();
+            }
+            has_quorum &= state.has_quorum();
+        }
+        Self {
+            has_quorum,
+            has_vote: state.has_vote,
+        }
+    }
+
+    /// Names the worst thing that `later` lacks.
+    pub(super) const fn loss(self, later: Self) -> Option<&'static str> {
+        if self.has_quorum && !later.has_quorum {
+            Some("its quorum")
+        } else if self.has_vote && !later.has_vote {
+            Some("its vote")
+        } else {
+            None
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -58,7 +89,7 @@ enum Harm {
     EndOfKeptVote,
     /// The quorum needs the vote, which can end before the next daemon has it. The text can follow "because".
     GapAtRestart(&'static str),
-    /// The next daemon has other settings than the command has chosen. The text names them.
+    /// The quorum needs the vote, and the next daemon has settings that the command has not chosen. The text names them.
     OtherSettings(String),
     /// corosync reads the votes from the file again, after the administrator has changed them.
     EndOfChangedVotes,
@@ -335,12 +366,10 @@ impl<'a> State<'a> {
         } else if self.has_restarted_daemon && !self.is_quorate(false) {
             let report = node.site.daemon.report();
             harms.extend(report.and_then(cause_of_gap).map(Harm::GapAtRestart));
+            harms.extend(self.other_settings().map(Harm::OtherSettings));
         }
         if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
             harms.push(Harm::EndOfKeptVote);
-        }
-        if self.has_restarted_daemon && State::of(node, self.answers).has_vote {
-            harms.extend(self.other_settings().map(Harm::OtherSettings));
         }
         if self.loaded.is_some() && (has_lowered_votes(node) || has_changed_node_votes(node)) {
             harms.push(Harm::EndOfChangedVotes);

@@ -1,13 +1,13 @@
 //! The procedure of every command: look, plan, judge, apply, and look again.
 
 use super::apply::Machine;
-use super::judge::{judge, keeps_quorum};
+use super::judge::{Standing, judge};
 use super::load::BUSY;
 use super::plan::plan;
 use super::result::{self, State};
 use super::retry::retry;
 use super::step::{Edit, Edits, Goal, Plan, Step};
-use super::wish::{Answers, Wish};
+use super::wish::Wish;
 use super::{answers, conf_file};
 use crate::doctor::daemon_socket;
 use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
@@ -38,7 +38,7 @@ pub(super) fn run(
         wish,
         token,
         said: Vec::new(),
-        expects_quorum: false,
+        expected: Standing::default(),
     };
     procedure.run()
 }
@@ -52,8 +52,8 @@ struct Procedure<'a> {
     token: Option<&'a JoinToken>,
     /// Questions that are answered, and notes that are shown.
     said: Vec<String>,
-    /// Whether the judge has found that the partition keeps its quorum through the steps.
-    expects_quorum: bool,
+    /// The quorum and the vote that the node should keep through the steps.
+    expected: Standing,
 }
 
 impl Procedure<'_> {
@@ -93,8 +93,8 @@ impl Procedure<'_> {
             self.reload_if_last()?;
         }
         let after = self.look_again(&plan.steps)?;
-        if self.expects_quorum && !plan.steps.is_empty() {
-            self.check_quorum(&before, &after)?;
+        if !plan.steps.is_empty() {
+            self.check_standing(&before, &after)?;
         }
         match (&state, &plan.goal) {
             (Some(state), _) => result::report_vote(&before, &after, state, self.change),
@@ -161,7 +161,7 @@ impl Procedure<'_> {
             let is_outdated = !questions.is_empty() && self.change.asks();
             self.said.extend(questions.into_iter().chain(notes));
             if !is_outdated {
-                self.expects_quorum = keeps_quorum(&site, &answers, &plan.steps);
+                self.expected = Standing::through(&site, &answers, &plan.steps);
                 return Ok((site, plan));
             }
         }
@@ -228,23 +228,17 @@ impl Procedure<'_> {
         Ok(site)
     }
 
-    /// Fails if the steps have cost the quorum for a reason that the judge has not seen.
+    /// Fails if the steps have cost the quorum or the vote for a reason that the judge has not seen.
     ///
     /// votequorum keeps the vote of a stopped daemon for some seconds, so its own word is not enough.
-    fn check_quorum(&self, before: &Site, after: &Site) -> Result<()> {
+    fn check_standing(&self, before: &Site, after: &Site) -> Result<()> {
         let absent = |site: &Site| site.node().ok().flatten().map(Node::absent);
-        // The command cannot prevent that a node fails meanwhile.
-        let is_fine = |site: &Site| {
-            keeps_quorum(site, &Answers::default(), &[]) || absent(site) != absent(before)
+        let check = |site: &Site| match self.expected.loss(Standing::of(site)) {
+            // The command cannot prevent that a node fails meanwhile.
+            Some(loss) if absent(site) == absent(before) => bail!(result::loss_text(site, loss)),
+            Some(_) | None => Ok(()),
         };
-        if is_fine(after) {
-            return Ok(());
-        }
-        retry(RECONNECT_TIME, || {
-            let site = self.look();
-            ensure!(is_fine(&site), "{}", result::lost_quorum(&site));
-            Ok(())
-        })
+        check(after).or_else(|_| retry(RECONNECT_TIME, || check(&self.look())))
     }
 
     fn machine<'s>(&self, site: &'s Site) -> Machine<'s>

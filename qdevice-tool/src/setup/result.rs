@@ -314,12 +314,12 @@ pub(super) fn report_vote(
     Ok(())
 }
 
-/// Explains that the partition has no lasting quorum, although the plan should have kept it.
-pub(super) fn lost_quorum(after: &Site) -> String {
+/// Explains a loss that the judge has not predicted.
+pub(super) fn loss_text(after: &Site, loss: &str) -> String {
     let view = after.node().ok().flatten().and_then(Node::view);
     let health = after.daemon.report().map(|report| judge(report, view));
     format!(
-        "All steps are done, but they have cost this node its quorum, or will within seconds. {}",
+        "All steps are done, but they have cost this node {loss}, or will within seconds. {}",
         match health.filter(|health| !health.is_ok()) {
             Some(health) => health.to_string(),
             None => "Fix: run corosync-qdevice-tool doctor".to_owned(),

@@ -100,7 +100,7 @@ impl Plan {
             self.questions
                 .extend(danger_of_two_names(&counted, hosts, answers));
         }
-        // A C arbiter does not report a node that has gone back to C. Such a node does not start with several arbiters.
+        // A C arbiter does not report a node that runs the C program again. Such a node does not start with several arbiters.
         let may_hide_c_node = matches!(&counted[..], [only] if is_c_program(only));
         if daemon.has_agreement && !may_hide_c_node
             || daemon.is_joining

@@ -2,7 +2,7 @@
 
 use super::cases::{joined, judge, set, whole};
 use super::{cluster, join};
-use crate::setup::judge::keeps_quorum;
+use crate::setup::judge::Standing;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
@@ -133,13 +133,23 @@ fn restart_asks_if_arbiter_is_then_lost() {
         let questions = crate::setup::judge::judge(&site, &answers, &plan.steps).unwrap();
         let loses_quorum = is_down && is_lost;
         assert_eq!(questions.concat().contains("has no quorum"), loses_quorum);
-        assert_eq!(keeps_quorum(&site, &answers, &plan.steps), !loses_quorum);
+        let loss = Standing::of(&site).loss(Standing::through(&site, &answers, &plan.steps));
+        let named = if is_down { "its quorum" } else { "its vote" };
+        assert_eq!(loss, is_lost.then_some(named));
     }
 }
 
 #[test]
 fn restart_asks_about_other_edits() {
-    let mut site = joined(3, Algorithm::Lms).site(0);
+    let mut world = joined(3, Algorithm::Lms);
+    let mut with_all_nodes = world.site(0);
+    with_all_nodes.daemon.pending_options = Some("-d".to_owned());
+    assert_eq!(
+        judge(&with_all_nodes, &[Step::RestartDaemon]).unwrap(),
+        [""; 0]
+    );
+    world.nodes[2].switch_off();
+    let mut site = world.site(0);
     assert_eq!(judge(&site, &[Step::RestartDaemon]).unwrap(), [""; 0]);
     site.daemon.pending_options = Some("-S server_file=/x".to_owned());
     let Process::Running(report) = &mut site.daemon.process else {
