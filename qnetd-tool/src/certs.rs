@@ -88,6 +88,12 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         let request = command
             .token
             .request(&server, &command.cluster, uniqueness)?;
+        if !server.is_running() && server.may_have_nodes()? {
+            change.confirm(
+                "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
+                 taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.",
+            )?;
+        }
         if !server.certificates.exist() {
             check_no_certified_nodes(&server)?;
             let create = || Ok(server.certificates.create()?);
@@ -217,7 +223,8 @@ fn renew(
         let renew = || Ok(server.certificates.renew()?);
         if let Some(end) = change.step("Renew the certificate of this server", renew)? {
             change.note(&format!(
-                "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections."
+                "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections. That of the C \
+                 package must be restarted."
             ));
         }
         return Ok(());
@@ -258,6 +265,11 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
     danger.extend(revocation.limit().map(str::to_owned));
     if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
         danger.extend(without_effect(&status).map(str::to_owned));
+    } else if server.is_running() {
+        danger.push(
+            "But the running server seems to be the C program, which ignores revocations."
+                .to_owned(),
+        );
     }
     change.confirm(&danger.join("\n"))?;
     let revoke = || Ok(certificates.revoke(&revocation)?);

@@ -19,6 +19,8 @@ pub(crate) struct Installed {
     pub(crate) certificates: ServerCertificates,
     /// Port on which the server listens.
     pub(crate) port: u16,
+    /// Whether its options switch TLS off, so that its nodes need no certificates.
+    is_plain: bool,
 }
 
 impl Installed {
@@ -46,6 +48,9 @@ impl Installed {
             socket,
             certificates: ServerCertificates::at(dir),
             port,
+            is_plain: options
+                .value('s')
+                .is_some_and(|value| value.eq_ignore_ascii_case("off")),
         })
     }
 
@@ -55,6 +60,11 @@ impl Installed {
 
     pub(crate) fn is_running(&self) -> bool {
         self.daemon().process().is_some()
+    }
+
+    /// Whether nodes may be waiting for this server. Without TLS, nothing shows that they are not.
+    pub(crate) fn may_have_nodes(&self) -> Result<bool> {
+        Ok(self.is_plain || self.certificates.exist() && self.certificates.has_clusters()?)
     }
 
     /// Warns if the list of revoked certificates is damaged.

@@ -11,7 +11,7 @@ use crate::server::{bundle, ca, renewal};
 use crate::shared::command_line::{ServerCall, ServerOperation, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
-use crate::shared::inventory::from_nodes;
+use crate::shared::inventory::{from_files, from_nodes};
 use crate::shared::listing::Listing;
 use chrono::Utc;
 use libqdevice::base::Fingerprint;
@@ -49,6 +49,12 @@ impl ServerCertificates {
     /// Whether the server has signed a certificate for a cluster.
     pub fn is_enrolled(&self, cluster: &str) -> Result<bool, CommandError> {
         tokens::is_enrolled(&self.dir, cluster).map_err(error)
+    }
+
+    /// Whether the server has signed a certificate for any cluster.
+    pub fn has_clusters(&self) -> Result<bool, CommandError> {
+        let entries = from_files(&self.dir, Utc::now()).map_err(error)?;
+        Ok(entries.iter().any(|entry| !entry.clusters.is_empty()))
     }
 
     /// Returns the certificates that belong to one node each, with its name.

@@ -298,6 +298,16 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
         both_join(cluster, join)?;
         let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
         on_server("corosync-qnetd-tool backup qnetd.tar")?;
+        // Another arbiter may have taken the place of a stopped one.
+        on_server("systemctl stop corosync-qnetd")?;
+        let other = format!("corosync-qnetd-tool token other --host {QNETD}");
+        on_server(&format!(
+            "{other} 2>&1 | grep 'may have served' && ! corosync-qnetd-tool -s"
+        ))?;
+        on_server(&format!("{other} --yes && corosync-qnetd-tool -s"))?;
+        for id in cluster.ids() {
+            expect_state(&on_node(cluster, id, "join")?, "voting")?;
+        }
         let refused = "rm -r qnetd/nssdb && corosync-qnetd-tool token other 2>&1 | grep 'nodes still use them' && test ! -e qnetd/nssdb";
         on_server(refused)?;
         on_server("systemctl stop corosync-qnetd && corosync-qnetd-tool restore --yes qnetd.tar")?;
