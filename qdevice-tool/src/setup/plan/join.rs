@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, Remedy};
 use libqdevice::report::{BackingServer, DeviceReport};
 use tool_common::service::Start;
 
@@ -60,6 +60,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     plan.questions
         .extend(danger_of_unseen_nodes(node, &new, wish));
+    plan.doubts.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
     if !node.has_used_device() || !node.runs_with(&config) {
@@ -154,6 +155,18 @@ fn danger_of_unseen_nodes(node: Node<'_>, new: &CorosyncConf, wish: &Join) -> Op
         "This node is not in its cluster now, so this command cannot see the other nodes. If some of them are down, the rest can lose \
          their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
             .to_owned()
+    })
+}
+
+/// Warns that the other nodes may still run with a key that this one gives up. Only a running corosync could show that.
+fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
+    let mut keys = EXCLUDED_UNTIL_RESTART.into_iter();
+    let key = keys.find(|key| node.conf.text.is_set(key))?;
+    (node.corosync.is_none() || node.is_new_machine()).then(|| {
+        format!(
+            "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
+             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join."
+        )
     })
 }
 

@@ -56,6 +56,43 @@ fn join_with_lms_asks_while_corosync_is_stopped() {
     }
 }
 
+#[test]
+fn stopped_node_warns_of_keys_that_others_may_keep() {
+    for (quorum, warns) in [
+        ("auto_tie_breaker: 1\n", true),
+        ("last_man_standing: 1\n", true),
+        ("", false),
+    ] {
+        let mut world = cluster(4, quorum, None);
+        world.nodes[0].switch_off();
+        let (site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(
+            plan.doubts.concat().contains("stop the whole cluster"),
+            warns
+        );
+    }
+}
+
+#[test]
+fn configure_names_what_the_device_still_lacks() {
+    let wish = Wish::Configure(vec!["a".to_owned()], 5403);
+    for (world, warns) in [
+        (cluster(2, "", None), true),
+        (joined(2, Algorithm::FfSplit), false),
+    ] {
+        let site = world.site(0);
+        let notes = plan(&site, &wish, &world.answers(0, &site, &wish))
+            .unwrap()
+            .notes
+            .concat();
+        assert_eq!(
+            ["net_nss_db_dir", "without delay"].map(|text| notes.contains(text)),
+            [warns; 2]
+        );
+    }
+}
+
 /// The file is a copy from a node that has joined, or an editor has added the device.
 #[test]
 fn join_asks_before_first_start_with_device() {
