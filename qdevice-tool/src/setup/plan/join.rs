@@ -447,9 +447,9 @@ impl Plan {
         let may_work = |(one, reply): &(&Address, &Answer)| {
             *one != arbiter && !matches!(reply, Answer::Rejects(_))
         };
-        if servers.iter().flatten().any(BackingServer::is_connected) {
+        if working.is_some() || servers.iter().flatten().any(BackingServer::is_connected) {
             self.questions.push(format!(
-                "This node is connected to an arbiter, and {arbiter} has another CA. With the new certificate, the node has no \
+                "This node has an arbiter that works, and {arbiter} has another CA. With the new certificate, the node has no \
                  vote until all nodes have joined {arbiter}."
             ));
         } else if let Some((old, _)) = present.iter().zip(replies).find(may_work) {

@@ -57,7 +57,7 @@ fn join_with_lms_asks_while_corosync_is_stopped() {
 }
 
 #[test]
-fn stopped_node_warns_of_keys_that_others_may_keep() {
+fn stopped_node_warns_of_mixed_keys() {
     for (quorum, warns) in [
         ("auto_tie_breaker: 1\n", true),
         ("last_man_standing: 1\n", true),
@@ -405,11 +405,9 @@ fn other_ca_asks_without_a_connection() {
         }
         let (site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert!(plan.doubts.concat().contains("another CA"), "{plan:?}");
-        assert_eq!(
-            plan.questions, [""; 0],
-            "a script replaces a lost arbiter so"
-        );
+        // A script may replace only an arbiter that is lost.
+        let said = [plan.doubts, plan.questions].map(|texts| texts.concat().contains("another CA"));
+        assert_eq!(said, [stops_arbiter, !stops_arbiter]);
     }
 }
 
