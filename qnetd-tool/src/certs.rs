@@ -3,8 +3,10 @@
 use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use corosync_net_certutil::{Revocation, TokenRequest, Uniqueness, ended_text, token_values};
-use libqdevice::base::{Fingerprint, Protection, TlsSupport, shell_word};
+use corosync_net_certutil::{
+    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, token_values,
+};
+use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::{ClusterList, ServerReport};
 use tool_common::change::{self, Change, ChangeOptions};
@@ -95,7 +97,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
             )?;
         }
         if !server.certificates.exist() {
-            check_no_certified_nodes(&server)?;
+            ServerCertificates::check_create(server.daemon())?;
             let create = || Ok(server.certificates.create()?);
             change.step("Create the CA and the certificate of this server", create)?;
         }
@@ -105,23 +107,6 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         }
         issue(&server, change, &request, "")
     })
-}
-
-/// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would reject them at their next start.
-fn check_no_certified_nodes(server: &Installed) -> Result<()> {
-    // Without a running server of this release, nothing is known of the connections.
-    let Ok(list) = server.daemon().ask::<ClusterList>(&QnetdJson::List(None)) else {
-        return Ok(());
-    };
-    let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
-    if nodes.any(|node| node.protection != Protection::Plain) {
-        bail!(
-            "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would lose the \
-             vote. Fix: put the files back. Or run systemctl stop corosync-qnetd, and then corosync-qnetd-tool restore \
-             FILE. Without a backup, stop the server, run this command again, and let every node of every cluster join again"
-        );
-    }
-    Ok(())
 }
 
 impl TokenOptions {

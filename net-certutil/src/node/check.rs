@@ -23,6 +23,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::thread::{self, ScopedJoinHandle};
+use tool_common::service::output_of;
 
 /// Checks the database, the certificates, the cluster name and the connection to the server.
 pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
@@ -345,7 +346,7 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
 
 /// Cluster and server settings in `corosync.conf`.
 ///
-/// They are not read from cmap, because `--check` must also work before corosync runs.
+/// They usually come from the file, because `--check` must also work before corosync runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct NodeConf {
     /// `totem.cluster_name`
@@ -365,6 +366,23 @@ pub(crate) struct NodeConf {
 impl NodeConf {
     pub(crate) fn read(file: &Path) -> io::Result<Self> {
         Ok(Self::of(&CorosyncConf::parse(&corosync_conf::read(file)?)))
+    }
+
+    /// Returns the settings with which corosync runs. `None` unless it runs with an arbiter.
+    pub(crate) fn loaded() -> Option<Self> {
+        let value = |key| {
+            let line = output_of("corosync-cmapctl", &["-g", key]).ok()?;
+            Some(line.strip_suffix('\n')?.split_once(") = ")?.1.to_owned())
+        };
+        let mut hosts = vec![value("quorum.device.net.host")?];
+        hosts.extend(value("quorum.device.net.more_hosts"));
+        Some(Self {
+            cluster: value("totem.cluster_name").map(String::into_bytes),
+            host: Some(hosts.join(",")),
+            port: value("quorum.device.net.port"),
+            tls: value("quorum.device.net.tls"),
+            ..Self::default()
+        })
     }
 
     fn of(conf: &CorosyncConf) -> Self {

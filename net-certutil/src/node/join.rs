@@ -28,6 +28,11 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         None
     };
     check_keeps_arbiters(&env.database(Side::Node), &conf, &token)?;
+    // The daemon follows the running corosync, whatever an editor has written into the file since.
+    if let Some(loaded) = NodeConf::loaded().filter(|loaded| *loaded != conf) {
+        check_same_name(&loaded, &conf)?;
+        check_keeps_arbiters(&env.database(Side::Node), &loaded, &token)?;
+    }
     // First, so that a faulty file prevents the enrolment.
     let change = prepare_change(env, call, &conf, &token)?;
     let server = host_text(&token.host, token.port);
@@ -74,6 +79,17 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         }
     }
     configure_after_join(env, call, change)
+}
+
+/// Fails if the running cluster still needs a certificate with another name than the file has.
+fn check_same_name(loaded: &NodeConf, file: &NodeConf) -> Result<(), Failure> {
+    if loaded.cluster_text() == file.cluster_text() {
+        return Ok(());
+    }
+    Err(Failure::failed(
+        "corosync still runs with another cluster_name than corosync.conf has, so this node would lose its vote with the new \
+         certificate. Nothing was changed.\nStop the cluster on all nodes, including corosync. Then run this command again",
+    ))
 }
 
 fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {

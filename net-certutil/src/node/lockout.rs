@@ -8,7 +8,7 @@ use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::certs::{CLUSTER_NICKNAME, Identity, Side};
 
-/// Makes a change of the database. Warns if an arbiter in `corosync.conf` has accepted the node before, and none does now.
+/// Makes a change of the database. Warns if an arbiter of the node has accepted it before, and none does now.
 pub(crate) fn watch(
     env: &mut Env<'_>,
     change: impl FnOnce(&mut Env<'_>) -> Result<(), Failure>,
@@ -17,7 +17,7 @@ pub(crate) fn watch(
     change(env)?;
     if let Some(arbiter) = before.filter(|_| accepting_arbiter(env).is_none()) {
         env.print_error(format_args!(
-            "Warning: the arbiter {arbiter} in corosync.conf has accepted this node until now, but no longer does. The node \
+            "Warning: the arbiter {arbiter} has accepted this node until now, but no longer does. The node \
              loses its vote at its next connection, unless it gets a certificate that works before that. Run \
              corosync-qdevice-net-certutil --check after your last step"
         ));
@@ -26,10 +26,11 @@ pub(crate) fn watch(
 }
 
 fn accepting_arbiter(env: &Env<'_>) -> Option<String> {
-    let conf = NodeConf::read(&env.etc.join("corosync.conf")).ok()?;
     let dir = env.database(Side::Node);
     let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
     // Cluster tools change a database that has no certificate yet, and must not wait for an arbiter then.
     identity.own.as_ref().ok()?;
+    let conf =
+        NodeConf::loaded().or_else(|| NodeConf::read(&env.etc.join("corosync.conf")).ok())?;
     conf.accepting_server(&identity)
 }

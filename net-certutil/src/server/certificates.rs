@@ -38,6 +38,11 @@ impl ServerCertificates {
         Database::files(&self.dir).is_some()
     }
 
+    /// Fails if a new CA would lock out nodes that the running server has.
+    pub fn check_create(daemon: Source<'_>) -> Result<(), CommandError> {
+        super::daemon::check_no_certified_nodes(daemon).map_err(error)
+    }
+
     /// Creates the CA and the certificate of the server.
     pub fn create(&self) -> Result<(), CommandError> {
         let call = ServerCall::new(ServerOperation::Init);

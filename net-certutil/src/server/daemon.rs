@@ -3,7 +3,10 @@
 use crate::shared::command_line::ServerOperation;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use libqdevice::certs::{Side, shell_word};
+use libqdevice::base::Protection;
+use libqdevice::certs::{Database, Side, shell_word};
+use libqdevice::ipc::QnetdJson;
+use libqdevice::report::ClusterList;
 use libqdevice::server::QnetdSettings;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,8 +44,14 @@ impl Daemon {
     }
 }
 
-/// Fails if an operation would report success, although it has missed the database of the daemon.
+/// Fails if an operation would report success, although it has missed the database of the daemon or locks its nodes out.
 pub(crate) fn check_database(env: &Env<'_>, operation: ServerOperation) -> Result<(), Failure> {
+    if operation == ServerOperation::Init {
+        let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
+        if daemon.uses(&dir) && Database::files(&dir).is_none() {
+            check_no_certified_nodes(daemon.source())?;
+        }
+    }
     let concerns_daemon = match operation {
         ServerOperation::Move
         | ServerOperation::Backup
@@ -72,4 +81,21 @@ pub(crate) fn check_database(env: &Env<'_>, operation: ServerOperation) -> Resul
         dir.display(),
         shell_word(&daemon.database.to_string_lossy())
     )))
+}
+
+/// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would reject them at their next start.
+pub(super) fn check_no_certified_nodes(daemon: Source<'_>) -> Result<(), Failure> {
+    // Without a running server of this release, nothing is known of the connections.
+    let Ok(list) = daemon.ask::<ClusterList>(&QnetdJson::List(None)) else {
+        return Ok(());
+    };
+    let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
+    if nodes.any(|node| node.protection != Protection::Plain) {
+        return Err(Failure::failed(
+            "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would lose the \
+             vote. Fix: put the files back. Or run systemctl stop corosync-qnetd, and then corosync-qnetd-tool restore \
+             FILE. Without a backup, stop the server, run this command again, and let every node of every cluster join again",
+        ));
+    }
+    Ok(())
 }

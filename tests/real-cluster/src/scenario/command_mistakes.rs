@@ -310,6 +310,9 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
         }
         let refused = "rm -r qnetd/nssdb && corosync-qnetd-tool token other 2>&1 | grep 'nodes still use them' && test ! -e qnetd/nssdb";
         on_server(refused)?;
+        on_server(
+            "corosync-qnetd-certutil -i 2>&1 | grep 'nodes still use them' && test ! -e qnetd/nssdb",
+        )?;
         on_server("systemctl stop corosync-qnetd && corosync-qnetd-tool restore --yes qnetd.tar")?;
         reboot(cluster, 1)?;
         expect_state(&on_node(cluster, 1, "join")?, "voting")?;

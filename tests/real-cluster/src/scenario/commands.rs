@@ -243,6 +243,10 @@ fn rename(stage: &Stage<'_>) -> Result<Outcome> {
             cluster.node(id)?.host().write(PLACE, &renamed)?;
         }
         expect_refusal(cluster, 1, &join, "stop the cluster on all nodes")?;
+        let with_certutil = format!(
+            "corosync-qdevice-net-certutil --join {token} 2>&1 | grep 'another cluster_name'"
+        );
+        shell(cluster, cluster.node(1)?.host(), &with_certutil)?;
         for id in [1, 2] {
             run_tool(cluster, cluster.node(id)?.host(), STOP)?;
         }
