@@ -3,14 +3,13 @@
 use crate::node::enrolment::Joining;
 use crate::node::join::accepted_cluster;
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
+use crate::node::server_name::server_name;
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
 use crate::shared::join_link::Terms;
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, SERVER_NAME, Side,
-};
+use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, Side};
 use libqdevice::tls::Connector;
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -142,7 +141,7 @@ impl NodeCertificates {
         let identity = self.identity()?;
         // A server that asks for no certificate needs none.
         let own = identity.own.as_ref().ok();
-        let connector = Connector::new(own, &identity.anchors, SERVER_NAME)?;
+        let connector = Connector::new(own, &identity.anchors, &server_name())?;
         match probe(&target, &connector)? {
             Outcome::Accepted { .. } => Ok(()),
             Outcome::NoTls { .. } => Err(ServerFault::NoTls),
@@ -164,7 +163,12 @@ impl NodeCertificates {
             cluster: cluster.clone(),
         };
         let connector = self.identity().ok().and_then(|identity| {
-            Connector::new(identity.own.as_ref().ok(), &identity.anchors, SERVER_NAME).ok()
+            Connector::new(
+                identity.own.as_ref().ok(),
+                &identity.anchors,
+                &server_name(),
+            )
+            .ok()
         });
         Ok(probe::process(&target, connector.as_ref())?)
     }

@@ -1,6 +1,7 @@
 //! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the TLS handshake.
 
 use crate::node::probe::{self, Outcome, Target, probe};
+use crate::node::server_name::server_name;
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
 };
@@ -10,8 +11,8 @@ use crate::shared::inventory::names;
 use chrono::{DateTime, Utc};
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Credential, Identity, Role, SERVER_NAME, Side, certified_names,
-    enrol_command, shell_word,
+    CLUSTER_NICKNAME, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
+    shell_word,
 };
 use libqdevice::client::server_names;
 use libqdevice::corosync_conf::{ConfFault, CorosyncConf};
@@ -171,7 +172,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         return Demand::Certificate;
     };
     let own = identity.own.as_ref().ok();
-    let connector = match Connector::new(own, &identity.anchors, SERVER_NAME) {
+    let connector = match Connector::new(own, &identity.anchors, &server_name()) {
         Ok(connector) => connector,
         Err(error) => {
             findings.failed(&error);
@@ -279,8 +280,9 @@ fn report(
                 "does not ask for a certificate"
             };
             findings.ok(format!(
-                "The server at {} has a certificate of this authority for \"{SERVER_NAME}\", and {client_result}",
-                shown(address)
+                "The server at {} has a certificate of this authority for \"{}\", and {client_result}",
+                shown(address),
+                server_name()
             ));
         }
         Ok(Outcome::NoTls { address }) => {
@@ -426,8 +428,12 @@ impl NodeConf {
     /// Returns a server in this file that accepts the certificate of the node.
     pub(crate) fn accepting_server(&self, identity: &Identity) -> Option<String> {
         let port = self.port.as_deref().unwrap_or("5403").parse().ok()?;
-        let connector =
-            Connector::new(identity.own.as_ref().ok(), &identity.anchors, SERVER_NAME).ok()?;
+        let connector = Connector::new(
+            identity.own.as_ref().ok(),
+            &identity.anchors,
+            &server_name(),
+        )
+        .ok()?;
         let accepts =
             |target: &Target| matches!(probe(target, &connector), Ok(Outcome::Accepted { .. }));
         let mut targets = targets(self.host.as_ref()?, port, self.cluster.as_ref()?).into_iter();

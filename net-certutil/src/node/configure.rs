@@ -4,15 +4,14 @@
 
 use crate::node::check::NodeConf;
 use crate::node::probe::{self, Outcome, Target, probe};
+use crate::node::server_name::server_name;
 use crate::shared::command_line::NodeCall;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values;
 use chrono::Utc;
 use libqdevice::base::ClusterName;
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Identity, SERVER_NAME, Side, certified_names,
-};
+use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, Side, certified_names};
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::with_port;
@@ -59,7 +58,7 @@ fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
         port,
         cluster: ClusterName::new(name.unwrap_or_default().as_slice()),
     };
-    let connector = Connector::new(Some(&own), &identity.anchors, SERVER_NAME)?;
+    let connector = Connector::new(Some(&own), &identity.anchors, &server_name())?;
     let failed = |exit, text: String| {
         let hint =
             "Nothing was changed. Run corosync-qdevice-net-certutil --check to find out more";

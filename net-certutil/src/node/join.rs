@@ -6,14 +6,13 @@ use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, print_section};
 use crate::node::enrolment::{Joining, target};
 use crate::node::probe::{Outcome, probe};
+use crate::node::server_name::server_name;
 use crate::node::token_input::token_of;
 use crate::shared::command_line::{Existing, NodeCall};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use chrono::Utc;
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, Identity, JoinToken, SERVER_NAME, Side, certified_names, host_text,
-};
+use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, certified_names, host_text};
 use libqdevice::tls::Connector;
 use std::path::Path;
 
@@ -174,7 +173,7 @@ pub(crate) fn accepted_cluster(
         return None;
     }
     let connector =
-        Connector::new(Some(&own), std::slice::from_ref(authority), SERVER_NAME).ok()?;
+        Connector::new(Some(&own), std::slice::from_ref(authority), &server_name()).ok()?;
     let accepted = probe(&target(token, &name), &connector);
     matches!(accepted, Ok(Outcome::Accepted { .. })).then_some(name)
 }

@@ -12,4 +12,5 @@ pub(crate) mod lockout;
 mod probe;
 pub(crate) mod quick_start;
 pub(crate) mod renewal;
+mod server_name;
 pub(crate) mod token_input;

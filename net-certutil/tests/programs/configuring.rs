@@ -75,6 +75,32 @@ fn replacing_working_certificates_warns() {
     }
 }
 
+#[test]
+fn check_expects_the_name_that_the_daemon_does() {
+    let Some(server) = Arbiter::start() else {
+        return;
+    };
+    let node = Host::new().unwrap();
+    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
+    fs::write(node.path("corosync.conf"), conf).unwrap();
+    node.run_ok(OURS.node, &["--join", &server.token(&[]), "--configure"]);
+    fs::create_dir(node.path("default")).unwrap();
+    let line = format!(
+        "mount --bind /etc/corosync/default /etc/default && exec {} --check",
+        OURS.node
+    );
+    for (options, accepts) in [("", true), ("-S net_nss_qnetd_cn=other", false)] {
+        let text = format!("COROSYNC_QDEVICE_OPTIONS=\"{options}\"\n");
+        fs::write(node.path("default/corosync-qdevice"), text).unwrap();
+        let checked = node.run("sh", &["-c", &line]);
+        assert_eq!(
+            checked.out.contains("accepts this node's certificate"),
+            accepts,
+            "{checked:?}"
+        );
+    }
+}
+
 /// Containers often mount only this file.
 #[test]
 fn mounted_file_gets_the_device() {
