@@ -4,7 +4,7 @@ use super::plan::{addresses, arbiters_to_ask};
 use super::wish::{Address, Answer, Answers, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
-use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::base::{ClusterName, NodeId, TlsSupport};
 use libqdevice::certs::JoinToken;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,6 +26,9 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         answers.terms = token.and_then(|token| terms_of(token, cluster.as_deref()));
     }
     answers.hosts = find_hosts(node, wish);
+    if node.corosync.is_none() && token.is_some() {
+        answers.own_node = find_own_node(node);
+    }
     let Ok(config) = node.present_device() else {
         return answers;
     };
@@ -158,6 +161,14 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         .into_iter()
         .map(describe)
         .collect()
+}
+
+fn find_own_node(node: Node<'_>) -> Option<NodeId> {
+    let links = node.conf.links();
+    let found = resolve(links.iter().map(|(_, name)| name.clone()).collect());
+    let is_own = |name: &str| addresses_of(name, &found).into_iter().any(is_own_address);
+    let own = links.iter().find(|(_, name)| is_own(name));
+    own.map(|(id, _)| *id)
 }
 
 fn addresses_of(name: &str, found: &Addresses) -> Vec<IpAddr> {

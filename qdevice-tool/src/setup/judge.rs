@@ -208,11 +208,25 @@ fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
         return Some("the new daemon first waits for its heuristics, which may take 4 s or more");
     }
     let servers = report.all_servers();
+    let round_trips = servers
+        .iter()
+        .filter_map(|server| server.link.round_trip_ms);
+    if round_trips
+        .max()
+        .is_some_and(|longest| longest.saturating_mul(TRIPS_OF_START) >= report.timeout_ms)
+    {
+        return Some(
+            "the link to an arbiter is slow, and a new connection takes several round trips",
+        );
+    }
     let has_c_arbiter = servers
         .iter()
         .any(|server| server.link.has_lease == Some(false));
     (servers.len() > 1 && has_c_arbiter).then_some("one of the arbiters is the C program")
 }
+
+/// Round trips that must fit into `timeout`, so that a new daemon is sure to have the vote before the old one ends.
+const TRIPS_OF_START: u64 = 10;
 
 /// Heuristics that take this long outlast the vote of the earlier daemon. See "Restarts" in docs/timing.md.
 const SLOW_HEURISTICS_MS: u64 = 4000;

@@ -1,7 +1,7 @@
 //! The goal of a command, and the replies of the arbiters that it concerns.
 
 use corosync_net_certutil::{Enrolment, Terms};
-use libqdevice::base::Algorithm;
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::certs::host_text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -105,6 +105,8 @@ pub(super) struct Answers {
     pub(super) only_without_tls: Option<Address>,
     /// Arbiters that count and are connected, but that would not accept a new connection. Each has a reason.
     pub(super) lost_at_restart: BTreeMap<String, String>,
+    /// The node whose address this machine has. Only while corosync does not run, and so cannot say it.
+    pub(super) own_node: Option<NodeId>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
 }

@@ -21,7 +21,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         "corosync is masked. Fix: {MASKED_FIX}"
     );
     let mut plan = Plan::new(Goal::Running);
-    check_own_id(node, wish)?;
+    check_own_id(node, wish, answers)?;
     check_same_nodes(node, wish)?;
     let algorithm = choose_algorithm(node, wish)?;
     if !node.is_new_machine() {
@@ -206,12 +206,12 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
 }
 
 /// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
-fn check_own_id(node: Node<'_>, wish: &Join) -> Result<()> {
+fn check_own_id(node: Node<'_>, wish: &Join, answers: &Answers) -> Result<()> {
     let is_new =
         !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
     let mut without_daemon = node.peers_without_device();
     if is_new {
-        without_daemon.extend(node.view().map(|view| view.node));
+        without_daemon.extend(node.view().map(|view| view.node).or(answers.own_node));
     }
     without_daemon.retain(|id| wish.terms.connected.contains(id));
     ensure!(

@@ -196,6 +196,7 @@ impl Plan {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.steps.push(Step::RestartDaemon);
+            self.doubts.extend(danger_of_restart(node));
             for (arbiter, fault) in &answers.lost_at_restart {
                 self.doubts.push(format!(
                     "This command restarts corosync-qdevice, which then cannot connect to {arbiter} again, because {fault}. \
@@ -273,6 +274,19 @@ impl Plan {
         ));
         Ok(())
     }
+}
+
+/// Warns that no restart is certain to keep a vote that the partition needs. The judge knows only some causes of a gap.
+fn danger_of_restart(node: Node<'_>) -> Option<String> {
+    let (view, report) = (node.view()?, node.site.daemon.report()?);
+    let needs_vote = view.quorate
+        && view.has_vote(view.node)
+        && view.total_votes.saturating_sub(view.device_votes) < view.quorum;
+    (needs_vote && report.reaches_arbiters()).then(|| {
+        "This partition needs the vote, and this command restarts corosync-qdevice. If the new daemon is late, the quorum ends \
+         for a moment, and the services stop. It is safer to start the other nodes first."
+            .to_owned()
+    })
 }
 
 /// Returns the question about an arbiter that runs on a node of its own cluster.

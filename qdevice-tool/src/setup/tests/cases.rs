@@ -625,6 +625,22 @@ fn join_refuses_an_id_that_is_connected() {
 
 /// With four nodes and `ffsplit`, the vote of the device does not raise the quorum.
 #[test]
+fn stopped_node_refuses_its_connected_id() {
+    for (connected, refuses) in [(1, true), (2, false)] {
+        let mut world = cluster(2, "", None);
+        world.nodes[0].switch_off();
+        let Wish::Join(mut wish) = join("a", Algorithm::FfSplit) else {
+            unreachable!()
+        };
+        wish.terms.connected = vec![NodeId(connected)];
+        let (site, wish) = (world.site(0), Wish::Join(wish));
+        let mut answers = world.answers(0, &site, &wish);
+        answers.own_node = Some(NodeId(1));
+        assert_eq!(plan(&site, &wish, &answers).is_err(), refuses);
+    }
+}
+
+#[test]
 fn remove_asks_if_tracked_votes_raise_the_quorum() {
     for (nodes, algorithm, tracked, asks) in [
         (3, Algorithm::Lms, "5", true),

@@ -207,3 +207,35 @@ fn agreement_is_not_enough_beside_c_arbiters() {
         );
     }
 }
+
+#[test]
+fn restart_asks_on_a_slow_link() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    for (round_trip_ms, asks) in [(1000, true), (999, false)] {
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.link.round_trip_ms = Some(round_trip_ms);
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("several round trips"), asks);
+    }
+}
+
+#[test]
+fn every_restart_warns_if_the_vote_is_needed() {
+    for (total_votes, warns) in [(2, true), (3, false)] {
+        let world = joined(2, Algorithm::FfSplit);
+        let mut site = world.site(0);
+        site.corosync
+            .as_mut()
+            .unwrap()
+            .as_mut()
+            .unwrap()
+            .view
+            .total_votes = total_votes;
+        let plan = plan(&site, &set("copy"), &world.answers(0, &site, &set("copy"))).unwrap();
+        assert_eq!(plan.doubts.concat().contains("new daemon is late"), warns);
+    }
+}
