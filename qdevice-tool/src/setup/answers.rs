@@ -55,7 +55,12 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
             if !server.counts || !server.is_connected() {
                 continue;
             }
-            if let Some(fault) = answer_of(&server.host, server.port).fault() {
+            let known = answers
+                .arbiters
+                .get(&Address::new(&server.host, server.port))
+                .cloned();
+            let answer = known.unwrap_or_else(|| answer_of(&server.host, server.port));
+            if let Some(fault) = answer.fault() {
                 answers
                     .lost_at_restart
                     .insert(server.host, fault.to_owned());

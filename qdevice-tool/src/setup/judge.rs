@@ -39,8 +39,8 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Ve
 /// Whether a node has a quorum and a vote that do not end by themselves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Standing {
-    pub(super) has_quorum: bool,
-    pub(super) has_vote: bool,
+    has_quorum: bool,
+    has_vote: bool,
 }
 
 impl Standing {
