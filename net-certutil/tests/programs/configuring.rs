@@ -51,15 +51,21 @@ fn join_can_add_the_device() {
     assert_eq!(refused.exit, Some(3), "{refused:?}");
 }
 
+/// Returns a node that has joined the server, and has it in corosync.conf.
+fn node_with_device(server: &Arbiter) -> Host {
+    let node = Host::new().unwrap();
+    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
+    fs::write(node.path("corosync.conf"), conf).unwrap();
+    node.run_ok(OURS.node, &["--join", &server.token(&[]), "--configure"]);
+    node
+}
+
 #[test]
 fn replacing_working_certificates_warns() {
     let Some(server) = Arbiter::start() else {
         return;
     };
-    let node = Host::new().unwrap();
-    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
-    fs::write(node.path("corosync.conf"), conf).unwrap();
-    node.run_ok(OURS.node, &["--join", &server.token(&[]), "--configure"]);
+    let node = node_with_device(&server);
     let own = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
     let authority = server.host.path("qnetd/nssdb/qnetd-cacert.crt");
     let replace = ["-i", "--replace", "-c", authority.to_str().unwrap()];
@@ -80,10 +86,7 @@ fn check_expects_the_name_that_the_daemon_does() {
     let Some(server) = Arbiter::start() else {
         return;
     };
-    let node = Host::new().unwrap();
-    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
-    fs::write(node.path("corosync.conf"), conf).unwrap();
-    node.run_ok(OURS.node, &["--join", &server.token(&[]), "--configure"]);
+    let node = node_with_device(&server);
     fs::create_dir(node.path("default")).unwrap();
     let line = format!(
         "mount --bind /etc/corosync/default /etc/default && exec {} --check",

@@ -623,7 +623,6 @@ fn join_refuses_an_id_that_is_connected() {
     }
 }
 
-/// With four nodes and `ffsplit`, the vote of the device does not raise the quorum.
 #[test]
 fn stopped_node_refuses_its_connected_id() {
     for (connected, refuses) in [(1, true), (2, false)] {
@@ -640,6 +639,7 @@ fn stopped_node_refuses_its_connected_id() {
     }
 }
 
+/// With four nodes and `ffsplit`, the vote of the device does not raise the quorum.
 #[test]
 fn remove_asks_if_tracked_votes_raise_the_quorum() {
     for (nodes, algorithm, tracked, asks) in [

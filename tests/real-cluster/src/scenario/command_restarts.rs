@@ -1,7 +1,7 @@
 //! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a restart would end.
 
 use super::administrator::{edit, run_tool, shell};
-use super::commands::{STOP, expect_partitions, expect_refusal, start_joined};
+use super::commands::{STOP, back_up_arbiter, expect_partitions, expect_refusal, start_joined};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::Cluster;
@@ -78,17 +78,9 @@ fn with_last_node(stage: &Stage<'_>, body: fn(&Cluster, &str) -> Result<()>) -> 
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         start_joined(cluster)?;
         let second = cluster.add_host("second", addresses(2)[1])?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "corosync-qnetd-tool backup qnetd.tar",
-        )?;
-        let backup = cluster.qnetd_host().outside("/etc/corosync/qnetd.tar")?;
-        let restore = format!(
-            "mkdir -p qnetd && corosync-qnetd-tool restore --yes '{}' && systemctl start corosync-qnetd",
-            backup.display()
-        );
-        run_tool(cluster, &second, &restore)?;
+        let restore = back_up_arbiter(cluster)?;
+        let start = format!("mkdir -p qnetd && {restore} && systemctl start corosync-qnetd");
+        run_tool(cluster, &second, &start)?;
         run_tool(cluster, cluster.node(2)?.host(), STOP)?;
         expect_partitions(cluster, &[1], &[], &[1])?;
         body(cluster, &format!("arbiters set {}", addresses(2)[1]))

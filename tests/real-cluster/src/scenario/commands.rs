@@ -106,13 +106,7 @@ fn replace_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         expect_refusal(cluster, 1, &set, "cannot be reached")?;
         token(cluster, &second, "other", &new)?;
         expect_refusal(cluster, 1, &set, "does not accept this node")?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "corosync-qnetd-tool backup qnetd.tar",
-        )?;
-        let backup = cluster.qnetd_host().outside("/etc/corosync/qnetd.tar")?;
-        let restore = format!("corosync-qnetd-tool restore --yes '{}'", backup.display());
+        let restore = back_up_arbiter(cluster)?;
         run_tool(cluster, &second, &restore)?;
 
         let before = conf_of(cluster, 1)?;
@@ -279,6 +273,17 @@ pub(super) fn start_joined(cluster: &Cluster) -> Result<()> {
     let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
     on_node(cluster, 1, &format!("join {token}"))?;
     expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
+}
+
+/// Makes a backup of the arbiter. Returns the command that restores it on another server.
+pub(super) fn back_up_arbiter(cluster: &Cluster) -> Result<String> {
+    let server = cluster.qnetd_host();
+    run_tool(cluster, server, "corosync-qnetd-tool backup qnetd.tar")?;
+    let backup = server.outside("/etc/corosync/qnetd.tar")?;
+    Ok(format!(
+        "corosync-qnetd-tool restore --yes '{}'",
+        backup.display()
+    ))
 }
 
 /// Returns a token. On a new server, the command also creates the CA and starts the daemon.

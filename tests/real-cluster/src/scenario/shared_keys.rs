@@ -1,7 +1,7 @@
 //! Keys that must be the same on all arbiters, and keys that must differ between the nodes.
 
 use super::administrator::{run_tool, script, shell};
-use super::commands::{expect_state, on_node, start_joined, token};
+use super::commands::{back_up_arbiter, expect_state, on_node, start_joined, token};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -36,13 +36,7 @@ fn reinstalled_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
             cluster.add_host("second", all[1])?,
             cluster.add_host("third", all[2])?,
         ];
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "corosync-qnetd-tool backup qnetd.tar",
-        )?;
-        let backup = cluster.qnetd_host().outside("/etc/corosync/qnetd.tar")?;
-        let restore = format!("corosync-qnetd-tool restore --yes '{}'", backup.display());
+        let restore = back_up_arbiter(cluster)?;
         for (host, address) in others.iter().zip(&all[1..]) {
             token(cluster, host, CLUSTER, &address.to_string())?;
             run_tool(cluster, host, &restore)?;
