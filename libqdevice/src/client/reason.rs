@@ -112,6 +112,11 @@ pub enum Reason {
     /// another partition may need them.
     #[error("Too few servers back this node, so it returns the vote of this server")]
     TooFewServers,
+    #[error(
+        "This node casts no vote before it has met the other nodes, and a C server could choose it in their place. \
+         Disconnecting from server until then"
+    )]
+    Joining,
     #[error("Timeout waiting for initial heuristics exec result")]
     FirstHeuristicsTimeout,
 }
@@ -180,7 +185,9 @@ impl Reason {
             Self::OtherAddress(_) | Self::Stalled => {
                 (Next::Retry, Level::Warning, ServerLoss::Silent)
             }
-            Self::ConfiguredName(_) => (Next::Retry, Level::Info, ServerLoss::Closed),
+            Self::ConfiguredName(_) | Self::Joining => {
+                (Next::Retry, Level::Info, ServerLoss::Closed)
+            }
             Self::ForeignServer(_) => (Next::Retry, Level::Warning, ServerLoss::Incompatible),
             Self::Overslept(_) => (Next::Retry, Level::Error, ServerLoss::Overslept),
             Self::TooFewServers => (Next::Retry, Level::Info, ServerLoss::TooFewServers),
@@ -248,6 +255,7 @@ impl Reason {
             | Self::ForeignServer(_)
             | Self::ConfiguredName(_)
             | Self::OtherServerAtAddress
+            | Self::Joining
             | Self::FirstHeuristicsTimeout => VoteReason::ServerLost,
         }
     }

@@ -274,8 +274,9 @@ pub(super) fn report_vote(
         ),
         // The other nodes of a stopped cluster have not failed.
         State::JoiningWithout(_) if before.corosync.is_none() => format!(
-            "This node is ready. Next, run the same command on {who}. It also starts corosync there.\nNo node casts the vote \
-             before that, so that a split cannot give two quorate halves."
+            "This node is ready. Next, run the same command on {who}. It also starts corosync there. If corosync \
+             already runs there, this node does not reach it: repair the network first.\nNo node casts the vote before that, \
+             so that a split cannot give two quorate halves."
         ),
         State::JoiningWithout(_) => format!(
             "This node is ready, but casts no vote until you have run the same command on {who}, which {is} down.\nIf you \

@@ -5,14 +5,19 @@
 //! rules out the second. A registration in votequorum proves neither, because it outlives its daemon.
 //!
 //! The node does not poll while it waits. So a device that votequorum calls alive has ended its wait, or has never had one.
+//!
+//! Our server hears that a waiting node has no use for the vote. A C server could choose it in place of a partition that serves.
+//! So the node stays away from such a server while another partition may exist.
 
 use super::agreeing::Agreeing;
 use super::progress::awaited_for;
 use super::servers::Servers;
 use crate::base::{Millis, NodeId, ServerIdentity};
 use crate::client::event::Action;
+use crate::client::link::SOON;
 use crate::client::local::Local;
 use crate::client::notice::Notice;
+use crate::client::reason::Reason;
 use crate::client::timers::Timer;
 use crate::client::turn::Turn;
 use crate::report::{AwaitedFor, AwaitedNode};
@@ -24,6 +29,8 @@ use std::collections::BTreeSet;
 pub(in crate::client) struct Joining {
     /// The nodes whose device was alive at the last reading.
     alive: BTreeSet<NodeId>,
+    /// The C servers from which this node stays away.
+    avoided: BTreeSet<usize>,
 }
 
 impl Joining {
@@ -43,6 +50,36 @@ impl Joining {
                 .set(Timer::Joining, turn.now.after(READ_INTERVAL));
             turn.act(Action::ReadDevices);
         }
+    }
+
+    /// Leaves the C servers while this node could take the vote from absent nodes, and returns to them afterwards.
+    pub(in crate::client) fn avoid_c_servers(
+        &mut self,
+        servers: &mut Servers,
+        turn: &mut Turn<'_>,
+    ) {
+        if !self.may_waste_vote(turn.local) {
+            for server in std::mem::take(&mut self.avoided) {
+                servers[server].rest(Some(turn.now.after(SOON)));
+            }
+            return;
+        }
+        for server in 0..servers.len() {
+            let link = &mut servers[server];
+            if link.session().is_some_and(|it| !it.server().lease) {
+                link.disconnect(Reason::Joining, &mut turn.of(server));
+                link.rest(None);
+                self.avoided.insert(server);
+            }
+        }
+    }
+
+    /// Whether no member would cast the vote, while absent nodes may need it.
+    fn may_waste_vote(&self, local: &Local) -> bool {
+        let mut members = local.membership.nodes.ids();
+        local.is_joining
+            && local.absent_nodes() > 0
+            && !members.any(|node| self.alive.contains(&node))
     }
 
     pub(in crate::client) fn end(&mut self, turn: &mut Turn<'_>) {

@@ -309,4 +309,4 @@ const MIN_RECONNECT_DELAY: u32 = 300;
 const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Delay before connecting again when the cluster needs a server.
-pub(super) const SOON: Millis = Millis(100);
+pub(in crate::client) const SOON: Millis = Millis(100);

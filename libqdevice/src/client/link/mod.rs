@@ -12,6 +12,7 @@ mod pace;
 mod session;
 
 pub(super) use answer::OldVote;
+pub(super) use connection::SOON;
 pub(super) use last_server::last_server_identity;
 pub(super) use session::{News, Session};
 
@@ -26,7 +27,7 @@ use crate::report::{ConnectionState, HeuristicsMode};
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
 use answer::Answer;
-use connection::{Connection, SOON, Urgency};
+use connection::{Connection, Urgency};
 use last_server::LastServer;
 use log::LinkLog;
 

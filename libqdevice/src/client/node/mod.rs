@@ -241,6 +241,9 @@ impl Node {
         } else {
             Joining::watch(turn);
         }
+        self.parts
+            .joining
+            .avoid_c_servers(&mut self.parts.servers, turn);
     }
 
     fn note_several_servers(&mut self) {

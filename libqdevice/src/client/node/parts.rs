@@ -103,6 +103,8 @@ impl Parts {
         match news {
             News::Accepted => {
                 self.servers.on_init_reply(None, &mut turn.of(server));
+                // Before the first reports, on which the server would decide.
+                self.joining.avoid_c_servers(&mut self.servers, turn);
                 let has_kept_vote =
                     turn.is_backed_by(server) && turn.guard.grant(server).earlier_lease().is_some();
                 let outcome = match self.heuristics.last_outcome() {

@@ -2,10 +2,10 @@
 
 use super::agreeing_node::{Node, agreed_on, set};
 use super::group::{hear, join};
-use super::harness::OTHER_RING;
+use super::harness::{OTHER_RING, config_with_servers};
 use crate::base::{NodeId, NodeList, Time};
 use crate::client::{Corosync, Event, StoredAgreement};
-use crate::report::AwaitedFor;
+use crate::report::{AwaitedFor, ConnectionState};
 use crate::wire::{Agreement, Announcement, Message, Relay};
 
 /// Returns node 1 after `join`, in a process group with these members.
@@ -15,6 +15,11 @@ fn joining(stored: StoredAgreement, group: &[u32]) -> Node {
     node.votes.clear();
     join(&mut node, group);
     node
+}
+
+fn form_ring(node: &mut Node, members: &[u32]) {
+    let (ring, nodes) = (OTHER_RING, NodeList::of_ids(members.iter().copied()));
+    node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
 }
 
 fn agreed() -> StoredAgreement {
@@ -77,6 +82,7 @@ fn waits_until_other_node_has_the_agreement() {
 #[test]
 fn same_list_without_agreement_needs_c_server() {
     let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    form_ring(&mut node, &[1, 2]);
     hear(&mut node, |_| ());
     assert_eq!(reason(&node), Some(AwaitedFor::NewServers));
     assert_eq!(node.servers.view().peers().unwrap().with_other_names(), []);
@@ -119,6 +125,7 @@ fn name_of_two_servers_keeps_waiting() {
 #[test]
 fn other_name_of_c_server_keeps_waiting() {
     let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    form_ring(&mut node, &[1, 2]);
     node.connect_to_c(0, None);
     hear(&mut node, |two| two.wanted = set(&[("b", 6)]));
     assert_eq!(reason(&node), Some(AwaitedFor::Configuration));
@@ -143,8 +150,7 @@ fn other_name_counts_if_it_leads_to_same_process() {
 
 /// Lets the device of node 2 poll in a ring with these members. Returns whether that ends the wait.
 fn ends_with_alive_device(mut node: Node, members: &[u32]) -> bool {
-    let (ring, nodes) = (OTHER_RING, NodeList::of_ids(members.iter().copied()));
-    node.handle(Event::Corosync(Corosync::Membership { ring, nodes }));
+    form_ring(&mut node, members);
     node.wait(500);
     assert!(waits(&node), "no device polls yet");
     node.alive = [NodeId(2)].into();
@@ -158,6 +164,7 @@ fn ends_with_alive_device(mut node: Node, members: &[u32]) -> bool {
 fn working_c_node_counts_beside_c_server() {
     let ends = |group, members| {
         let mut node = joining(StoredAgreement::default(), group);
+        form_ring(&mut node, members);
         node.connect_to_c(0, None);
         ends_with_alive_device(node, members)
     };
@@ -186,6 +193,50 @@ fn working_c_node_must_be_at_our_server() {
     assert!(!ends(&[]), "it is not connected");
     assert!(!ends(&[None, Some(b"")]), "it has left");
     assert!(!ends(&[Some(b"text")]), "it runs our program");
+}
+
+fn connection(node: &Node) -> ConnectionState {
+    node.servers.view().servers[0].state()
+}
+
+#[test]
+fn stays_away_from_c_server_until_all_nodes_are_members() {
+    let mut node = joining(StoredAgreement::default(), &[1]);
+    node.connect_to_c(0, None);
+    assert_eq!(node.servers.view().servers[0].log().connects(), 0);
+    for _ in 0..60 {
+        assert_eq!(connection(&node), ConnectionState::Disconnected);
+        node.wait(1_000);
+    }
+    form_ring(&mut node, &[1, 2]);
+    node.connect_to_c(0, None);
+    assert_eq!(connection(&node), ConnectionState::Connected);
+    form_ring(&mut node, &[1]);
+    assert_eq!(connection(&node), ConnectionState::Disconnected);
+}
+
+#[test]
+fn stays_at_our_server_while_alone() {
+    let mut node = joining(StoredAgreement::default(), &[1]);
+    node.connect(0, 5);
+    assert_eq!(connection(&node), ConnectionState::Connected);
+}
+
+#[test]
+fn returns_to_c_server_beside_a_working_device() {
+    let mut config = config_with_servers(&["a"]);
+    config.nodes = NodeList::of_ids([1, 2, 3]);
+    let mut node = Node::with(config, StoredAgreement::default());
+    node.servers = node.servers.joining();
+    join(&mut node, &[1]);
+    form_ring(&mut node, &[1, 2]);
+    node.connect_to_c(0, None);
+    assert_eq!(connection(&node), ConnectionState::Disconnected);
+    node.alive = [NodeId(2)].into();
+    node.wait(500);
+    node.connect_to_c(0, None);
+    assert!(!node.servers.view().local.is_joining);
+    assert_eq!(connection(&node), ConnectionState::Connected);
 }
 
 #[test]

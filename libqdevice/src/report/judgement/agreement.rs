@@ -56,7 +56,8 @@ impl Case<'_> {
         );
         if nodes.iter().all(|node| self.absent.contains(node)) {
             remedy.push_str(
-                ". To go on while a node is off, run corosync-qdevice-tool join --take-over here",
+                ". If corosync already runs there, repair the network between the nodes. To go on while a node is off, run \
+                 corosync-qdevice-tool join --take-over here",
             );
         }
         let text =

@@ -7,7 +7,7 @@ use super::commands::{
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
-use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::interrupt;
 use crate::program::{Program, Side};
@@ -26,6 +26,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "join-left-registration",
             "a failed C daemon has left node 2 registered beside two_node; node 1 joins, and the nodes split",
             only_ours(left_registration),
+        )
+        .against_c()
+        .by_name_only(),
+        Scenario::new(
+            "join-apart-c-arbiter",
+            "node 1 joins a C arbiter without reaching node 2, which restarts and gets the vote again",
+            only_ours(apart_at_c_arbiter),
         )
         .against_c()
         .by_name_only(),
@@ -92,6 +99,27 @@ fn left_registration(stage: &Stage<'_>) -> Result<Outcome> {
         heal(cluster)?;
         expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")?;
         split(cluster, &[1], &[2], &[1])
+    })
+}
+
+fn apart_at_c_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let _arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &[])?;
+        let type_on = |id, command| run_tool(cluster, cluster.node(id)?.host(), command);
+        cluster.cut(&places(&[1]), &places(&[2]))?;
+        type_on(2, "systemctl start corosync-qdevice")?;
+        expect_partitions(cluster, &[2], &[], &[2])?;
+
+        let joined = on_node(cluster, 1, "join")?;
+        expect_waiting(&joined, &[2])?;
+        ensure!(joined["notes"].to_string().contains("repair the network"));
+        type_on(2, "systemctl stop corosync-qdevice corosync")?;
+        type_on(2, "systemctl start corosync-qdevice")?;
+        expect_partitions(cluster, &[1], &[2], &[2])?;
+
+        heal(cluster)?;
+        wait_for_report(cluster, 1, "the vote", |now| now["cast"]["vote"] == "ack")?;
+        Ok(())
     })
 }
 
