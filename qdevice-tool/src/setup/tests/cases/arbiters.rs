@@ -1,0 +1,136 @@
+//! Other arbiters for a cluster that has a device.
+
+use super::{joined, set, whole};
+use crate::setup::plan::plan;
+use crate::setup::result::check_no_namesake;
+use crate::setup::tests::{cluster, join};
+use crate::setup::wish::{Host, Join, Wish};
+use crate::site::Process;
+use libqdevice::base::Algorithm;
+use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
+
+/// The checks compare with the arbiters that corosync has loaded.
+#[test]
+fn edited_arbiters_are_checked_too() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let set = set("other");
+    for (host, port, wish, reason) in [
+        ("other", None, &set, "another CA"),
+        ("other", None, &Wish::Join(Join::default()), "another CA"),
+        ("a", Some(7), &Wish::Join(Join::default()), "still answers"),
+    ] {
+        world.nodes[0].file.set_arbiters(&[host.to_owned()], port);
+        let refusal = whole(&mut world, 0, wish).unwrap_err();
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+}
+
+/// A template has added the device on node 1 only.
+#[test]
+fn arbiters_set_holds_a_first_vote_back() {
+    let mut world = cluster(2, "two_node: 1\n", None);
+    let template = joined(2, Algorithm::FfSplit).nodes.remove(0);
+    (world.nodes[0].file, world.nodes[0].ca) = (template.file, template.ca);
+    whole(&mut world, 0, &set("copy")).unwrap();
+    assert!(world.nodes[0].daemon.is_some() && !world.can_vote(0));
+}
+
+#[test]
+fn change_without_agreement_is_asked_unseen() {
+    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
+    for wish in [set("copy"), configure] {
+        for (has_agreement, is_old_up) in [(false, true), (false, false), (true, true)] {
+            let mut world = joined(2, Algorithm::FfSplit);
+            world.nodes[0].switch_off();
+            if !is_old_up {
+                world.arbiters.remove("a");
+            }
+            let mut site = world.site(0);
+            site.daemon.has_agreement = has_agreement;
+            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+            let said = [plan.questions, plan.doubts]
+                .map(|texts| texts.concat().contains("two quorate halves"));
+            assert_eq!(said, [!has_agreement && is_old_up, !is_old_up]);
+        }
+    }
+}
+
+#[test]
+fn vote_of_peer_shows_that_old_arbiter_works() {
+    let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+    let mut site = world.site(0);
+    let Process::Running(report) = &mut site.daemon.process else {
+        panic!("no daemon");
+    };
+    report.link.state = ConnectionState::ConnectFailed;
+    let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+    assert!(plan.questions.concat().contains("two quorate halves"));
+}
+
+#[test]
+fn one_name_must_lead_to_one_server() {
+    let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+    let site = world.site(0);
+    for (processes, is_refused) in [(&[7][..], false), (&[7, 8], true)] {
+        let mut answers = world.answers(0, &site, &wish);
+        let host = Host {
+            processes: processes.iter().copied().collect(),
+            ..Host::default()
+        };
+        answers.hosts.insert("copy".to_owned(), host);
+        assert_eq!(plan(&site, &wish, &answers).is_err(), is_refused);
+    }
+}
+
+#[test]
+fn silent_second_address_is_asked_about() {
+    for (world, wish) in [
+        (joined(2, Algorithm::FfSplit), set("copy")),
+        (cluster(2, "", None), join("copy", Algorithm::FfSplit)),
+    ] {
+        for (silent, questions) in [("192.0.2.2", 1), ("2001:db8::2", 0)] {
+            let (site, silent) = (world.site(0), silent.parse().unwrap());
+            let mut answers = world.answers(0, &site, &wish);
+            let host = Host {
+                addresses: vec!["192.0.2.1".parse().unwrap(), silent],
+                silent: vec![silent],
+                ..Host::default()
+            };
+            answers.hosts.insert("copy".to_owned(), host);
+            let plan = plan(&site, &wish, &answers).unwrap();
+            let asked = plan
+                .questions
+                .iter()
+                .filter(|text| text.contains("several addresses"));
+            assert_eq!(asked.count(), questions, "{plan:?}");
+        }
+    }
+}
+
+#[test]
+fn arbiter_with_a_namesake_is_no_success() {
+    for (state, cause, is_success) in [
+        (
+            ConnectionState::ConnectFailed,
+            Some(FailureCause::DuplicateNodeId),
+            false,
+        ),
+        (
+            ConnectionState::Connected,
+            Some(FailureCause::DuplicateNodeId),
+            true,
+        ),
+        (ConnectionState::ConnectFailed, None, true),
+    ] {
+        let mut report = crate::fixture::device();
+        report.servers = vec![report.all_servers()[0].clone(); 3];
+        let link = &mut report.servers[2].link;
+        link.state = state;
+        link.last_failure = Some(LinkFailure {
+            at_ms: link.connected_at_ms.unwrap(),
+            text: String::new(),
+            cause,
+        });
+        assert_eq!(check_no_namesake(&report).is_ok(), is_success, "{state:?}");
+    }
+}

@@ -1,0 +1,75 @@
+//! `--configure` of the certificate program.
+
+use super::{joined, whole};
+use crate::setup::plan::plan;
+use crate::setup::tests::cluster;
+use crate::setup::tests::world::{SbdModel, World};
+use crate::setup::wish::{Address, Wish};
+use crate::site::TWO_NODE;
+use libqdevice::base::Algorithm;
+
+#[test]
+fn configure_names_what_the_device_still_lacks() {
+    let wish = Wish::Configure(vec!["a".to_owned()], 5403);
+    for (world, warns) in [
+        (cluster(2, "", None), true),
+        (joined(2, Algorithm::FfSplit), false),
+    ] {
+        let site = world.site(0);
+        let notes = plan(&site, &wish, &world.answers(0, &site, &wish))
+            .unwrap()
+            .notes
+            .concat();
+        assert_eq!(
+            ["net_nss_db_dir", "without delay"].map(|text| notes.contains(text)),
+            [warns; 2]
+        );
+    }
+}
+
+#[test]
+fn configure_has_the_guards_of_join() {
+    let configure = Wish::Configure(vec!["a".to_owned()], 5403);
+    let beside_sbd = |seconds| {
+        let sbd = SbdModel {
+            has_disk: false,
+            running_seconds: seconds,
+            configured_seconds: 35,
+            two_node: true,
+        };
+        cluster(2, "two_node: 1\n", Some(sbd))
+    };
+    let refusal = whole(&mut beside_sbd(5), 0, &configure).unwrap_err();
+    assert!(refusal.contains("SBD resets this node"), "{refusal}");
+    let mut world = beside_sbd(35);
+    whole(&mut world, 0, &configure).unwrap();
+    assert!(world.nodes[0].is_joining);
+    assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
+}
+
+#[test]
+fn leaving_plain_arbiter_needs_all_nodes() {
+    let wish = Wish::Configure(vec!["copy".to_owned()], 5403);
+    let planned = |world: &World| {
+        let mut site = world.site(0);
+        site.daemon.has_agreement = true;
+        let mut answers = world.answers(0, &site, &wish);
+        answers.only_without_tls = Some(Address::new("a", 5403));
+        plan(&site, &wish, &answers)
+    };
+    let mut world = joined(2, Algorithm::FfSplit);
+    let notes = planned(&world).unwrap().notes.concat();
+    assert!(notes.contains("requires TLS"), "{notes}");
+    world.nodes[1].switch_off();
+    let refusal = planned(&world).unwrap_err().to_string();
+    assert!(refusal.contains("Fix: start"), "{refusal}");
+}
+
+#[test]
+fn configure_refuses_three_nodes() {
+    let configure = |host: &str| Wish::Configure(vec![host.to_owned()], 5403);
+    let refusal = whole(&mut cluster(3, "", None), 0, &configure("a")).unwrap_err();
+    assert!(refusal.contains("--algorithm"), "{refusal}");
+    whole(&mut cluster(4, "", None), 0, &configure("a")).unwrap();
+    whole(&mut joined(3, Algorithm::Lms), 0, &configure("copy")).unwrap();
+}

@@ -1,0 +1,115 @@
+//! `remove`, and the edits that its reload could load.
+
+use super::{joined, set, whole};
+use crate::setup::plan::plan;
+use crate::setup::step::Step;
+use crate::setup::tests::world::World;
+use crate::setup::tests::{cluster, conf, join, run};
+use crate::setup::wish::{Answers, Wish};
+use crate::site::TWO_NODE;
+use libqdevice::base::Algorithm;
+use libqdevice::corosync_conf::CorosyncConf;
+
+#[test]
+fn unfinished_join_gives_two_node_back() {
+    let mut world = cluster(2, "two_node: 1\n", None);
+    whole(&mut world, 0, &join("a", Algorithm::FfSplit)).unwrap();
+    whole(&mut world, 0, &Wish::Remove).unwrap();
+    assert!(world.nodes[0].file.is_set(TWO_NODE));
+}
+
+#[test]
+fn remove_asks_about_the_time_between() {
+    let asks = |world: World| {
+        let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
+        let mut questions = plan.questions.iter();
+        questions.any(|text| text.contains("Until the last node has finished"))
+    };
+    assert!(asks(joined(3, Algorithm::FfSplit)));
+    assert!(asks(joined(3, Algorithm::Lms)));
+    let mut with_two_node = cluster(2, " two_node: 1\n", None);
+    whole(&mut with_two_node, 0, &join("a", Algorithm::FfSplit)).unwrap();
+    assert!(asks(with_two_node));
+    // These nodes need each other afterwards too, and another question says so.
+    assert!(!asks(joined(2, Algorithm::FfSplit)));
+}
+
+#[test]
+fn single_node_keeps_its_quorum_during_remove() {
+    for (expected, is_running) in [
+        ("", true),
+        ("expected_votes: 2\n", false),
+        ("expected_votes: 3\n", true),
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        let device = "device {\nmodel: net\nvotes: 1\nnet {\nhost: a\n}\n}\n";
+        world.nodes.pop();
+        world.nodes[0].file = conf(1, &format!("{expected}{device}"));
+        world.nodes[0].boot();
+        assert_eq!(world.is_quorate(0, &[0], true), is_running);
+        run(&mut world, 0, &Wish::Remove, usize::MAX, &mut |world, _| {
+            let has_rule_of_device = world.nodes[0]
+                .loaded
+                .as_ref()
+                .is_some_and(CorosyncConf::has_device);
+            assert!(!has_rule_of_device || world.can_vote(0));
+        })
+        .unwrap();
+        world.nodes[0].boot();
+        assert_eq!(world.nodes[0].file.bytes(), conf(1, "").bytes());
+        assert!(world.is_quorate(0, &[0], false));
+    }
+}
+
+/// A template has given node 2 its old file back.
+#[test]
+fn no_command_loads_two_node_from_a_template() {
+    let old = conf(2, "two_node: 1\n");
+    for (node, wish) in [(0, set("copy")), (0, Wish::Remove), (1, Wish::Remove)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[1].file = old.clone();
+        run(&mut world, node, &wish, usize::MAX, &mut |world, _| {
+            assert!(!world.nodes[1].loaded.as_ref().unwrap().is_set(TWO_NODE));
+        })
+        .unwrap();
+    }
+}
+
+#[test]
+fn commands_refuse_an_unloaded_node() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].file = joined(4, Algorithm::FfSplit).nodes.remove(0).file;
+    for wish in [set("copy"), Wish::Remove] {
+        let refusal = whole(&mut world, 0, &wish).unwrap_err();
+        assert!(refusal.contains("nodelist.node.2.nodeid"), "{refusal}");
+    }
+}
+
+#[test]
+fn repeated_remove_ends_stale_votes() {
+    let world = cluster(3, "", None);
+    for (votes, steps) in [(0, &[][..]), (1, &[Step::Reload])] {
+        let mut site = world.site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        corosync.view.device_votes = votes;
+        let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+        assert_eq!(plan.steps, steps);
+    }
+}
+
+/// With four nodes and `ffsplit`, the vote of the device does not raise the quorum.
+#[test]
+fn remove_asks_if_tracked_votes_raise_the_quorum() {
+    for (nodes, algorithm, tracked, asks) in [
+        (3, Algorithm::Lms, "5", true),
+        (3, Algorithm::FfSplit, "4", true),
+        (4, Algorithm::FfSplit, "5", false),
+    ] {
+        let mut site = joined(nodes, algorithm).site(0);
+        let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
+        let key = "runtime.votequorum.ev_tracking_barrier".to_owned();
+        corosync.loaded.insert(key, tracked.to_owned());
+        let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+        assert_eq!(plan.questions.concat().contains("ev_tracking"), asks);
+    }
+}
