@@ -358,6 +358,11 @@ impl Joining {
     /// Returns the error for a token that the server has rejected. `None` means that the server has
     /// not given a reason.
     fn refused(&self, fault: Option<TokenFault>) -> Failure {
+        // A server that cannot read its tokens replies as if it had none.
+        let otherwise = match fault {
+            None => "\nIf a new token fails too, read the log of corosync-qnetd there",
+            Some(_) => "",
+        };
         let fault = match fault {
             None => "has expired, is used up or was revoked",
             Some(TokenFault::Unknown) => "is unknown or was revoked",
@@ -365,7 +370,7 @@ impl Joining {
             Some(TokenFault::UsedUp) => "is used up: the maximum number of nodes has joined",
         };
         Failure::failed(format!(
-            "The token {fault}. Create a new one on {}: {} {}",
+            "The token {fault}. Create a new one on {}: {} {}{otherwise}",
             self.token.host,
             self.new_token,
             self.cluster_word()

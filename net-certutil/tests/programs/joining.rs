@@ -165,6 +165,7 @@ fn unusable_token_has_plain_error() {
         expired.err.contains("--token --add -n CLUSTER"),
         "{expired:?}"
     );
+    assert!(expired.err.contains("read the log"), "{expired:?}");
     // With another open token the server says more.
     server.token(&[]);
     let expired = join(&node, &token);
