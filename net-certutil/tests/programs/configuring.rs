@@ -2,6 +2,7 @@
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS};
+use libqdevice::certs::{fingerprint, parse_certificate};
 use std::fs;
 
 #[test]
@@ -78,6 +79,31 @@ fn replacing_working_certificates_warns() {
         let ran = node.run(OURS.node, args);
         assert_eq!(ran.exit, Some(0), "{ran:?}");
         assert_eq!(ran.err.contains("loses its vote"), warns, "{ran:?}");
+    }
+}
+
+#[test]
+fn importing_a_revoked_certificate_warns() {
+    for is_revoked in [false, true] {
+        let Some(server) = Arbiter::start() else {
+            return;
+        };
+        let node = node_with_device(&server);
+        node.run_ok(OURS.node, &["--renew"]);
+        let request = node.path("qdevice/net/nssdb/qdevice-net-node.crq");
+        let sign = ["-s", "-c", request.to_str().unwrap(), "-n", "c"];
+        server.host.run_ok(OURS.server, &sign);
+        let signed = server.host.path("qnetd/nssdb/cluster-c.crt");
+        if is_revoked {
+            let certificate = parse_certificate(&fs::read(&signed).unwrap()).unwrap();
+            let fingerprint = fingerprint(&certificate).unwrap().to_string();
+            let revoke = ["--revoke", "--fingerprint", &fingerprint];
+            server.host.run_ok(OURS.server, &revoke);
+            server.daemon.wait_for_log("Certificates reloaded");
+        }
+        let ran = node.run(OURS.node, &["-M", "-c", signed.to_str().unwrap()]);
+        assert_eq!(ran.exit, Some(0), "{ran:?}");
+        assert_eq!(ran.err.contains("loses its vote"), is_revoked, "{ran:?}");
     }
 }
 
