@@ -144,7 +144,7 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
 fn removing(situation: &Situation) -> Option<Finding> {
     let daemon = &situation.site.daemon;
     // Only `remove` holds back the vote of a daemon that has voted, and disables it.
-    let is_held_back = daemon.is_joining && daemon.has_voted && daemon.start == Ok(Start::ByHand);
+    let is_held_back = daemon.is_joining() && daemon.has_voted && daemon.start == Ok(Start::ByHand);
     // A `join` has kept a copy of the file.
     (is_held_back && situation.conf()?.before_join.is_none()).then(|| {
         Finding::error(
@@ -173,7 +173,7 @@ fn joining(situation: &Situation) -> Option<Finding> {
     let view = situation.view()?;
     let mut awaited: Vec<NodeId> = situation.nodes();
     awaited.retain(|node| !view.is_device_registered(*node));
-    if !situation.site.daemon.is_joining || awaited.is_empty() || awaited.contains(&view.node) {
+    if !situation.site.daemon.is_joining() || awaited.is_empty() || awaited.contains(&view.node) {
         return None;
     }
     let nodes = words::nodes(&situation.names(), &awaited);

@@ -289,7 +289,7 @@ impl<'a> State<'a> {
             answers,
             file: node.conf.text.clone(),
             loaded: None,
-            is_held_back: daemon.is_joining,
+            is_held_back: daemon.is_joining(),
             daemon_runs: !matches!(daemon.process, Process::Stopped),
             daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
             has_vote: is_lasting && node.view().is_some_and(|view| view.has_vote(view.node)),
@@ -397,7 +397,8 @@ impl<'a> State<'a> {
         harms.extend(self.harms_of_sbd());
 
         let can_vote = has_device && !self.is_held_back && (self.daemon_runs || self.daemon_starts);
-        if can_vote && node.conf.nodes.len() > 1 && !node.has_used_device() {
+        let votes_as_before = node.site.daemon.works() && !self.has_restarted_daemon;
+        if can_vote && node.conf.nodes.len() > 1 && !node.has_used_device() && !votes_as_before {
             harms.push(Harm::VoteBesideNodeWithoutDevice);
         }
         if !has_device && !node.absent().is_empty() {

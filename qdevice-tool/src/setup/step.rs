@@ -127,7 +127,7 @@ impl Step {
             Self::Enrol { .. } => daemon.has_certificates,
             // The daemon ends the wait by itself.
             Self::HoldVoteBack => true,
-            Self::ReleaseVote | Self::Delete(Stored::Joining) => !daemon.is_joining,
+            Self::ReleaseVote | Self::Delete(Stored::Joining) => !daemon.has_joining_file,
             Self::Change(_, edits) => node.is_some_and(|node| {
                 edits.are_in(&node.conf.text) && edits.are_in(&node.conf.local)
             }),

@@ -30,8 +30,8 @@ pub(crate) struct Daemon {
     pub(crate) pending_options: Option<String>,
     /// When the daemon starts, compared with corosync.
     pub(crate) start: Known<Start>,
-    /// See [`JOINING_FILE`].
-    pub(crate) is_joining: bool,
+    /// Whether [`JOINING_FILE`] exists. A daemon reads it only when it starts.
+    pub(crate) has_joining_file: bool,
     /// Whether the daemon has stored the arbiters that gave it the vote.
     pub(crate) has_voted: bool,
     /// Whether the nodes have agreed on their arbiters, so that they change them together.
@@ -76,7 +76,7 @@ impl Daemon {
             process,
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
-            is_joining: Path::new(JOINING_FILE).exists(),
+            has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
@@ -90,6 +90,16 @@ impl Daemon {
             Process::Running(report) => Some(report),
             Process::Stopped | Process::Starting | Process::WithoutReport => None,
         }
+    }
+
+    /// Whether a daemon runs that does not wait for other nodes to join.
+    pub(crate) fn works(&self) -> bool {
+        self.report().is_some_and(|report| report.joining.is_none())
+    }
+
+    /// Whether this node holds its vote back until the other nodes have joined.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.has_joining_file && !self.works()
     }
 
     pub(crate) fn certificates(&self) -> NodeCertificates {

@@ -204,7 +204,7 @@ impl<'a> Node<'a> {
     pub(crate) fn has_used_device(self) -> bool {
         let daemon = &self.site.daemon;
         self.conf.has_working_device()
-            && !daemon.is_joining
+            && !daemon.is_joining()
             && (daemon.process.answers() || daemon.has_voted && !self.may_have_removed_device())
     }
 
@@ -218,7 +218,7 @@ impl<'a> Node<'a> {
 
     /// Whether a `join` has begun on this node, and no node of this partition has got the vote since.
     pub(crate) fn is_join_unfinished(self) -> bool {
-        self.site.daemon.is_joining && self.select(QuorumView::has_vote).is_empty()
+        self.site.daemon.is_joining() && self.select(QuorumView::has_vote).is_empty()
     }
 
     /// Whether no node can have cast the vote yet, because one of this partition has not joined.

@@ -104,7 +104,7 @@ impl Node {
                 pending_options: None,
                 process: Process::Stopped,
                 start: Ok(Start::Together),
-                is_joining: false,
+                has_joining_file: false,
                 has_voted: true,
                 has_agreement: true,
                 is_interrupted: false,

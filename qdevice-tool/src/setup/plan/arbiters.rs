@@ -103,7 +103,7 @@ impl Plan {
         // A C arbiter does not report a node that runs the C program again. Such a node does not start with several arbiters.
         let may_hide_c_node = matches!(&counted[..], [only] if is_c_program(only));
         if daemon.has_agreement && !may_hide_c_node
-            || daemon.is_joining
+            || daemon.is_joining()
             || node.conf.nodes.len() == 1
         {
             return Ok(());

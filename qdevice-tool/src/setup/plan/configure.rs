@@ -1,5 +1,6 @@
 //! Plans `--configure` of the certificate program, which changes the file and leaves reload and start to the administrator.
 
+use super::config;
 use super::join::{end_two_node, odd_nodes};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answers};
@@ -22,7 +23,10 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     }
     let mut edits = vec![Edit::SetDevice(hosts.to_vec(), port)];
     edits.extend(end_two_node(node));
-    plan.change(node, Edits(edits))?;
+    let new = plan.change(node, Edits(edits))?;
+    if let Ok(config) = config(node, &new) {
+        plan.drop_idle_wait(node, &config);
+    }
     let present = node.present_device().ok();
     if let Some(present) = &present {
         plan.change_port(present, port, answers)?;

@@ -97,6 +97,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     } else {
         plan.run_daemon(node, &config, answers);
     }
+    plan.drop_idle_wait(node, &config);
     Ok(plan)
 }
 

@@ -7,7 +7,7 @@ mod configure;
 mod join;
 mod remove;
 
-use super::step::{Edits, Plan, Step};
+use super::step::{Edits, Plan, Step, Stored};
 use super::wish::{Address, Answer, Answers, Wish};
 use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS};
 use anyhow::{Result, bail, ensure};
@@ -131,8 +131,23 @@ impl Plan {
     ///
     /// This comes before the change of the file, so that it also holds after a crash between the two steps.
     fn hold_vote_back(&mut self, node: Node<'_>) {
-        if !node.site.daemon.is_joining && !node.has_used_device() {
+        if !node.site.daemon.is_joining() && !node.has_used_device() {
             self.steps.push(Step::HoldVoteBack);
+        }
+    }
+
+    /// Leaves no wait behind if a daemon works with these arbiters, and keeps running.
+    ///
+    /// That daemon would never end the wait. It would begin only at the next boot, when the other nodes may be down.
+    fn drop_idle_wait(&mut self, node: Node<'_>, config: &ClientConfig) {
+        let daemon = &node.site.daemon;
+        if daemon.works()
+            && daemon.uses_arbiters(config)
+            && !self.steps.contains(&Step::RestartDaemon)
+        {
+            self.steps.retain(|step| *step != Step::HoldVoteBack);
+            let delete = Step::Delete(Stored::Joining);
+            self.steps.extend(daemon.has_joining_file.then_some(delete));
         }
     }
 

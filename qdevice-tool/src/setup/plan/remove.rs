@@ -125,7 +125,7 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
          corosync does not start, run corosync-qdevice-tool doctor"
     );
     let absent = node.absent();
-    let way_out = if node.site.daemon.is_joining {
+    let way_out = if node.site.daemon.is_joining() {
         "To go on while a node is off, run corosync-qdevice-tool join --take-over"
     } else {
         "To go on without an arbiter while a node is off, run corosync-qdevice-tool force-quorum"
@@ -220,7 +220,7 @@ impl Plan {
     fn leave_daemon_off(&mut self, node: Node<'_>) -> Result<()> {
         let daemon = &node.site.daemon;
         self.stop_daemon(daemon)?;
-        if node.conf.text.lets_minority_win() && !daemon.is_joining {
+        if node.conf.text.lets_minority_win() && !daemon.is_joining() {
             // A running daemon would not see the wait. The others may go on as soon as this one is disabled.
             let disable = self.steps.iter().position(|step| *step == Step::Disable);
             let disable = disable.map(|at| self.steps.remove(at));
@@ -234,7 +234,7 @@ impl Plan {
     fn delete_files(&mut self, daemon: &Daemon) {
         let dir = &daemon.settings.net_nss_db_dir;
         let is_own_dir = *dir == QdeviceSettings::default().net_nss_db_dir;
-        let is_held_back = daemon.is_joining || self.steps.contains(&Step::HoldVoteBack);
+        let is_held_back = daemon.has_joining_file || self.steps.contains(&Step::HoldVoteBack);
         for (exists, file) in [
             (daemon.has_voted, Stored::Servers),
             (is_held_back, Stored::Joining),

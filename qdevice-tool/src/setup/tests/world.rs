@@ -27,6 +27,10 @@ pub(super) struct World {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they stand for independent files"
+)]
 pub(super) struct Machine {
     pub(super) file: CorosyncConf,
     /// The file with which corosync runs. `None` while the node is down.
@@ -35,6 +39,8 @@ pub(super) struct Machine {
     pub(super) daemon: Option<Vec<String>>,
     pub(super) is_enabled: bool,
     pub(super) is_joining: bool,
+    /// Whether the file that holds the vote back was created beside a daemon that works. Only the next daemon reads it.
+    pub(super) has_unread_wait: bool,
     pub(super) has_voted: bool,
     pub(super) before_join: Option<CorosyncConf>,
     /// The CA of its certificate.
@@ -59,6 +65,7 @@ impl Machine {
             daemon: None,
             is_enabled: false,
             is_joining: false,
+            has_unread_wait: false,
             has_voted: false,
             before_join: None,
             ca: None,
@@ -83,10 +90,17 @@ impl Machine {
     }
 
     pub(super) fn switch_off(&mut self) {
-        (self.loaded, self.daemon) = (None, None);
+        self.loaded = None;
+        self.stop_daemon();
+    }
+
+    fn stop_daemon(&mut self) {
+        self.daemon = None;
+        self.is_joining |= std::mem::take(&mut self.has_unread_wait);
     }
 
     fn start_daemon(&mut self) {
+        self.stop_daemon();
         let loaded = self.loaded.as_ref().filter(|loaded| loaded.has_device());
         self.daemon = loaded.map(arbiters_of);
     }
@@ -97,7 +111,7 @@ impl Machine {
         }
         self.loaded = Some(self.file.clone());
         if !self.file.has_device() {
-            self.daemon = None;
+            self.stop_daemon();
         }
         if let (Some(sbd), Some(_)) = (&mut self.sbd, self.file.key(TWO_NODE)) {
             sbd.two_node = self.file.is_set(TWO_NODE);
@@ -161,9 +175,12 @@ impl World {
         let node = &mut self.nodes[index];
         match step {
             Step::Enrol { arbiter, .. } => node.ca = Some(self.arbiters[&*arbiter.host]),
+            Step::HoldVoteBack if node.daemon.is_some() && !node.is_joining => {
+                node.has_unread_wait = true;
+            }
             Step::HoldVoteBack => node.is_joining = true,
             Step::ReleaseVote | Step::Delete(Stored::Joining) => {
-                (node.is_joining, node.before_join) = (false, None);
+                (node.is_joining, node.has_unread_wait, node.before_join) = (false, false, None);
             }
             Step::Change(_, edits) => {
                 if node.is_joining && node.before_join.is_none() {
@@ -178,7 +195,7 @@ impl World {
             Step::Disable => node.is_enabled = false,
             Step::StartDaemon if node.daemon.is_some() => {}
             Step::StartDaemon | Step::RestartDaemon => node.start_daemon(),
-            Step::StopDaemon => node.daemon = None,
+            Step::StopDaemon => node.stop_daemon(),
             Step::Delete(Stored::Interrupted) => {}
             Step::Delete(Stored::Servers) => node.has_voted = false,
             Step::Delete(Stored::Certificates) => node.ca = None,
@@ -213,7 +230,7 @@ impl World {
                 } else {
                     Start::ByHand
                 }),
-                is_joining: node.is_joining,
+                has_joining_file: node.is_joining || node.has_unread_wait,
                 has_voted: node.has_voted,
                 has_agreement: false,
                 is_interrupted: false,

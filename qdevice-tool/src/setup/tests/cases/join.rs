@@ -2,7 +2,7 @@
 
 use super::{joined, set, whole};
 use crate::setup::plan::plan;
-use crate::setup::step::Step;
+use crate::setup::step::{Step, Stored};
 use crate::setup::tests::world::{Machine, World};
 use crate::setup::tests::{cluster, conf, join};
 use crate::setup::wish::{Join, Wish};
@@ -300,4 +300,29 @@ fn stopped_node_refuses_its_connected_id() {
         answers.own_node = Some(NodeId(1));
         assert_eq!(plan(&site, &wish, &answers).is_err(), refuses);
     }
+}
+
+/// A template has written the old file, and nobody has loaded it.
+#[test]
+fn repair_beside_a_working_daemon_leaves_no_wait() {
+    let configure = Wish::Configure(vec!["a".to_owned()], 5403);
+    for wish in [join("a", Algorithm::FfSplit), configure] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[0].file = conf(2, "two_node: 1\n");
+        whole(&mut world, 0, &wish).unwrap();
+        world.nodes[1].switch_off();
+        world.nodes[0].boot();
+        assert!(world.can_vote(0), "{wish:?}");
+    }
+}
+
+/// Earlier releases have left such a file.
+#[test]
+fn join_deletes_a_wait_that_no_daemon_has_read() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].has_unread_wait = true;
+    let run = whole(&mut world.clone(), 0, &set("copy")).unwrap();
+    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+    let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    assert_eq!(run.steps, [Step::Delete(Stored::Joining)]);
 }
