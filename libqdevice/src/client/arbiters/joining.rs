@@ -154,8 +154,10 @@ impl Peers<'_> {
         let consensus = self.agreeing.consensus();
         let Some(other) = self.announcement(node) else {
             // The node runs the C program or an early release. Only our server can tell whether it is connected.
-            let is_outside_group =
-                consensus.is_together(self.local.config.node) && !consensus.is_together(node);
+            // At a split, one of our nodes leaves the group before it leaves the ring.
+            let is_outside_group = consensus.is_together(self.local.config.node)
+                && !consensus.is_together(node)
+                && consensus.announcement(node).is_none();
             let is_at_own_server =
                 consensus.silent().contains(&node) && self.agreeing.reaches(node);
             return is_at_own_server || is_outside_group && self.has_server_without_relay();

@@ -175,6 +175,18 @@ fn working_c_node_counts_beside_c_server() {
 }
 
 #[test]
+fn node_that_leaves_the_group_is_no_c_node() {
+    let mut node = joining(StoredAgreement::default(), &[1, 2]);
+    form_ring(&mut node, &[1, 2]);
+    node.connect_to_c(0, None);
+    hear(&mut node, |two| two.wanted = set(&[("b", 6)]));
+    node.alive = [NodeId(2)].into();
+    node.wait(500);
+    join(&mut node, &[1]);
+    assert!(waits(&node));
+}
+
+#[test]
 fn working_c_node_must_be_at_our_server() {
     let ends = |texts: &[Option<&[u8]>]| {
         let mut node = joining(StoredAgreement::default(), &[1]);
