@@ -91,6 +91,11 @@ pub enum NoTakeOver {
         "This node still sees {0}, which has another cluster_name. Make it the same in corosync.conf on all nodes"
     )]
     OtherName(String),
+    #[error(
+        "The name of a new arbiter leads {0} to another server than this node, so a split could give two quorate halves. \
+         corosync-qdevice-tool doctor says what to do"
+    )]
+    OtherServer(String),
     #[error("{STILL_JOINING}")]
     Joining,
 }

@@ -125,12 +125,12 @@ impl<'a> Wait<'a> {
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
         }
-        if !missing.is_empty() {
-            return Ok(State::JoiningWithout(missing));
-        }
         let elsewhere = at_other_server(&report);
         if !elsewhere.is_empty() {
             return Ok(State::OtherServer(elsewhere));
+        }
+        if !missing.is_empty() {
+            return Ok(State::JoiningWithout(missing));
         }
         match state_of_daemon(node, &view, &report) {
             // Before that, an arbiter may reject this node because of its own connection under the earlier name.

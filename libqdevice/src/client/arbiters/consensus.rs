@@ -388,10 +388,13 @@ impl Consensus {
     /// Returns the agreement that counts the arbiters in this node's corosync.conf at once. An administrator has confirmed
     /// that the absent nodes do not serve.
     ///
-    /// `None` if that is not necessary: they already count, or the agreed ones answer.
+    /// `None` if that is not necessary: they already count, or the agreed ones answer. Also `None` while one of their names leads
+    /// a member to another server, because that member would follow.
     pub(super) fn take_over(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
-        (!self.own.counts_wanted() && !self.own.has_agreed_arbiters).then(|| Agreement {
+        let mut members = self.together.iter().filter_map(|node| self.heard.get(node));
+        let is_safe = !members.any(|peer| peer.reaches_other_server(&self.own));
+        (!self.own.counts_wanted() && !self.own.has_agreed_arbiters && is_safe).then(|| Agreement {
             take_overs: current.take_overs.saturating_add(1),
             step: 0,
             sets: vec![self.with_agreed_ids(&self.own.wanted)],
@@ -698,6 +701,23 @@ mod tests {
         let mut cluster = Cluster::new(&[&["b"], &["a"]], &[&["a"]]);
         cluster.nodes[0].own.has_agreed_arbiters = true;
         assert_eq!(cluster.nodes[0].take_over(), None);
+    }
+
+    #[test]
+    fn take_over_needs_one_server_for_the_members() {
+        for (process, is_member, takes_over) in
+            [(7, true, true), (8, true, false), (8, false, true)]
+        {
+            let mut cluster = Cluster::new(&[&["b"], &["b"], &["a"]], &[&["a"]]);
+            cluster.nodes[0].own.processes = [("b".into(), 7)].into();
+            cluster.nodes[1].own.processes = [("b".into(), process)].into();
+            cluster.nodes[0]
+                .together
+                .extend(is_member.then_some(NodeId(2)));
+            cluster.announce(1);
+            cluster.deliver_all();
+            assert_eq!(cluster.nodes[0].take_over().is_some(), takes_over);
+        }
     }
 
     /// Identity of an arbiter that only one node has reached yet.

@@ -24,14 +24,18 @@ impl Case<'_> {
             waits_for(AwaitedFor::Connection),
             waits_for(AwaitedFor::Configuration),
         );
-        let finding = if !missing.is_empty() {
+        let elsewhere = waits_for(AwaitedFor::OtherServer);
+        // The nodes that are up must agree before they can go on without the others.
+        let do_members_differ = missing.iter().all(|node| self.absent.contains(node))
+            && !(differing.is_empty() && elsewhere.is_empty());
+        let finding = if !missing.is_empty() && !do_members_differ {
             self.not_joined(&missing)
         } else if self.report.storage.is_some() || !self.reaches_agreed() {
             return None;
         } else {
             let all: Vec<NodeId> = awaited.iter().map(|one| one.node).collect();
             let who = self.nodes(&all);
-            let remedy = if !waits_for(AwaitedFor::OtherServer).is_empty() {
+            let remedy = if !elsewhere.is_empty() {
                 USE_ONE_SERVER.to_owned()
             } else if differing.is_empty() {
                 format!("wait some seconds. If it lasts, run corosync-qdevice-tool doctor on {who}")

@@ -111,6 +111,11 @@ impl Case<'_> {
                     change.servers.join(" ")
                 ),
             )
+        } else if let Some(who) = self.at_other_server(change) {
+            (
+                format!("the same name leads {who} to another server than this node"),
+                USE_ONE_SERVER.to_owned(),
+            )
         } else if !self.absent.is_empty() {
             (self.down(), self.start_absent())
         } else if let Some(who) = awaited(AwaitedFor::Configuration) {
@@ -125,11 +130,6 @@ impl Case<'_> {
             (
                 format!("this node gets no message from corosync-qdevice on {who}"),
                 format!("run corosync-qdevice-tool doctor on {who}"),
-            )
-        } else if let Some(who) = awaited(AwaitedFor::OtherServer) {
-            (
-                format!("the same name leads {who} to another server than this node"),
-                USE_ONE_SERVER.to_owned(),
             )
         } else if let Some(who) = awaited(AwaitedFor::NewServers) {
             (
@@ -149,6 +149,16 @@ impl Case<'_> {
             );
         };
         (Some(text), remedy)
+    }
+
+    /// Names the members that the name of a new arbiter leads to another server. News of other nodes may be outdated.
+    fn at_other_server(&self, change: &AgreementReport) -> Option<String> {
+        let awaited = change.awaited.iter();
+        let elsewhere: Vec<NodeId> = awaited
+            .filter(|one| one.reason == AwaitedFor::OtherServer && !self.absent.contains(&one.node))
+            .map(|one| one.node)
+            .collect();
+        (!elsewhere.is_empty()).then(|| self.nodes(&elsewhere))
     }
 
     pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
@@ -183,6 +193,9 @@ impl Case<'_> {
         if !self.reaches_configured() {
             return Err(NoTakeOver::NotConnected(change.configured.join(", ")));
         }
-        Ok(())
+        match self.at_other_server(change) {
+            Some(who) => Err(NoTakeOver::OtherServer(who)),
+            None => Ok(()),
+        }
     }
 }

@@ -163,6 +163,38 @@ fn no_take_over_while_old_arbiter_answers() {
 }
 
 #[test]
+fn no_take_over_while_a_member_reaches_another_server() {
+    let mut changes = json!({"cast": cast("nack"), "agreement": change("old", "new", "other-server"), "reaching": [],
+        "servers": [server("new", "connected", "ack"), server("old", "connecting", "nack")]});
+    let refusal = NoTakeOver::OtherServer("n2".into());
+    assert_eq!(check_take_over(&report(&changes)), Err(refusal));
+    let advice = judge(&report(&changes), None).to_string();
+    assert!(
+        advice.contains("/etc/hosts") && !advice.contains("take-over"),
+        "{advice}"
+    );
+    changes["membership"] = json!([1]);
+    assert_eq!(check_take_over(&report(&changes)), Ok(()));
+}
+
+#[test]
+fn members_must_agree_before_they_join_without_a_node() {
+    let node = |id: u32| json!({"id": id, "name": format!("n{id}"), "data_center": 0});
+    for (reason, fix) in [
+        ("other-server", "/etc/hosts"),
+        (
+            "configuration",
+            "on n2, run corosync-qdevice-tool arbiters set a",
+        ),
+        ("new-servers", "--take-over"),
+    ] {
+        let changes = json!({"cast": cast("nack"), "configured": [node(1), node(2), node(3)],
+            "joining": [{"node": 2, "reason": reason}, {"node": 3, "reason": "connection"}]});
+        expect(&changes, HealthState::Waiting, fix);
+    }
+}
+
+#[test]
 fn node_yields_to_other_cluster_name() {
     let cause = "n2 has another cluster_name than this node. Fix";
     expect(&json!({"other_name": [2]}), HealthState::OtherName, cause);

@@ -6,10 +6,10 @@ use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
 use crate::site::{ConfFile, MASKED_FIX, Node, Process, Site, TWO_NODE, VOTE_SECTIONS};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::{Algorithm, TlsSupport, shell_word};
+use libqdevice::base::{Algorithm, NodeId, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, Remedy};
-use libqdevice::report::{BackingServer, DeviceReport};
+use libqdevice::report::{AwaitedFor, AwaitedNode, BackingServer, DeviceReport};
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
@@ -52,6 +52,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.hold_vote_back(node);
     plan.notes.extend(danger_of_cold_start(node));
     if wish.take_over && waits_only_for_absent_nodes(node) {
+        check_peers_agree(node)?;
         plan.steps.push(Step::ReleaseVote);
     }
     let new = plan.change(node, Edits(edits))?;
@@ -126,6 +127,32 @@ fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
         .report()
         .is_some_and(|report| report.joining.is_some());
     is_waiting && !node.absent().is_empty() && node.peers_without_device().is_empty()
+}
+
+/// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
+fn check_peers_agree(node: Node<'_>) -> Result<()> {
+    let (peers, report) = (node.peers(), node.site.daemon.report());
+    let awaited = report.and_then(|report| report.joining.as_ref());
+    let differs = |one: &&AwaitedNode| {
+        matches!(
+            one.reason,
+            AwaitedFor::Configuration | AwaitedFor::OtherServer
+        )
+    };
+    let differing = awaited.into_iter().flatten().filter(differs);
+    let differing: Vec<NodeId> = differing.map(|one| one.node).collect();
+    // Beside a device that works with the same arbiters, the daemon ends its wait by itself.
+    ensure!(
+        differing.is_empty() && !node.has_working_peer(),
+        "This node and {} may use different arbiters, so a split could give two quorate halves. Fix: run \
+         corosync-qdevice-tool doctor here",
+        node.conf.phrase(if differing.is_empty() {
+            &peers
+        } else {
+            &differing
+        })
+    );
+    Ok(())
 }
 
 /// Warns that `wait_for_all` also waits for the votes of the device, which no node casts before the last one has joined.

@@ -6,9 +6,10 @@ use crate::setup::step::{Step, Stored};
 use crate::setup::tests::world::{Machine, World};
 use crate::setup::tests::{cluster, conf, join};
 use crate::setup::wish::{Join, Wish};
-use crate::site::TWO_NODE;
+use crate::site::{Process, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use libqdevice::report::{AwaitedFor, AwaitedNode};
 
 /// Returns three nodes without quorum: the first has joined with lms, and the third is down.
 fn half_joined() -> World {
@@ -325,4 +326,30 @@ fn join_deletes_a_wait_that_no_daemon_has_read() {
     assert!(run.questions.contains("two quorate halves"), "{run:?}");
     let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
     assert_eq!(run.steps, [Step::Delete(Stored::Joining)]);
+}
+
+#[test]
+fn take_over_does_not_vouch_for_a_node_that_is_up() {
+    let mut world = half_joined();
+    whole(&mut world, 1, &join("a", Algorithm::Lms)).unwrap();
+    let take_over = Wish::Join(Join {
+        take_over: true,
+        ..Join::default()
+    });
+    let is_refused = |world: &World, reason| {
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        let node = NodeId(2);
+        let awaited = report.joining.as_mut().unwrap();
+        awaited.push(AwaitedNode { node, reason });
+        plan(&site, &take_over, &world.answers(0, &site, &take_over)).is_err()
+    };
+    assert!(is_refused(&world, AwaitedFor::Configuration));
+    assert!(is_refused(&world, AwaitedFor::OtherServer));
+    // Without the third node, no agreement can be made.
+    assert!(!is_refused(&world, AwaitedFor::NewServers));
+    world.nodes[1].is_joining = false;
+    assert!(is_refused(&world, AwaitedFor::NewServers));
 }
