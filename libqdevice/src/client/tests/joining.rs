@@ -212,7 +212,7 @@ fn connection(node: &Node) -> ConnectionState {
 }
 
 #[test]
-fn stays_away_from_c_server_until_all_nodes_are_members() {
+fn avoids_c_server_while_apart() {
     let mut node = joining(StoredAgreement::default(), &[1]);
     node.connect_to_c(0, None);
     assert_eq!(node.servers.view().servers[0].log().connects(), 0);

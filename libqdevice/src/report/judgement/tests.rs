@@ -163,7 +163,7 @@ fn no_take_over_while_old_arbiter_answers() {
 }
 
 #[test]
-fn no_take_over_while_a_member_reaches_another_server() {
+fn no_take_over_beside_another_server() {
     let mut changes = json!({"cast": cast("nack"), "agreement": change("old", "new", "other-server"), "reaching": [],
         "servers": [server("new", "connected", "ack"), server("old", "connecting", "nack")]});
     let refusal = NoTakeOver::OtherServer("n2".into());
@@ -178,7 +178,7 @@ fn no_take_over_while_a_member_reaches_another_server() {
 }
 
 #[test]
-fn members_must_agree_before_they_join_without_a_node() {
+fn members_agree_before_a_take_over() {
     let node = |id: u32| json!({"id": id, "name": format!("n{id}"), "data_center": 0});
     for (reason, fix) in [
         ("other-server", "/etc/hosts"),

@@ -329,7 +329,7 @@ fn join_deletes_a_wait_that_no_daemon_has_read() {
 }
 
 #[test]
-fn take_over_does_not_vouch_for_a_node_that_is_up() {
+fn take_over_needs_agreeing_members() {
     let mut world = half_joined();
     whole(&mut world, 1, &join("a", Algorithm::Lms)).unwrap();
     let take_over = Wish::Join(Join {
