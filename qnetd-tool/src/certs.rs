@@ -90,11 +90,8 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         let request = command
             .token
             .request(&server, &command.cluster, uniqueness)?;
-        if !server.is_running() && server.may_have_nodes()? {
-            change.confirm(
-                "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
-                 taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.",
-            )?;
+        if !server.is_running() {
+            guard_start(&server, change)?;
         }
         if !server.certificates.exist() {
             ServerCertificates::check_create(server.daemon())?;
@@ -107,6 +104,22 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         }
         issue(&server, change, &request, "")
     })
+}
+
+/// Asks before the start of a server that another arbiter may have replaced.
+///
+/// The database does not know clusters without TLS, or those that have joined after its backup. But scripts rightly create a
+/// database and then run `token`, so they get only a warning unless something shows that the server has served.
+fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
+    let danger = "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
+                  taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.";
+    let is_new = !server.certificates.exist();
+    if server.may_have_nodes()? || !is_new && Change::has_terminal() {
+        change.confirm(danger)?;
+    } else if !is_new {
+        change.note(danger);
+    }
+    Ok(())
 }
 
 impl TokenOptions {

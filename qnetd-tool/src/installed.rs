@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use corosync_net_certutil::ServerCertificates;
-use libqdevice::server::QnetdSettings;
+use libqdevice::server::{Memory, QnetdSettings};
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use tool_common::answer::Source;
@@ -21,6 +21,8 @@ pub(crate) struct Installed {
     pub(crate) port: u16,
     /// Whether its options switch TLS off, so that its nodes need no certificates.
     is_plain: bool,
+    /// The file in which the server has left its clusters at its last stop.
+    state_file: PathBuf,
 }
 
 impl Installed {
@@ -30,7 +32,8 @@ impl Installed {
             settings.local_socket_file
         });
         let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
-        let dir = PathBuf::from(options.settings::<QnetdSettings>().nss_db_dir);
+        let settings: QnetdSettings = options.settings();
+        let dir = PathBuf::from(settings.nss_db_dir);
         ensure!(
             !dir.read_dir()
                 .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied),
@@ -48,6 +51,7 @@ impl Installed {
             socket,
             certificates: ServerCertificates::at(dir),
             port,
+            state_file: settings.state_file.into(),
             is_plain: options
                 .value('s')
                 .is_some_and(|value| value.eq_ignore_ascii_case("off")),
@@ -64,7 +68,14 @@ impl Installed {
 
     /// Whether nodes may be waiting for this server. Without TLS, nothing shows that they are not.
     pub(crate) fn may_have_nodes(&self) -> Result<bool> {
-        Ok(self.is_plain || self.certificates.exist() && self.certificates.has_clusters()?)
+        Ok(self.is_plain
+            || self.certificates.exist()
+                && (self.has_left_clusters() || self.certificates.has_clusters()?))
+    }
+
+    fn has_left_clusters(&self) -> bool {
+        let text = std::fs::read(&self.state_file).unwrap_or_default();
+        Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
     }
 
     /// Warns if the list of revoked certificates is damaged.

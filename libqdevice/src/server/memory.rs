@@ -133,6 +133,11 @@ impl Memory {
         Time::from_millis(self.saved_at_ms)
     }
 
+    /// Whether the server knew any cluster when it stopped.
+    pub fn has_clusters(&self) -> bool {
+        !self.clusters.is_empty()
+    }
+
     /// Whether the state names another server than the one with this identity.
     pub fn is_of_other_server(&self, identity: Option<u64>) -> bool {
         self.identity

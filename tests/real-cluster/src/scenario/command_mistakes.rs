@@ -52,6 +52,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             file_of_option,
         ),
         scenario(
+            "mistake-unknown-cluster",
+            "a stopped server has no record of the certificates of its cluster; token asks or warns before it starts it",
+            unknown_cluster,
+        ),
+        scenario(
             "mistake-lost-ca",
             "the certificates of the running server are moved away; token creates no new CA until the server is stopped",
             lost_ca,
@@ -290,6 +295,25 @@ fn file_of_option(stage: &Stage<'_>) -> Result<Outcome> {
             "mv other.conf corosync.conf && rm /etc/default/corosync",
         )?;
         both_join(cluster, join)
+    })
+}
+
+fn unknown_cluster(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
+        on_server("systemctl stop corosync-qnetd && rm qnetd/nssdb/joined/*")?;
+        let state = "/var/lib/corosync/state.json";
+        on_server(&format!(
+            "mount -t tmpfs tmpfs /etc/default && echo 'COROSYNC_QNETD_OPTIONS=\"-S state_file={state}\"' \
+             >/etc/default/corosync-qnetd"
+        ))?;
+        let warns =
+            format!("corosync-qnetd-tool token other --host {QNETD} 2>&1 | grep 'may have served'");
+        on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
+        on_server(&format!("rm {state}"))?;
+        on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
+        Ok(())
     })
 }
 
