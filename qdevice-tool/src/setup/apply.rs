@@ -169,10 +169,14 @@ fn delete_file(file: &str, change: &mut Change) -> Result<()> {
     Ok(())
 }
 
-/// Deletes a file, unless the daemon has just done so.
+/// Deletes a file so that no crash brings it back, unless the daemon has just done so.
 fn delete(file: &str) -> io::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        other => other,
+        Err(error) => Err(error),
+        Ok(()) => match Path::new(file).parent().filter(|dir| dir.is_absolute()) {
+            Some(dir) => File::open(dir)?.sync_all(),
+            None => Ok(()),
+        },
     }
 }
