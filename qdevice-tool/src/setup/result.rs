@@ -82,12 +82,21 @@ impl<'a> Wait<'a> {
                 Some((earlier, since)) if earlier == state => since,
                 Some(_) | None => now,
             };
-            if state == State::Voting || Duration::from_millis(now.since(since)) >= STEADY_TIME {
+            if Duration::from_millis(now.since(since)) >= self.steady_time(&state) {
                 return Ok(state);
             }
             last = Some((state, since));
             bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
         })
+    }
+
+    /// Returns how long a state must last before the command reports it.
+    const fn steady_time(&self, state: &State) -> Duration {
+        match (state, &self.before.corosync) {
+            (State::Voting, _) => Duration::ZERO,
+            (State::JoiningWithout(_), Ok(None)) => FIRST_RING_TIME,
+            _ => STEADY_TIME,
+        }
     }
 
     /// Lets the daemon count the new arbiters without the nodes that are down.
@@ -477,5 +486,8 @@ fn tell_state(change: &mut Change, state: &str, awaited: &[NodeId]) {
 const VOTE_TIME: Duration = Duration::from_secs(50);
 
 const STEADY_TIME: Duration = Duration::from_secs(3);
+
+/// Time in which a corosync that has just started finds the other nodes. Its links need about 3 s with the default `token`.
+const FIRST_RING_TIME: Duration = Duration::from_secs(8);
 
 const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(2);
