@@ -52,7 +52,8 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     if count > 1 && !node.conf.has_working_device() {
         plan.notes.push(
             "A node that reboots with this file survives fewer failures until the device runs on all nodes. So finish the \
-             next steps without delay."
+             next steps without delay. No node casts the vote before all nodes run the device, and call the arbiter by the \
+             same name."
                 .to_owned(),
         );
     }

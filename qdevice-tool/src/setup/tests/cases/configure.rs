@@ -21,8 +21,8 @@ fn configure_names_what_the_device_still_lacks() {
             .notes
             .concat();
         assert_eq!(
-            ["net_nss_db_dir", "without delay"].map(|text| notes.contains(text)),
-            [warns; 2]
+            ["net_nss_db_dir", "without delay", "same name"].map(|text| notes.contains(text)),
+            [warns; 3]
         );
     }
 }
