@@ -113,7 +113,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
 fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
     let danger = "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
                   taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.";
-    let is_new = !server.certificates.exist();
+    let is_new = server.is_new();
     if server.may_have_nodes()? || !is_new && Change::has_terminal() {
         change.confirm(danger)?;
     } else if !is_new {

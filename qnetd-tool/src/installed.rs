@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use corosync_net_certutil::ServerCertificates;
+use libqdevice::certs::moved_database;
 use libqdevice::server::{Memory, QnetdSettings};
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -21,6 +22,8 @@ pub(crate) struct Installed {
     pub(crate) port: u16,
     /// Whether its options switch TLS off, so that its nodes need no certificates.
     is_plain: bool,
+    /// Whether `backup --move` has retired it.
+    has_moved: bool,
     /// The file in which the server has left its clusters at its last stop.
     state_file: PathBuf,
 }
@@ -49,6 +52,7 @@ impl Installed {
         };
         Ok(Self {
             socket,
+            has_moved: moved_database(&dir).is_some(),
             certificates: ServerCertificates::at(dir),
             port,
             state_file: settings.state_file.into(),
@@ -69,8 +73,14 @@ impl Installed {
     /// Whether nodes may be waiting for this server. Without TLS, nothing shows that they are not.
     pub(crate) fn may_have_nodes(&self) -> Result<bool> {
         Ok(self.is_plain
+            || self.has_moved
             || self.certificates.exist()
                 && (self.has_left_clusters() || self.certificates.has_clusters()?))
+    }
+
+    /// Whether nothing shows that this machine has been a server before.
+    pub(crate) fn is_new(&self) -> bool {
+        !self.certificates.exist() && !self.has_left_clusters()
     }
 
     fn has_left_clusters(&self) -> bool {
