@@ -141,7 +141,13 @@ impl<'a> Wait<'a> {
         if !missing.is_empty() {
             return Ok(State::JoiningWithout(missing));
         }
-        match state_of_daemon(node, &view, &report) {
+        let state = state_of_daemon(node, &view, &report);
+        if let (Some(State::Voting | State::Behind(_) | State::Down(_)), Some(earlier)) =
+            (&state, self.before.daemon.report())
+        {
+            check_new_arbiters(earlier, &report)?;
+        }
+        match state {
             // Before that, an arbiter may reject this node because of its own connection under the earlier name.
             Some(State::Voting) => check_no_namesake(&report).map(|()| State::Voting),
             Some(state) => Ok(state),
@@ -160,6 +166,37 @@ impl<'a> Wait<'a> {
 fn node_of(site: &Site) -> Result<Node<'_>> {
     site.node()?
         .context("Another program has removed corosync.conf")
+}
+
+/// Returns the arbiters in corosync.conf to which the daemon has no connection.
+fn missing_arbiters(report: &DeviceReport) -> Vec<BackingServer> {
+    let mut servers = report.all_servers();
+    servers.retain(|server| {
+        let mut agreement = report.agreement.iter();
+        !server.is_connected()
+            && server.same_as.is_none()
+            && agreement.all(|it| it.configured.contains(&server.host))
+    });
+    servers
+}
+
+/// Fails if the daemon cannot use an arbiter that the `earlier` one did not have. The vote would need more of the others.
+///
+/// The plan has tested only the certificate. A test of the other settings would make the arbiter decide.
+fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<()> {
+    let known = earlier.all_servers();
+    for server in missing_arbiters(report) {
+        let failure = server.link.last_failure.as_ref();
+        ensure!(
+            known.iter().any(|old| old.host == server.host)
+                || failure.is_some_and(|it| it.cause == Some(FailureCause::DuplicateNodeId)),
+            "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures. \
+             Fix: run corosync-qdevice-tool doctor, or take that arbiter out of the list again",
+            server.host,
+            failure.map_or("it has not answered", |it| &it.text)
+        );
+    }
+    Ok(())
 }
 
 /// Fails if an arbiter has another node of this cluster name and id. The other arbiters may give the vote all the same.
@@ -341,6 +378,12 @@ pub(super) fn loss_text(after: &Site, loss: &str) -> String {
 fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
     let mut tasks = Vec::new();
     if let Some(report) = node.site.daemon.report() {
+        for server in missing_arbiters(report) {
+            tasks.push(format!(
+                "This node is not connected to {}, so the cluster survives fewer failures. Fix: run corosync-qdevice-tool doctor",
+                server.host
+            ));
+        }
         if has_new_port(before, report) {
             tasks.push(
                 "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every \
@@ -369,7 +412,18 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
 }
 
 fn voting_text(node: Node<'_>) -> String {
-    let arbiters = arbiters_of(&node.conf.text).join(", ");
+    let missing = node
+        .site
+        .daemon
+        .report()
+        .map_or(Vec::new(), missing_arbiters);
+    let mut arbiters = arbiters_of(&node.conf.text);
+    arbiters.retain(|host| missing.iter().all(|server| server.host != *host));
+    let arbiters = if arbiters.is_empty() {
+        "the device".to_owned()
+    } else {
+        arbiters.join(", ")
+    };
     let absent = node.absent();
     if absent.is_empty() {
         return format!("The cluster is quorate, and every node has the vote of {arbiters}.");

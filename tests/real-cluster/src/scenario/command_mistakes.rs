@@ -3,8 +3,8 @@
 use super::administrator::{edit, run_tool, shell};
 use super::command_sites::{both_join, conf_of, type_on, with_nodes};
 use super::commands::{
-    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node,
-    quick_token, reboot, split, token,
+    STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_state, expect_waiting, heal,
+    on_node, quick_token, reboot, split, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -55,6 +55,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "mistake-unknown-cluster",
             "a stopped server has no record of the certificates of its cluster; token asks or warns before it starts it",
             unknown_cluster,
+        ),
+        scenario(
+            "mistake-strict-arbiter",
+            "one of three new arbiters rejects the heartbeat of the nodes; arbiters set fails until that is corrected",
+            strict_arbiter,
         ),
         scenario(
             "mistake-lost-ca",
@@ -313,7 +318,34 @@ fn unknown_cluster(stage: &Stage<'_>) -> Result<Outcome> {
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
         on_server(&format!("rm {state}"))?;
         on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
+        on_server("corosync-qnetd-tool backup moved.tar --move --yes")?;
+        on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
+        on_server("rm -r qnetd/nssdb.moved")?;
+        on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
         Ok(())
+    })
+}
+
+fn strict_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let (restore, all) = (back_up_arbiter(cluster)?, addresses(3));
+        let start = format!("mkdir -p qnetd && {restore} && systemctl start corosync-qnetd");
+        let second = cluster.add_host("second", all[1])?;
+        let third = cluster.add_host("third", all[2])?;
+        let limit = "mount -t tmpfs tmpfs /etc/default && \
+                     echo 'COROSYNC_QNETD_OPTIONS=\"-S heartbeat_interval_min=100000\"' >/etc/default/corosync-qnetd";
+        run_tool(cluster, &third, limit)?;
+        run_tool(cluster, &second, &start)?;
+        run_tool(cluster, &third, &start)?;
+
+        let set = format!("arbiters set {} {} {}", all[0], all[1], all[2]);
+        expect_refusal(cluster, 1, &set, "does not accept this node")?;
+        let repeated = on_node(cluster, 1, &set)?;
+        expect_waiting(&repeated, &[2])?;
+        let correct = "rm /etc/default/corosync-qnetd && systemctl restart corosync-qnetd";
+        run_tool(cluster, &third, correct)?;
+        expect_state(&on_node(cluster, 2, &set)?, "voting")
     })
 }
 
