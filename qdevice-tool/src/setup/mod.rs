@@ -11,7 +11,8 @@
 //! ```text
 //! commands, arbiters   the command lines
 //! procedure            the four stages
-//! result               waits for the vote, or finds out which nodes are missing
+//! result               tells the result, and what is left to do
+//! wait                 waits for the vote, or finds out which nodes are missing
 //! apply                performs a step
 //! load                 brings a changed corosync.conf into the running corosync
 //! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
@@ -39,7 +40,8 @@ mod retry;
 mod step;
 #[cfg(test)]
 mod tests;
+mod wait;
 mod wish;
 
 pub(crate) use advice::{Proposal, dry_run};
-pub(crate) use result::status_unless_joining;
+pub(crate) use wait::status_unless_joining;

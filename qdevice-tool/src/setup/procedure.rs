@@ -4,9 +4,10 @@ use super::apply::Machine;
 use super::judge::{Standing, judge};
 use super::load::BUSY;
 use super::plan::plan;
-use super::result::{self, State};
+use super::result;
 use super::retry::retry;
 use super::step::{Edit, Edits, Goal, Plan, Step};
+use super::wait::{State, Wait};
 use super::wish::Wish;
 use super::{answers, conf_file};
 use crate::doctor::daemon_socket;
@@ -105,8 +106,8 @@ impl Procedure<'_> {
         }
     }
 
-    fn wait<'s>(&self, before: &'s Site) -> result::Wait<'s> {
-        result::Wait::new(before, self.socket.clone(), self.votequorum)
+    fn wait<'s>(&self, before: &'s Site) -> Wait<'s> {
+        Wait::new(before, self.socket.clone(), self.votequorum)
     }
 
     /// Performs the missing steps. Returns them, and the site that they were planned for.

@@ -308,15 +308,15 @@ fn unknown_cluster(stage: &Stage<'_>) -> Result<Outcome> {
         both_join(cluster, join)?;
         let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
         on_server("systemctl stop corosync-qnetd && rm qnetd/nssdb/joined/*")?;
-        let state = "/var/lib/corosync/state.json";
+        let file = "/var/lib/corosync/state.json";
         on_server(&format!(
-            "mount -t tmpfs tmpfs /etc/default && echo 'COROSYNC_QNETD_OPTIONS=\"-S state_file={state}\"' \
+            "mount -t tmpfs tmpfs /etc/default && echo 'COROSYNC_QNETD_OPTIONS=\"-S state_file={file}\"' \
              >/etc/default/corosync-qnetd"
         ))?;
         let warns =
             format!("corosync-qnetd-tool token other --host {QNETD} 2>&1 | grep 'may have served'");
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
-        on_server(&format!("rm {state}"))?;
+        on_server(&format!("rm {file}"))?;
         on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
         on_server("corosync-qnetd-tool backup moved.tar --move --yes")?;
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;

@@ -2,8 +2,8 @@
 
 use super::{joined, set, whole};
 use crate::setup::plan::plan;
-use crate::setup::result::check_no_namesake;
 use crate::setup::tests::{cluster, join};
+use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
 use crate::site::Process;
 use libqdevice::base::Algorithm;

@@ -1,0 +1,289 @@
+//! Waits after the last step, until the nodes have the vote or another node must follow.
+
+use super::retry::retry;
+use crate::site::{Node, Site, Votequorum, not_joined};
+use crate::{order, reports};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use libqdevice::base::NodeId;
+use libqdevice::client::JOINING_FILE;
+use libqdevice::io::clock;
+use libqdevice::report::{
+    AwaitedFor, BackingServer, DeviceReport, FailureCause, QuorumView, check_take_over, judge,
+};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tool_common::answer::{Failed, Source};
+use tool_common::change::Change;
+
+/// State of the cluster after `join` or `arbiters set`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum State {
+    /// Every node of the partition has the vote of the arbiters in corosync.conf.
+    Voting,
+    /// No node votes, because these nodes do not have the device yet.
+    Joining(Vec<NodeId>),
+    /// No node votes, because these nodes went down before they had the device.
+    JoiningWithout(Vec<NodeId>),
+    /// These nodes of the partition have not run the command yet.
+    Behind(Vec<NodeId>),
+    /// The earlier arbiters keep counting until these nodes are back.
+    Down(Vec<NodeId>),
+    /// The earlier arbiters do not answer, and the new ones do not count without these nodes, which are down.
+    NeedsTakeOver(Vec<NodeId>),
+    /// The new arbiters do not count, because one of their names leads these nodes to another server.
+    OtherServer(Vec<NodeId>),
+    /// This node is new, and these nodes at its arbiters have another list of nodes.
+    OtherNodeList(Vec<NodeId>),
+}
+
+/// Returns the status of the daemon. One of an earlier release has no socket while it waits for nodes to join.
+pub(crate) fn status_unless_joining(daemon: Source<'_>) -> Result<DeviceReport> {
+    match reports::status(daemon) {
+        Err(Failed::Connect(_)) if Path::new(JOINING_FILE).exists() => bail!(
+            "The device casts no vote until all nodes have joined. Fix: run corosync-qdevice-tool join TOKEN on the other \
+             nodes. If they are off, run corosync-qdevice-tool join --take-over here"
+        ),
+        other => Ok(other?),
+    }
+}
+
+/// Watches votequorum and the daemon after the last step.
+#[derive(Debug)]
+pub(super) struct Wait<'a> {
+    /// The site before the first step.
+    before: &'a Site,
+    socket: PathBuf,
+    votequorum: Votequorum,
+}
+
+impl<'a> Wait<'a> {
+    pub(super) const fn new(before: &'a Site, socket: PathBuf, votequorum: Votequorum) -> Self {
+        Self {
+            before,
+            socket,
+            votequorum,
+        }
+    }
+
+    /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
+    pub(super) fn until_steady(&self) -> Result<State> {
+        let mut last = None;
+        retry(VOTE_TIME, || {
+            let now = clock::now();
+            let earlier = last.take();
+            let state = self.state()?;
+            let since = match earlier {
+                Some((earlier, since)) if earlier == state => since,
+                Some(_) | None => now,
+            };
+            if Duration::from_millis(now.since(since)) >= self.steady_time(&state) {
+                return Ok(state);
+            }
+            last = Some((state, since));
+            bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
+        })
+    }
+
+    /// Returns how long a state must last before the command reports it.
+    const fn steady_time(&self, state: &State) -> Duration {
+        match (state, &self.before.corosync) {
+            (State::Voting, _) => Duration::ZERO,
+            (State::JoiningWithout(_), Ok(None)) => FIRST_RING_TIME,
+            _ => STEADY_TIME,
+        }
+    }
+
+    /// Lets the daemon count the new arbiters without the nodes that are down.
+    pub(super) fn take_over(&self, change: &mut Change) -> Result<State> {
+        change.wait_for("Until a vote of the earlier arbiters must have ended");
+        let action = "Count the new arbiters without the nodes that are down";
+        let state = change.step(action, || {
+            let _connection = order::give(Source::at(&self.socket), "take-over")?;
+            retry(VOTE_TIME, || match self.state()? {
+                State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
+                    "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
+                )),
+                other @ (State::Voting
+                | State::Joining(_)
+                | State::JoiningWithout(_)
+                | State::Behind(_)
+                | State::OtherServer(_)
+                | State::OtherNodeList(_)) => Ok(other),
+            })
+        })?;
+        state.context("A dry run has no result")
+    }
+
+    /// Returns the present state. The error says why the vote is missing, unless another node is the reason.
+    fn state(&self) -> Result<State> {
+        let node = node_of(self.before)?;
+        let view = self.votequorum.view().map_err(|why| anyhow!("{why}"))?;
+        let report = reports::status(Source::at(&self.socket)).map_err(|fault| {
+            anyhow!("corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice")
+        })?;
+        if !node.has_used_device() && !report.other_node_list.is_empty() {
+            return Ok(State::OtherNodeList(report.other_node_list));
+        }
+        let missing = not_joined(&report);
+        if missing.iter().any(|other| view.is_member(*other)) {
+            return Ok(State::Joining(missing));
+        }
+        let elsewhere = at_other_server(&report);
+        if !elsewhere.is_empty() {
+            return Ok(State::OtherServer(elsewhere));
+        }
+        if !missing.is_empty() {
+            return Ok(State::JoiningWithout(missing));
+        }
+        let state = state_of_daemon(node, &view, &report);
+        if let (Some(State::Voting | State::Behind(_) | State::Down(_)), Some(earlier)) =
+            (&state, self.before.daemon.report())
+        {
+            check_new_arbiters(earlier, &report)?;
+        }
+        match state {
+            // Before that, an arbiter may reject this node because of its own connection under the earlier name.
+            Some(State::Voting) => check_no_namesake(&report).map(|()| State::Voting),
+            Some(state) => Ok(state),
+            None => bail!(
+                "The node is set up, but the cluster does not get the vote. {}",
+                match judge(&report, Some(&view)) {
+                    health if health.is_ok() =>
+                        "Fix: run corosync-qdevice-tool doctor on the other nodes".to_owned(),
+                    health => health.to_string(),
+                }
+            ),
+        }
+    }
+}
+
+pub(super) fn node_of(site: &Site) -> Result<Node<'_>> {
+    site.node()?
+        .context("Another program has removed corosync.conf")
+}
+
+/// Returns the arbiters in corosync.conf to which the daemon has no connection.
+pub(super) fn missing_arbiters(report: &DeviceReport) -> Vec<BackingServer> {
+    let mut servers = report.all_servers();
+    servers.retain(|server| {
+        let mut agreement = report.agreement.iter();
+        !server.is_connected()
+            && server.same_as.is_none()
+            && agreement.all(|it| it.configured.contains(&server.host))
+    });
+    servers
+}
+
+/// Fails if the daemon cannot use an arbiter that the `earlier` one did not have. The vote would need more of the others.
+///
+/// The plan has tested only the certificate. A test of the other settings would make the arbiter decide.
+fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<()> {
+    let known = earlier.all_servers();
+    for server in missing_arbiters(report) {
+        let failure = server.link.last_failure.as_ref();
+        ensure!(
+            known.iter().any(|old| old.host == server.host)
+                || failure.is_some_and(|it| it.cause == Some(FailureCause::DuplicateNodeId)),
+            "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures. \
+             Fix: run corosync-qdevice-tool doctor, or take that arbiter out of the list again",
+            server.host,
+            failure.map_or("it has not answered", |it| &it.text)
+        );
+    }
+    Ok(())
+}
+
+/// Fails if an arbiter has another node of this cluster name and id. The other arbiters may give the vote all the same.
+pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
+    for server in report.all_servers() {
+        let cause = server
+            .link
+            .last_failure
+            .as_ref()
+            .and_then(|failure| failure.cause);
+        ensure!(
+            server.is_connected()
+                || server.same_as.is_some()
+                || cause != Some(FailureCause::DuplicateNodeId),
+            "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
+             failure, both clusters can lose their vote. Fix: take that arbiter out of the list again, or give this cluster a \
+             name of its own",
+            server.host
+        );
+    }
+    Ok(())
+}
+
+/// Returns the nodes for which the daemon waits, because the name of an arbiter leads them to another server.
+fn at_other_server(report: &DeviceReport) -> Vec<NodeId> {
+    let in_change = report.agreement.iter().flat_map(|it| &it.awaited);
+    let awaited = report.joining.iter().flatten().chain(in_change);
+    let elsewhere = awaited.filter(|one| one.reason == AwaitedFor::OtherServer);
+    elsewhere.map(|one| one.node).collect()
+}
+
+/// Whether the command has given the daemon another port.
+pub(super) fn has_new_port(before: Node<'_>, report: &DeviceReport) -> bool {
+    let old = before
+        .conf
+        .config(&before.conf.text, &before.site.daemon.settings);
+    old.is_ok_and(|old| old.port != report.server.port)
+}
+
+fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
+    let awaited: Vec<NodeId> = report
+        .agreement
+        .iter()
+        .flat_map(|agreement| &agreement.awaited)
+        .filter(|one| one.reason != AwaitedFor::Disk)
+        .map(|one| one.node)
+        .collect();
+    // This node is awaited while it does not reach the new arbiters.
+    let servers = report.all_servers();
+    if !servers.iter().any(BackingServer::is_connected)
+        || report.joining.is_some()
+        || awaited.contains(&view.node) && check_take_over(report).is_err()
+    {
+        return None;
+    }
+    let others = before.conf.nodes.iter().filter(|node| **node != view.node);
+    let (peers, absent): (Vec<NodeId>, Vec<NodeId>) =
+        others.partition(|node| view.is_member(**node));
+    // Without an agreement, as after a C arbiter, the new arbiter itself waits for all nodes.
+    let replaces_server = servers.iter().any(|server| server.link.replaces_server);
+    // The agreement has no port, so only its missing vote shows that a node still uses the old one.
+    let votes_on_new_port = has_new_port(before, report) && view.has_vote(view.node);
+    let mut behind = peers.clone();
+    behind.retain(|peer| {
+        !view.is_device_alive(*peer)
+            || awaited.contains(peer)
+            || votes_on_new_port && !view.has_vote(*peer)
+            || replaces_server && report.apart.iter().any(|apart| apart.node == *peer)
+    });
+    if !behind.is_empty() {
+        return Some(State::Behind(behind));
+    }
+    let is_changing = replaces_server && !view.has_vote(view.node)
+        || report
+            .agreement
+            .as_ref()
+            .is_some_and(|agreement| !agreement.is_configured);
+    if !is_changing {
+        let all_vote = view.has_vote(view.node) && peers.iter().all(|peer| view.has_vote(*peer));
+        (all_vote && view.quorate).then_some(State::Voting)
+    } else if absent.is_empty() {
+        None
+    } else if check_take_over(report).is_ok() {
+        Some(State::NeedsTakeOver(absent))
+    } else {
+        Some(State::Down(absent))
+    }
+}
+
+/// Time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
+const VOTE_TIME: Duration = Duration::from_secs(50);
+
+const STEADY_TIME: Duration = Duration::from_secs(3);
+
+/// Time in which a corosync that has just started finds the other nodes. Its links need about 3 s with the default `token`.
+const FIRST_RING_TIME: Duration = Duration::from_secs(8);
