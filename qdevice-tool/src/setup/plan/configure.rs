@@ -39,6 +39,13 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
             plan.change_arbiters(node, present, hosts, answers)?;
         }
     }
+    let old_hosts = arbiters_of(&node.conf.text);
+    if hosts.len() < old_hosts.len() {
+        plan.notes.push(format!(
+            "The list replaces all arbiters ({}), so the cluster survives fewer of their failures. To keep one, name it too.",
+            old_hosts.join(", ")
+        ));
+    }
     if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {
         plan.notes.push(loss_of_plain_arbiter(node, arbiter)?);
     }

@@ -73,3 +73,16 @@ fn configure_refuses_three_nodes() {
     whole(&mut cluster(4, "", None), 0, &configure("a")).unwrap();
     whole(&mut joined(3, Algorithm::Lms), 0, &configure("copy")).unwrap();
 }
+
+#[test]
+fn configure_warns_of_a_shorter_list() {
+    let wish = Wish::Configure(vec!["a".to_owned()], 5403);
+    for (hosts, warns) in [(&["a", "copy", "third"][..], true), (&["copy"], false)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
+        world.nodes[0].file.set_arbiters(&hosts, None);
+        let site = world.site(0);
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.notes.concat().contains("replaces all"), warns);
+    }
+}
