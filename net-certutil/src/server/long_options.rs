@@ -177,15 +177,18 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
         Restored::Replaced { old } => {
             if let Some(old) = old {
                 let old = old.display();
-                env.print(format_args!(
-                    "The unused database that was here is now in {old}"
-                ));
+                env.print(format_args!("The database that was here is now in {old}"));
+                // Only a signed certificate leaves a trace, and only on the machine that has signed it.
+                env.print_error(
+                    "Warning: that database has another CA. If nodes still use it, they lose their vote when the server \
+                     starts. In that case, put it back first",
+                );
             }
             env.print(
                 "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
                  Two servers must never answer under one name or address: both halves of a cluster could get the vote.\n\
                  Start it: systemctl start corosync-qnetd\nIf its address has changed, run on each node: \
-                 corosync-qdevice-net-certutil --configure HOST",
+                 corosync-qdevice-net-certutil --configure HOST..., with all arbiters of the cluster",
             );
         }
     }

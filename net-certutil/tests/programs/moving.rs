@@ -25,8 +25,10 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
     // The package has already created a database.
     host.run_ok(OURS.server, &["-i"]);
     fs::write(host.path("arbiter.tar"), file).unwrap();
-    let restored = host.run_ok(OURS.server, &["--restore", FILE]);
-    assert!(restored.contains("unused database"), "{restored}");
+    let restored = host.run(OURS.server, &["--restore", FILE]);
+    assert_eq!(restored.exit, Some(0), "{restored:?}");
+    assert!(restored.out.contains("that was here"), "{restored:?}");
+    assert!(restored.err.contains("lose their vote"), "{restored:?}");
     let database = fs::File::open(host.path("qnetd/nssdb")).unwrap();
     database.set_modified(UNIX_EPOCH).unwrap();
     let again = host.run_ok(OURS.server, &["--restore", FILE]);
