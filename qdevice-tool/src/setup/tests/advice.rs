@@ -250,7 +250,15 @@ impl Reader<'_> {
         } else if begins(&["run corosync-cfgtool -R"]) {
             self.world.take(self.here, &Step::Reload);
         } else if begins(&["copy corosync.conf from n"]) {
-            self.world.nodes[self.here].file = self.world.nodes[places[0]].file.clone();
+            let copy = self.world.nodes[places[0]].file.clone();
+            if !copy.has_device() && rest.contains("has lost the device too") {
+                let running = self.world.nodes[self.here].loaded.clone().unwrap();
+                for node in &mut self.world.nodes {
+                    node.file = running.clone();
+                }
+            } else {
+                self.world.nodes[self.here].file = copy;
+            }
         } else if begins(&["set SBD_WATCHDOG_TIMEOUT=35", "Run sbd -d"]) {
             let all = self
                 .world
