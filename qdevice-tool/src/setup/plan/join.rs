@@ -193,7 +193,8 @@ fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
     (node.corosync.is_none() || node.is_new_machine()).then(|| {
         format!(
             "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
-             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join."
+             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
+             Without {key}, the cluster may also survive fewer failures than before. Only lms lets a single node of many go on."
         )
     })
 }

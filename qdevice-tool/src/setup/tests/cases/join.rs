@@ -44,8 +44,9 @@ fn stopped_node_warns_of_mixed_keys() {
         let (site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(
-            plan.doubts.concat().contains("stop the whole cluster"),
-            warns
+            ["stop the whole cluster", "fewer failures"]
+                .map(|text| plan.doubts.concat().contains(text)),
+            [warns; 2]
         );
     }
 }
