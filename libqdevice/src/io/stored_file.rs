@@ -89,6 +89,16 @@ pub fn replace(
     written
 }
 
+/// Deletes a file, unless it is missing. With an absolute path, no power failure brings it back.
+pub fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        other => other?,
+    }
+    let dir = path.parent().filter(|dir| dir.is_absolute());
+    dir.map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+}
+
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(suffix);

@@ -11,8 +11,9 @@ use anyhow::{Context as _, Result, ensure};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::option_files::OptionFiles;
+use libqdevice::io::stored_file;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::Path;
 use tool_common::change::Change;
 use tool_common::doctor::options_file;
@@ -169,14 +170,7 @@ fn delete_file(file: &str, change: &mut Change) -> Result<()> {
     Ok(())
 }
 
-/// Deletes a file so that no crash brings it back, unless the daemon has just done so.
+/// Deletes a file, unless the daemon has just done so.
 fn delete(file: &str) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(error),
-        Ok(()) => match Path::new(file).parent().filter(|dir| dir.is_absolute()) {
-            Some(dir) => File::open(dir)?.sync_all(),
-            None => Ok(()),
-        },
-    }
+    stored_file::remove(Path::new(file))
 }
