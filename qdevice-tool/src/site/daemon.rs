@@ -126,9 +126,14 @@ impl Daemon {
 
 /// Returns the nodes on which a daemon that waits after `join` has not seen another daemon.
 pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
+    awaited_after_join(report, &[AwaitedFor::Connection])
+}
+
+/// Returns the nodes for which a daemon waits after `join`, for one of these reasons.
+pub(crate) fn awaited_after_join(report: &DeviceReport, reasons: &[AwaitedFor]) -> Vec<NodeId> {
     let awaited = report.joining.iter().flatten();
-    let missing = awaited.filter(|one| one.reason == AwaitedFor::Connection);
-    missing.map(|one| one.node).collect()
+    let matching = awaited.filter(|one| reasons.contains(&one.reason));
+    matching.map(|one| one.node).collect()
 }
 
 /// Whether the next daemon will have an agreement. It gets one only from the file, whatever the present daemon reports.

@@ -33,7 +33,9 @@ pub(crate) use conf::{
     CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of, cmap_without_lookup,
 };
 pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, corosync_log};
-pub(crate) use daemon::{Daemon, INTERRUPTED_FILE, Process, QDEVICE, not_joined};
+pub(crate) use daemon::{
+    Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
+};
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
 pub(crate) use key_file::{AUTHKEY, changed_key_file};
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};

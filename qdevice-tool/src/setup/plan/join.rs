@@ -3,13 +3,15 @@
 use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, MASKED_FIX, Node, Process, Site, TWO_NODE, VOTE_SECTIONS};
+use crate::site::{
+    ConfFile, MASKED_FIX, Node, Process, Site, TWO_NODE, VOTE_SECTIONS, awaited_after_join,
+};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::{Algorithm, NodeId, TlsSupport, shell_word};
+use libqdevice::base::{Algorithm, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, Remedy};
-use libqdevice::report::{AwaitedFor, AwaitedNode, BackingServer, DeviceReport};
+use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
@@ -132,15 +134,8 @@ fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
 /// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
 fn check_peers_agree(node: Node<'_>) -> Result<()> {
     let (peers, report) = (node.peers(), node.site.daemon.report());
-    let awaited = report.and_then(|report| report.joining.as_ref());
-    let differs = |one: &&AwaitedNode| {
-        matches!(
-            one.reason,
-            AwaitedFor::Configuration | AwaitedFor::OtherServer
-        )
-    };
-    let differing = awaited.into_iter().flatten().filter(differs);
-    let differing: Vec<NodeId> = differing.map(|one| one.node).collect();
+    let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
+    let differing = report.map_or(Vec::new(), |report| awaited_after_join(report, &reasons));
     // Beside a device that works with the same arbiters, the daemon ends its wait by itself.
     ensure!(
         differing.is_empty() && !node.has_working_peer(),
