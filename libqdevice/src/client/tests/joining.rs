@@ -188,7 +188,7 @@ fn node_that_leaves_the_group_is_no_c_node() {
 
 #[test]
 fn working_c_node_must_be_at_our_server() {
-    let ends = |texts: &[Option<&[u8]>]| {
+    let ends_in = |texts: &[Option<&[u8]>], members: &[u32]| {
         let mut node = joining(StoredAgreement::default(), &[1]);
         node.connect(0, 5);
         for text in texts {
@@ -199,9 +199,11 @@ fn working_c_node_must_be_at_our_server() {
             };
             node.receive(0, Message::Relay(relay));
         }
-        ends_with_alive_device(node, &[1, 2])
+        ends_with_alive_device(node, members)
     };
+    let ends = |texts: &[Option<&[u8]>]| ends_in(texts, &[1, 2]);
     assert!(ends(&[None]));
+    assert!(!ends_in(&[None], &[1]), "it is not a member");
     assert!(!ends(&[]), "it is not connected");
     assert!(!ends(&[None, Some(b"")]), "it has left");
     assert!(!ends(&[Some(b"text")]), "it runs our program");

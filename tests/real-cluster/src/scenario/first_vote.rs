@@ -1,6 +1,7 @@
 //! The wait after `join`: no node casts its first vote before the nodes count the same arbiters.
 
 use super::administrator::{run_tool, script, watch_for_split_brain};
+use super::command_sites::type_on;
 use super::commands::{
     expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, places,
     quick_token, split, start_without_device, token,
@@ -105,16 +106,15 @@ fn left_registration(stage: &Stage<'_>) -> Result<Outcome> {
 fn apart_at_c_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         let _arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &[])?;
-        let type_on = |id, command| run_tool(cluster, cluster.node(id)?.host(), command);
         cluster.cut(&places(&[1]), &places(&[2]))?;
-        type_on(2, "systemctl start corosync-qdevice")?;
+        type_on(cluster, 2, "systemctl start corosync-qdevice")?;
         expect_partitions(cluster, &[2], &[], &[2])?;
 
         let joined = on_node(cluster, 1, "join")?;
         expect_waiting(&joined, &[2])?;
         ensure!(joined["notes"].to_string().contains("repair the network"));
-        type_on(2, "systemctl stop corosync-qdevice corosync")?;
-        type_on(2, "systemctl start corosync-qdevice")?;
+        type_on(cluster, 2, "systemctl stop corosync-qdevice corosync")?;
+        type_on(cluster, 2, "systemctl start corosync-qdevice")?;
         expect_partitions(cluster, &[1], &[2], &[2])?;
 
         heal(cluster)?;
