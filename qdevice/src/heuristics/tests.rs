@@ -1,12 +1,12 @@
 //! Tests with real commands.
 //!
-//! They run one at a time, because each test reaps all child processes of this program.
+//! They run one at a time, because each test reaps all child processes of this program. For the same reason a test of this crate
+//! starts other processes only inside [`run_test`], before its first run.
 
 use super::*;
 use libqdevice::base::Heuristics::{Fail, Pass, Undefined};
 use libqdevice::io::clock;
 use libqdevice::report::CommandEnd::{NotStarted, Unfinished};
-use std::future::Future;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
@@ -29,21 +29,23 @@ impl TempDir {
     }
 }
 
-fn run_test<F: Future<Output = ()>>(test: impl FnOnce(Heuristics) -> F) {
+fn run_test(test: impl AsyncFnOnce(&mut Heuristics)) {
     run_test_with(&QdeviceSettings::default(), test);
 }
 
-fn run_test_with<F: Future<Output = ()>>(
-    settings: &QdeviceSettings,
-    test: impl FnOnce(Heuristics) -> F,
-) {
+/// Runs a test, and ends its thread. A thread that went on could reap the commands of the next test.
+fn run_test_with(settings: &QdeviceSettings, test: impl AsyncFnOnce(&mut Heuristics)) {
     static LOCK: Mutex<()> = Mutex::new(());
     let _lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
-    runtime.block_on(test(Heuristics::new(settings)));
+    let mut heuristics = Heuristics::new(settings);
+    runtime.block_on(async {
+        test(&mut heuristics).await;
+        heuristics.shutdown().await;
+    });
 }
 
 fn request(run: u32, timeout: u32, commands: &[(&str, &str)]) -> RunRequest {
@@ -109,20 +111,19 @@ fn settings(kill_delay: u32, max_processes: u64) -> QdeviceSettings {
 
 #[test]
 fn all_commands_must_succeed() {
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let request = request(7, 60_000, &[("a", "/bin/true"), ("b", "/bin/true x")]);
-        let report = outcome(&mut heuristics, request).await;
+        let report = outcome(heuristics, request).await;
         assert_eq!((report.run, report.result), (7, Pass));
         assert_eq!(report.commands[1].name, "b");
         assert_eq!(heuristics.last(), Some(&report));
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn first_failure_terminates_other_commands() {
     let dir = TempDir::new();
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let pid = dir.path("pid");
         let slow = shell(&format!(
             "echo $$ > {pid}.new; mv {pid}.new {pid}; exec sleep 1000"
@@ -131,28 +132,27 @@ fn first_failure_terminates_other_commands() {
             "until test -e {pid}; do sleep 0.01; done; echo no route >&2; exit 3"
         ));
         let request = request(1, 60_000, &[("fail", &fail), ("slow", &slow)]);
-        let report = outcome(&mut heuristics, request).await;
+        let report = outcome(heuristics, request).await;
         assert_eq!(report.result, Fail);
         assert_eq!(report.commands[0].status, Some(3));
         assert_eq!(report.commands[0].stderr, ["no route"]);
         assert_eq!(report.commands[1].end, Unfinished);
         let slow = dir.process("pid").unwrap();
         wait_until("the slow command ends", || !is_alive(slow)).await;
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn hanging_command_is_killed_with_children() {
     let dir = TempDir::new();
-    run_test_with(&settings(250, 160), async |mut heuristics| {
+    run_test_with(&settings(250, 160), async |heuristics| {
         let (child, pid) = (dir.path("child"), dir.path("pid"));
         let stubborn = shell(&format!(
             "trap '' TERM; sh -c 'echo $$ > {child}; while :; do sleep 1; done' & \
              until test -s {child}; do sleep 0.01; done; \
              echo $$ > {pid}.new; mv {pid}.new {pid}; while :; do sleep 1; done"
         ));
-        let report = run_until_timeout(&mut heuristics, &stubborn, &pid).await;
+        let report = run_until_timeout(heuristics, &stubborn, &pid).await;
         assert_eq!(report.result, Fail);
         assert_eq!(report.commands[0].end, Unfinished);
         let (child, pid) = (dir.process("child"), dir.process("pid"));
@@ -161,19 +161,18 @@ fn hanging_command_is_killed_with_children() {
             !is_alive(child) && !is_alive(pid)
         })
         .await;
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn leftover_processes_are_terminated() {
     let dir = TempDir::new();
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let pid = dir.path("pid");
         let script = shell(&format!(
             "sleep 1000 & echo $! > {pid}; setsid sh -c 'sleep 0.2; exit 1' &"
         ));
-        let report = outcome(&mut heuristics, request(1, 60_000, &[("leaves", &script)])).await;
+        let report = outcome(heuristics, request(1, 60_000, &[("leaves", &script)])).await;
         assert_eq!(report.result, Pass);
         let leftover = dir.process("pid").unwrap();
         wait_until("the process left behind ends", || !is_alive(leftover)).await;
@@ -185,25 +184,23 @@ fn leftover_processes_are_terminated() {
                 .is_empty()
         })
         .await;
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn new_run_cancels_previous_run() {
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         heuristics
             .run(request(1, 60_000, &[("a", "/bin/sleep 1000")]))
             .unwrap();
-        let report = outcome(&mut heuristics, request(2, 60_000, &[("a", "/bin/true")])).await;
+        let report = outcome(heuristics, request(2, 60_000, &[("a", "/bin/true")])).await;
         assert_eq!((report.run, report.result), (2, Pass));
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn command_that_cannot_start_fails() {
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         for (command, why) in [
             (" \t", "the command is empty"),
             ("\"\" x", "the name of the program is empty"),
@@ -211,12 +208,11 @@ fn command_that_cannot_start_fails() {
             ("true", "No such file or directory (os error 2)"),
             ("/etc/passwd", "Permission denied (os error 13)"),
         ] {
-            let report = outcome(&mut heuristics, request(1, 60_000, &[("a", command)])).await;
+            let report = outcome(heuristics, request(1, 60_000, &[("a", command)])).await;
             assert_eq!(report.result, Fail, "{command}");
             assert_eq!(report.commands[0].end, NotStarted);
             assert_eq!(report.commands[0].error.as_deref(), Some(why));
         }
-        heuristics.shutdown().await;
     });
 }
 
@@ -226,37 +222,35 @@ fn execvp_setting_searches_path() {
         heuristics_use_execvp: true,
         ..QdeviceSettings::default()
     };
-    run_test_with(&settings, async |mut heuristics| {
-        let report = outcome(&mut heuristics, request(1, 60_000, &[("a", "true")])).await;
+    run_test_with(&settings, async |heuristics| {
+        let report = outcome(heuristics, request(1, 60_000, &[("a", "true")])).await;
         assert_eq!(report.result, Pass);
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn process_limit_includes_terminating_processes() {
     let dir = TempDir::new();
-    run_test_with(&settings(60_000, 2), async |mut heuristics| {
+    run_test_with(&settings(60_000, 2), async |heuristics| {
         let ready = dir.path("ready");
         let stubborn = shell(&format!(
             "trap '' TERM; > {ready}; while :; do sleep 0.1; done"
         ));
-        let report = run_until_timeout(&mut heuristics, &stubborn, &ready).await;
+        let report = run_until_timeout(heuristics, &stubborn, &ready).await;
         assert_eq!(report.result, Fail);
         let two = [("a", "/bin/true"), ("b", "/bin/true")];
-        let report = outcome(&mut heuristics, request(2, 60_000, &two)).await;
+        let report = outcome(heuristics, request(2, 60_000, &two)).await;
         assert_eq!(report.result, Fail);
         assert_eq!(report.commands[0].end, Unfinished);
-        let report = outcome(&mut heuristics, request(3, 60_000, &two[..1])).await;
+        let report = outcome(heuristics, request(3, 60_000, &two[..1])).await;
         assert_eq!(report.result, Pass);
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn runs_32_commands_in_parallel() {
     let dir = TempDir::new();
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let all = dir.path("all");
         // Each command exits only once all are running.
         let meet = shell(&format!(
@@ -264,28 +258,26 @@ fn runs_32_commands_in_parallel() {
         ));
         let names: Vec<String> = (0..32).map(|number| format!("c{number}")).collect();
         let commands: Vec<_> = names.iter().map(|n| (n.as_str(), meet.as_str())).collect();
-        let report = outcome(&mut heuristics, request(1, 60_000, &commands)).await;
+        let report = outcome(heuristics, request(1, 60_000, &commands)).await;
         assert_eq!(report.result, Pass, "{report:?}");
         assert_eq!(report.commands.len(), 32);
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn keeps_only_last_lines_of_output() {
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let flood = shell("yes | head -c 3000000 >&2; echo end >&2; exit 1");
-        let report = outcome(&mut heuristics, request(1, 60_000, &[("a", &flood)])).await;
+        let report = outcome(heuristics, request(1, 60_000, &[("a", &flood)])).await;
         assert_eq!(report.commands[0].status, Some(1));
         assert_eq!(report.commands[0].stderr, ["y", "y", "y", "y", "end"]);
-        heuristics.shutdown().await;
     });
 }
 
 #[test]
 fn shutdown_terminates_commands() {
     let dir = TempDir::new();
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let pid = dir.path("pid");
         let endless = shell(&format!(
             "trap '' TERM; echo $$ > {pid}.new; mv {pid}.new {pid}; while :; do sleep 1; done"
@@ -294,7 +286,8 @@ fn shutdown_terminates_commands() {
             .run(request(1, 60_000, &[("a", &endless)]))
             .unwrap();
         wait_until("the command runs", || dir.process("pid").is_some()).await;
-        heuristics.shutdown().await;
+        let idle = Heuristics::new(&QdeviceSettings::default());
+        std::mem::replace(heuristics, idle).shutdown().await;
         let pid = dir.process("pid").unwrap();
         wait_until("it is gone", || !is_alive(pid)).await;
     });
@@ -302,7 +295,7 @@ fn shutdown_terminates_commands() {
 
 #[test]
 fn passive_node_ranks_between_pass_and_fail() {
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         let passive = |status| {
             shell(&format!(
                 "echo 'corosync-qdevice: passive node' >&2; exit {status}"
@@ -316,7 +309,7 @@ fn passive_node_ranks_between_pass_and_fail() {
         ] {
             let request = request(1, 60_000, &[("a", &first), ("b", second)]);
             assert_eq!(
-                outcome(&mut heuristics, request).await.result,
+                outcome(heuristics, request).await.result,
                 expected,
                 "{first} {second}"
             );
@@ -354,20 +347,22 @@ fn prefer_active_counts_promoted_resources_first() {
         (String::new(), Undefined),
     ];
     let dir = TempDir::new();
-    let fake = |name, text: &str| {
-        let script = format!("#!/bin/sh\necho '{text}'\n");
+    let fake = |name, command: &str| {
+        let script = format!("#!/bin/sh\n{command}\n");
         test_support::script::install(Path::new(&dir.path(name)), 0o755, &script);
     };
+    let list = dir.path("resources");
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-active");
     let command = format!("/usr/bin/env \"PATH={}\" \"{program}\"", dir.path(""));
-    run_test(async |mut heuristics| {
+    run_test(async |heuristics| {
         fake(
             "corosync-cmapctl",
-            "runtime.votequorum.this_node_id (u32) = 1",
+            "echo 'runtime.votequorum.this_node_id (u32) = 1'",
         );
+        fake("crm_resource", &format!("cat '{list}'"));
         for (resources, expected) in cases {
-            fake("crm_resource", &resources);
-            let report = outcome(&mut heuristics, request(1, 60_000, &[("a", &command)])).await;
+            std::fs::write(&list, &resources).unwrap();
+            let report = outcome(heuristics, request(1, 60_000, &[("a", &command)])).await;
             assert_eq!(report.result, expected, "{resources}");
         }
     });
