@@ -136,20 +136,28 @@ fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 /// Cuts node 1 off until TCP's own retransmissions would come too late for the lease. Fails if that costs the quorum.
+///
+/// The stall counts from the last echo, as the lease does. TCP retransmits about 10.1 and 11.2 s after it, and the lease ends at 11.2 s.
+/// So the time that a busy machine needs to set the packet filters must not add to the stall.
 fn long_stall(cluster: &Cluster) -> Result<Duration> {
     let path = (&[Place::Qnetd], &[Place::Node(1)]);
-    wait_for_echo(cluster)?;
-    let began = cluster.cut(path.0, path.1)?;
+    let began = wait_for_echo(cluster)?;
+    cluster.cut(path.0, path.1)?;
     interrupt::pause((began + Duration::from_millis(9_500)).left())?;
-    cluster.join(path.0, path.1)?;
+    let stall = cluster.join(path.0, path.1)?.since(began);
     interrupt::pause(Duration::from_secs(3))?;
     let lost = time_without_quorum(cluster, 1, began);
-    ensure!(lost.is_zero(), "no quorum for {lost:?}");
+    ensure!(
+        lost.is_zero(),
+        "no quorum for {lost:?} after a stall of {stall:?}"
+    );
     Ok(lost)
 }
 
 /// Waits until the arbiter has just answered node 1, so that the whole lease is left.
-fn wait_for_echo(cluster: &Cluster) -> Result<()> {
+///
+/// Returns the last time at which the answer is known not to have arrived.
+fn wait_for_echo(cluster: &Cluster) -> Result<Moment> {
     let received = || {
         let host = cluster.node(1)?.host();
         let sockets = host.succeed("ss", &["-Htni", "dport", "5403"])?;
@@ -157,13 +165,19 @@ fn wait_for_echo(cluster: &Cluster) -> Result<()> {
         let count = words.find(|word| word.starts_with("bytes_received:"));
         anyhow::Ok(count.map(str::to_owned))
     };
-    let (before, began) = (received()?, Moment::now());
-    while received()? == before {
-        let waited = Moment::now().since(began);
+    let began = Moment::now();
+    let before = received()?;
+    let mut unanswered = began;
+    loop {
+        let looked = Moment::now();
+        if received()? != before {
+            return Ok(unanswered);
+        }
+        unanswered = looked;
+        let waited = looked.since(began);
         ensure!(waited < Duration::from_secs(10), "no echo reply");
         interrupt::pause(Duration::from_millis(20))?;
     }
-    Ok(())
 }
 
 fn restart_as_on_old_kernel(cluster: &mut Cluster) -> Result<()> {
