@@ -1,4 +1,4 @@
-//! Asks the arbiters whether they accept this node, and finds out where they run. That changes nothing on either side.
+//! Asks the arbiters whether they accept this node, finds out where they run, and tries the disk. That changes nothing.
 
 use super::plan::{addresses, arbiters_to_ask};
 use super::wish::{Address, Answer, Answers, Host, Wish};
@@ -6,8 +6,12 @@ use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::{ClusterName, NodeId, TlsSupport};
 use libqdevice::certs::JoinToken;
+use libqdevice::io::os_error::Plain;
+use rustix::fs::{Mode, OFlags, open};
+use rustix::io::{Errno, write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use tool_common::service::Service;
 
 pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answers {
@@ -26,6 +30,7 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         answers.terms = token.and_then(|token| terms_of(token, cluster.as_deref()));
     }
     answers.hosts = find_hosts(node, wish);
+    answers.disk_fault = try_disk(Path::new(&site.daemon.settings.server_file));
     if node.corosync.is_none() && token.is_some() {
         answers.own_node = find_own_node(node);
     }
@@ -80,6 +85,21 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         });
     }
     answers
+}
+
+/// Writes a file without a name beside `file`. Returns the error if the disk is full or read-only.
+///
+/// The number of free blocks would not show that, because root can use only some of the reserved ones.
+fn try_disk(file: &Path) -> Option<String> {
+    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+    let trial = open(file.parent()?, flags, Mode::empty());
+    match trial.and_then(|trial| write(trial, b"\n")) {
+        Err(error @ (Errno::NOSPC | Errno::DQUOT | Errno::ROFS)) => {
+            Some(Plain(&error.into()).to_string())
+        }
+        // Some file systems have no such files.
+        Ok(_) | Err(_) => None,
+    }
 }
 
 /// Returns the arbiters that a wish makes this node use.

@@ -93,7 +93,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// Replies of the arbiters to this node with its present certificates.
+/// Results of the trials before a plan. The arbiters reply to this node with its present certificates.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Answers {
     /// Reply of the arbiter of the token.
@@ -107,6 +107,8 @@ pub(super) struct Answers {
     pub(super) lost_at_restart: BTreeMap<String, String>,
     /// The node whose address this machine has. Only while corosync does not run, and so cannot say it.
     pub(super) own_node: Option<NodeId>,
+    /// Why the disk of this node would not take the agreement of the nodes.
+    pub(super) disk_fault: Option<String>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
 }

@@ -172,11 +172,13 @@ impl<'a> Case<'a> {
         Some((HealthState::UnsafeVotes, finding))
     }
 
-    /// A full disk comes first only if a change waits for it, or if everything else works.
+    /// A full disk comes first only if a change or the first vote waits for it, or if everything else works.
     fn cannot_store(&self) -> Problem {
         let storage = self.report.storage.as_ref()?;
         let is_alone = self.report.quorate && self.has_vote() && self.absent.is_empty();
-        let is_the_cause = self.change.is_some() || !self.has_vote() && self.is_backed();
+        let is_the_cause = self.change.is_some()
+            || self.report.joining.is_some()
+            || !self.has_vote() && self.is_backed();
         if storage.failing.is_empty() || !is_alone && !is_the_cause {
             return None;
         }
@@ -195,8 +197,13 @@ impl<'a> Case<'a> {
             ),
         };
         let text = format!(
-            "{} cannot write {what}. So the nodes cannot change the arbiter{}",
+            "{} cannot write {what}. So the nodes cannot {} the arbiter{}",
             sentence(&who),
+            if self.report.joining.is_some() {
+                "agree on"
+            } else {
+                "change"
+            },
             if self.has_vote() {
                 ""
             } else {

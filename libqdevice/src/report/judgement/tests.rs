@@ -219,6 +219,13 @@ fn full_disk_does_not_hide_lost_arbiter() {
 }
 
 #[test]
+fn full_disk_delays_the_first_vote() {
+    let changes = json!({"cast": cast("nack"), "joining": [{"node": 2, "reason": "disk"}],
+        "storage": {"failing": [2], "file": "/f", "error": null}});
+    expect(&changes, HealthState::CannotStore, "cannot agree on");
+}
+
+#[test]
 fn votequorum_confirms_vote_from_elsewhere() {
     let apart = |since: u64| report(&json!({"apart": [{"node": 2, "since_ms": since}]}));
     let severity = |since, flag| {

@@ -16,11 +16,26 @@ use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
-    match wish {
-        Wish::Join(wish) => join::plan(site, wish, answers),
-        Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers),
-        Wish::Remove => remove::plan(site),
-        Wish::Configure(hosts, port) => configure::plan(site, hosts, *port, answers),
+    let plan = match wish {
+        Wish::Join(wish) => join::plan(site, wish, answers)?,
+        Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers)?,
+        Wish::Configure(hosts, port) => configure::plan(site, hosts, *port, answers)?,
+        // A device on its way out needs no agreement.
+        Wish::Remove => return remove::plan(site),
+    };
+    check_disk(site, &plan, answers)?;
+    Ok(plan)
+}
+
+/// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
+fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
+    match &answers.disk_fault {
+        Some(fault) if plan.steps.contains(&Step::HoldVoteBack) => bail!(
+            "corosync-qdevice could not write {}: {fault}. The cluster would get no vote. Fix: free space on that disk or \
+             make it writable, then run this command again",
+            site.daemon.settings.server_file
+        ),
+        Some(_) | None => Ok(()),
     }
 }
 

@@ -38,6 +38,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .against_c()
         .by_name_only(),
         Scenario::new(
+            "join-full-disk",
+            "join refuses on a full disk; a disk that fills up later is named on both nodes, which vote when it has space",
+            only_ours(full_disk),
+        ),
+        Scenario::new(
             "join-two-names",
             "two nodes join one arbiter under different names; they vote, say so, and agree after the fix",
             only_ours(two_names),
@@ -120,6 +125,34 @@ fn apart_at_c_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         heal(cluster)?;
         wait_for_report(cluster, 1, "the vote", |now| now["cast"]["vote"] == "ack")?;
         Ok(())
+    })
+}
+
+fn full_disk(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, " two_node: 1\n")?;
+        let on_first = |command| run_tool(cluster, cluster.node(1)?.host(), command);
+        let fill = "! cat /dev/zero >/var/lib/corosync/ballast";
+        let free = "rm /var/lib/corosync/ballast";
+        on_first("mount -t tmpfs -o size=64k tmpfs /var/lib/corosync")?;
+        on_first(fill)?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let join = format!("join {token}");
+        expect_refusal(cluster, 1, &join, "No space left on device")?;
+
+        on_first(free)?;
+        expect_waiting(&on_node(cluster, 1, &join)?, &[2])?;
+        on_first(fill)?;
+        // The command would wait for the vote.
+        let join = format!("corosync-qdevice-tool {join} >/dev/null 2>&1 </dev/null &");
+        run_tool(cluster, cluster.node(2)?.host(), &join)?;
+        for id in cluster.ids() {
+            wait_for_report(cluster, id, "the full disk", |now| {
+                now["health"]["state"] == "cannot-store"
+            })?;
+        }
+        on_first(free)?;
+        wait_for_agreement(cluster)
     })
 }
 
