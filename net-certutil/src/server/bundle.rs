@@ -2,11 +2,12 @@
 //! the C package.
 
 use crate::server::ca::existing_authority;
+use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
 use crate::shared::command_line::{ServerCall, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use crate::shared::files::{Owner, lock};
+use crate::shared::files::lock;
 use crate::shared::inventory::from_files;
 use chrono::Utc;
 use libqdevice::certs::{
@@ -32,7 +33,7 @@ pub(crate) fn print(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure>
     }
     let authority = existing_authority(&dir)?;
     let issuer = authority.certificate().to_owned();
-    let joined = JoinedDir::create(&locked, Owner::of(&env.server_dir()))?;
+    let joined = JoinedDir::create(&locked, owner_of(&dir))?;
     let certificate = joined.issue(authority, &request, NODE)?;
     let bundle = Bundle {
         certificate: certificate.clone(),

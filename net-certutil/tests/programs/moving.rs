@@ -311,3 +311,27 @@ fn kill_moves(host: &Host, dir: &str) {
         assert!(!database.exists() && file.exists());
     }
 }
+
+/// The doctor proposes such a `chown` if the server cannot read its database.
+#[test]
+fn database_stays_with_the_user_who_has_got_it() {
+    let (Some(other), Some(host)) = (Host::new(), Host::new()) else {
+        return;
+    };
+    other.run_ok(OURS.server, &["-i", "--key-type", "p256"]);
+    other.run_ok(OURS.server, &["--backup", FILE]);
+    fs::copy(other.path("arbiter.tar"), host.path("arbiter.tar")).unwrap();
+    host.run_ok(OURS.server, &["-i", "--key-type", "p256"]);
+    let database = "/etc/corosync/qnetd/nssdb/";
+    host.run_ok("chown", &["-R", "4711", database]);
+    for command in [
+        &["--restore", FILE][..],
+        &["--token", "-n", "a", "--host", "h"],
+        &["--bundle", "-n", "b"],
+        &["--renew"],
+    ] {
+        host.run_ok(OURS.server, command);
+        let foreign = host.run_ok("find", &["-L", database, "!", "-uid", "4711"]);
+        assert_eq!(foreign, "", "{command:?}");
+    }
+}
