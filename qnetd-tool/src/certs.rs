@@ -150,6 +150,7 @@ fn issue(
     request: &TokenRequest,
     join_options: &str,
 ) -> Result<()> {
+    server.check_tls(change);
     let action = format!(
         "Create a token for cluster \"{}\"",
         request.cluster.escape_debug()

@@ -88,6 +88,16 @@ impl Installed {
         Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
     }
 
+    /// Warns that no node can join a server without TLS.
+    pub(crate) fn check_tls(&self, change: &mut Change) {
+        if self.is_plain {
+            change.note(
+                "Warning: corosync-qnetd has the option -s off, but join needs TLS. Fix: remove that option, and restart the \
+                 server before a node uses the token.",
+            );
+        }
+    }
+
     /// Warns if the list of revoked certificates is damaged.
     pub(crate) fn check_revocations(&self, change: &mut Change) {
         if let Some(warning) = self.certificates.fault_of_revocations() {

@@ -1,5 +1,6 @@
 //! The commands of `corosync-qnetd-tool` that share their procedures with `corosync-qnetd-certutil`.
 
+use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};
 use std::fs;
 use test_support::servers::ours;
@@ -119,5 +120,22 @@ fn token_has_only_address_of_server() {
             ),
             None => assert!(result.err.contains("Add --host"), "{result:?}"),
         }
+    }
+}
+
+#[test]
+fn token_warns_of_server_without_tls() {
+    for (tls, works) in [("off", false), ("on", true)] {
+        let (Some(host), Some(node)) = (Host::new(), Host::new()) else {
+            return;
+        };
+        host.run_ok(OURS.server, &["-i", "--key-type", "p256"]);
+        let server = Arbiter::start_on(host, &ours("corosync-qnetd"), tls);
+        let line = format!("token c --host {}", server.address);
+        let result = tool(&server.host, &line);
+        assert_eq!(result.exit, Some(0), "{result:?}");
+        assert_eq!(result.out.contains("join needs TLS"), !works, "{result:?}");
+        let token = result.out.split_whitespace().last().unwrap();
+        assert_eq!(join(&node, token).exit == Some(0), works);
     }
 }
