@@ -19,14 +19,19 @@ pub(crate) fn wait(
     let started = clock::now();
     loop {
         let status = reports::status(daemon)?;
-        let limit = status.server.heartbeat_ms * HEARTBEATS;
+        let waited = Duration::from_millis(clock::now().since(started));
         // Another node may have a longer heartbeat.
         let is_pending = status.forced.is_some_and(|forced| !forced.is_cast);
-        if is_final(&status) || clock::now().since(started) > limit && !is_pending {
+        if is_final(&status) || waited > limit(&status) && !is_pending {
             return Ok(status);
         }
         thread::sleep(PAUSE);
     }
+}
+
+/// Returns the time that the daemon and its arbiter may need for a vote.
+pub(crate) const fn limit(status: &DeviceReport) -> Duration {
+    Duration::from_millis(status.server.heartbeat_ms * HEARTBEATS)
 }
 
 /// Describes the most urgent problem of the node, and its fix.

@@ -2,7 +2,7 @@
 
 use super::retry::retry;
 use crate::site::{Node, Site, Votequorum, not_joined};
-use crate::{order, reports};
+use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use libqdevice::base::NodeId;
 use libqdevice::client::JOINING_FILE;
@@ -68,7 +68,7 @@ impl<'a> Wait<'a> {
     /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
     pub(super) fn until_steady(&self) -> Result<State> {
         let mut last = None;
-        retry(VOTE_TIME, || {
+        retry(self.vote_time(), || {
             let now = clock::now();
             let earlier = last.take();
             let state = self.state()?;
@@ -82,6 +82,12 @@ impl<'a> Wait<'a> {
             last = Some((state, since));
             bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
         })
+    }
+
+    /// Returns the time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
+    fn vote_time(&self) -> Duration {
+        let report = reports::status(Source::at(&self.socket));
+        report.map_or(MIN_VOTE_TIME, |it| outcome::limit(&it).max(MIN_VOTE_TIME))
     }
 
     /// Returns how long a state must last before the command reports it.
@@ -99,7 +105,7 @@ impl<'a> Wait<'a> {
         let action = "Count the new arbiters without the nodes that are down";
         let state = change.step(action, || {
             let _connection = order::give(Source::at(&self.socket), "take-over")?;
-            retry(VOTE_TIME, || match self.state()? {
+            retry(self.vote_time(), || match self.state()? {
                 State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
                     "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
                 )),
@@ -179,10 +185,19 @@ pub(super) fn missing_arbiters(report: &DeviceReport) -> Vec<BackingServer> {
 /// The plan has tested only the certificate. A test of the other settings would make the arbiter decide.
 fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<()> {
     let known = earlier.all_servers();
+    let is_new = |server: &BackingServer| known.iter().all(|old| old.host != server.host);
+    for server in report.all_servers() {
+        ensure!(
+            !is_new(&server) || !server.link.is_too_slow(),
+            "The new arbiter {} replies too late for the timeout of this node, which cannot cast its vote. Do not run this \
+             command on other nodes. Fix: take that arbiter out of the list again, and run corosync-qdevice-tool doctor",
+            server.host
+        );
+    }
     for server in missing_arbiters(report) {
         let failure = server.link.last_failure.as_ref();
         ensure!(
-            known.iter().any(|old| old.host == server.host)
+            !is_new(&server)
                 || failure.is_some_and(|it| it.cause == Some(FailureCause::DuplicateNodeId)),
             "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures. \
              Fix: run corosync-qdevice-tool doctor, or take that arbiter out of the list again",
@@ -280,8 +295,8 @@ fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -
     }
 }
 
-/// Time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
-const VOTE_TIME: Duration = Duration::from_secs(50);
+/// Shortest time limit for the vote. Rings and connections do not get faster with a short heartbeat.
+const MIN_VOTE_TIME: Duration = Duration::from_secs(50);
 
 const STEADY_TIME: Duration = Duration::from_secs(3);
 

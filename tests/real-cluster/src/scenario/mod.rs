@@ -29,6 +29,7 @@ mod heuristics;
 mod isolation;
 mod last_man;
 mod lease;
+mod long_waits;
 mod moved_arbiter;
 mod no_arbiter;
 mod one_fault;
@@ -138,6 +139,7 @@ pub fn all() -> Vec<Scenario> {
         copied_arbiter::scenarios(),
         beside_sbd::scenarios(),
         first_vote::scenarios(),
+        long_waits::scenarios(),
         shared_keys::scenarios(),
         cures::scenarios(),
         samples::scenarios(),
