@@ -133,7 +133,11 @@ impl Procedure<'_> {
             let site = self.look();
             let answers = answers::ask(&site, &self.wish, self.token);
             self.wish.note_terms(answers.terms.clone());
-            let plan = plan(&site, &self.wish, &answers)?;
+            let plan = match plan(&site, &self.wish, &answers) {
+                // The arbiter knows a node that has joined since the look. It would pass for a node of another cluster.
+                Err(_) if self.has_peer_joined(&site) => continue,
+                other => other?,
+            };
             let dangers = judge(&site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?;
             let mut questions = [plan.questions.clone(), dangers].concat();
             if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
@@ -166,6 +170,15 @@ impl Procedure<'_> {
                 return Ok((site, plan));
             }
         }
+    }
+
+    /// Whether another node has got its device since the look at `site`.
+    fn has_peer_joined(&self, site: &Site) -> bool {
+        let without_device =
+            |site: &Site| site.node().ok().flatten().map(Node::peers_without_device);
+        let before = without_device(site).unwrap_or_default();
+        !before.is_empty()
+            && without_device(&self.look()).is_some_and(|now| now.len() < before.len())
     }
 
     /// Looks at the site. Waits while corosync starts or forms a membership.

@@ -153,7 +153,13 @@ fn voting_text(node: Node<'_>) -> String {
     };
     let absent = node.absent();
     if absent.is_empty() {
-        return format!("The cluster is quorate, and every node has the vote of {arbiters}.");
+        // votequorum shows that a node has a vote, but not of which arbiter.
+        let report = node.site.daemon.report();
+        let who = match report {
+            Some(report) if !report.other_host_names.is_empty() => "this",
+            Some(_) | None => "every",
+        };
+        return format!("The cluster is quorate, and {who} node has the vote of {arbiters}.");
     }
     format!(
         "This partition is quorate and has the vote of {arbiters}. Run the same command on {} when {} back, but \

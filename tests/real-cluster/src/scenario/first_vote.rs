@@ -8,7 +8,7 @@ use super::commands::{
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
-use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place, QNETD_NAME};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::interrupt;
 use crate::program::{Program, Side};
@@ -42,6 +42,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "join refuses on a full disk; a disk that fills up later is named on both nodes, which vote when it has space",
             only_ours(full_disk),
         ),
+        Scenario::new(
+            "join-overtaken",
+            "node 1 joins while the join of node 2 waits for the arbiter",
+            only_ours(overtaken),
+        )
+        .by_name_only(),
         Scenario::new(
             "join-two-names",
             "two nodes join one arbiter under different names; they vote, say so, and agree after the fix",
@@ -156,6 +162,27 @@ fn full_disk(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
+fn overtaken(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        start_without_device(cluster, " two_node: 1\n")?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let join = format!("corosync-qdevice-tool join {token} >/dev/null 2>&1 </dev/null &");
+        let second = cluster.node(2)?.host();
+        cluster.cut(&places(&[2]), &[Place::Qnetd])?;
+        run_tool(cluster, second, &join)?;
+        interrupt::until("the call of node 2", EVENT_TIMEOUT, || {
+            let sockets = second.succeed("ss", &["-Htn", "state", "syn-sent"])?;
+            Ok(sockets.contains(":5403").then_some(()))
+        })?;
+        run_tool(cluster, cluster.node(1)?.host(), &join)?;
+        wait_for_report(cluster, 1, "a connection", |now| {
+            now["link"]["state"] == "connected"
+        })?;
+        cluster.join(&places(&[2]), &[Place::Qnetd])?;
+        wait_for_agreement(cluster)
+    })
+}
+
 fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         start_without_device(cluster, "")?;
@@ -171,7 +198,11 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
 
         let set = format!("arbiters set {QNETD}");
         let fix = format!("on n1, run corosync-qdevice-tool {set}");
-        ensure!(second["notes"].to_string().contains(&fix), "{second}");
+        let notes = second["notes"].to_string();
+        ensure!(
+            notes.contains(&fix) && notes.contains("this node has the vote of"),
+            "{second}"
+        );
         wait_for_report(cluster, 2, "a warning", |now| {
             now["health"]["code"] == "changing-arbiters" && now["health"]["remedy"] == fix
         })?;
