@@ -80,7 +80,8 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         let status: ServerReport = server.daemon().ask(&QnetdJson::Status)?;
         ensure!(
             status.clusters == 0,
-            "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them"
+            "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them. If \
+             they wait for this backup, stop corosync-qnetd, and run this command again"
         );
     }
     let backup = server.certificates.check_restore(file)?;
