@@ -53,6 +53,13 @@ impl LastServer {
         }
     }
 
+    /// Takes over what another name of the same server has remembered. It is stored too, so that the next daemon knows it.
+    pub(super) fn succeed(&mut self, old: &Self, turn: &mut Turn<'_>) {
+        if self != old {
+            self.remember(old.0, turn);
+        }
+    }
+
     pub(super) fn remember(&mut self, id: ServerIdentity, turn: &mut Turn<'_>) {
         self.0 = id;
         match id {

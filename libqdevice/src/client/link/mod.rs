@@ -393,7 +393,7 @@ impl ServerLink {
     /// Connects in place of a link that has just left the same server under another name, and continues its vote.
     pub(super) fn succeed(&mut self, old: &mut Self, turn: &mut Turn<'_>) {
         std::mem::swap(&mut self.answer, &mut old.answer);
-        self.last_server.clone_from(&old.last_server);
+        self.last_server.succeed(&old.last_server, turn);
         self.connection.connect(turn);
     }
 

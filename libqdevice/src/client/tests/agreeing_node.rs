@@ -27,6 +27,8 @@ pub(super) struct Node {
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
+    /// Ids that the daemon has stored, with the indexes of the servers.
+    pub(super) remembered: Vec<(usize, u64)>,
     /// Whether the node has told a server that it has kept its vote.
     pub(super) has_reported_vote: bool,
     /// Nodes whose device votequorum calls alive.
@@ -53,6 +55,7 @@ impl Node {
             server_id: None,
             texts: Vec::new(),
             votes: Vec::new(),
+            remembered: Vec::new(),
             has_reported_vote: false,
             alive: BTreeSet::new(),
             seq: 0,
@@ -90,6 +93,7 @@ impl Node {
                     assert_eq!(text.agreement, self.stored.agreement, "not stored");
                     self.texts.push((server, text));
                 }
+                Action::RememberServer(id) => self.remembered.push((server, id)),
                 Action::ReadDevices => is_reading = true,
                 Action::Cast { vote, .. } => self.votes.push(vote),
                 Action::Send(message) => {
@@ -108,7 +112,6 @@ impl Node {
                 | Action::Disconnect
                 | Action::RunHeuristics { .. }
                 | Action::LeaveVote(_)
-                | Action::RememberServer(_)
                 | Action::ForgetServers
                 | Action::EndJoining
                 | Action::Ready

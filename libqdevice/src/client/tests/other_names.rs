@@ -210,3 +210,16 @@ fn status_shows_which_names_count() {
         "{text}"
     );
 }
+
+/// Otherwise the next daemon would take it for another server, and withdraw the vote that it has inherited.
+#[test]
+fn server_is_remembered_under_its_new_name() {
+    let mut node = renamed();
+    node.server_id = Some(5);
+    node.connect(1, 5);
+    node.vote(1, Vote::Ack);
+    refuse(&mut node, 0);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.remembered, [(1, 5), (0, 5)]);
+}
