@@ -161,7 +161,7 @@ words! {
         CaNotPublished = "ca-not-published";
         /// The list of revoked certificates has invalid lines.
         RevocationList = "revocation-list";
-        /// The user of the server cannot read its private keys.
+        /// The user of the server cannot read its private keys, or the tokens.
         KeysUnreadable = "keys-unreadable";
         /// Every user of the server's machine can read the private keys.
         KeysExposed = "keys-exposed";

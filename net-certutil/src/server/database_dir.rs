@@ -41,11 +41,19 @@ pub(super) fn server_dir(dir: &Path) -> &Path {
 
 /// Returns the owner of new files in the database in `dir`.
 ///
-/// As with the C script, that is the owner of the directory above. But if root owns that one and another user has got the
-/// database, the server runs as that user, and must be able to read the new files.
+/// As with the C script, that is the owner of the directory above. But if root owns that one and another user or group has
+/// got the database, the server runs as that user, and must be able to read the new files.
 pub(super) fn owner_of(dir: &Path) -> Owner {
-    let is_given = |path: &Path| path.metadata().is_ok_and(|found| found.uid() != 0);
-    if is_given(dir) && !is_given(server_dir(dir)) {
+    // A user counts more than a group.
+    let given = |path: &Path| {
+        let found = path.metadata();
+        found.map_or(0, |found| match (found.uid(), found.gid()) {
+            (0, 0) => 0,
+            (0, _) => 1,
+            _ => 2,
+        })
+    };
+    if given(dir) > given(server_dir(dir)) {
         Owner::of(dir)
     } else {
         Owner::of(server_dir(dir))

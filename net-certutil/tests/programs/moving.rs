@@ -314,7 +314,18 @@ fn kill_moves(host: &Host, dir: &str) {
 
 /// The doctor proposes such a `chown` if the server cannot read its database.
 #[test]
-fn database_stays_with_the_user_who_has_got_it() {
+fn database_stays_with_its_user() {
+    assert_owner_stays("4711", "-uid");
+}
+
+/// Debian's C package gives the database to a group.
+#[test]
+fn database_stays_with_its_group() {
+    assert_owner_stays(":4711", "-gid");
+}
+
+/// Gives a database to `owner`, and checks with this test of `find` that all new files get the id 4711.
+fn assert_owner_stays(owner: &str, test: &str) {
     let (Some(other), Some(host)) = (Host::new(), Host::new()) else {
         return;
     };
@@ -323,7 +334,7 @@ fn database_stays_with_the_user_who_has_got_it() {
     fs::copy(other.path("arbiter.tar"), host.path("arbiter.tar")).unwrap();
     host.run_ok(OURS.server, &["-i", "--key-type", "p256"]);
     let database = "/etc/corosync/qnetd/nssdb/";
-    host.run_ok("chown", &["-R", "4711", database]);
+    host.run_ok("chown", &["-R", owner, database]);
     for command in [
         &["--restore", FILE][..],
         &["--token", "-n", "a", "--host", "h"],
@@ -331,7 +342,7 @@ fn database_stays_with_the_user_who_has_got_it() {
         &["--renew"],
     ] {
         host.run_ok(OURS.server, command);
-        let foreign = host.run_ok("find", &["-L", database, "!", "-uid", "4711"]);
+        let foreign = host.run_ok("find", &["-L", database, "!", test, "4711"]);
         assert_eq!(foreign, "", "{command:?}");
     }
 }

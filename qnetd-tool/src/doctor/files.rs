@@ -1,6 +1,7 @@
 //! Checks that the user of the daemon can use its files.
 
 use libqdevice::base::shell_word;
+use libqdevice::certs::OpenTokens;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
@@ -39,6 +40,27 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
         Code::KeysExposed,
         format!("Every user of this host can read the private keys in {shown}"),
         format!("run chmod o-rwx {shown}"),
+    ))
+}
+
+/// Checks that the daemon's user can answer the tokens. Unlike the keys, they cannot be shared with a group.
+pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding> {
+    let file = database.join(OpenTokens::FILE);
+    let dir = file.parent()?;
+    let (tokens, of_dir) = (fs::metadata(&file).ok()?, fs::metadata(dir).ok()?);
+    if may(&tokens, user, READ) && may(&of_dir, user, WRITE | ENTER) {
+        return None;
+    }
+    // New tokens get the owner of the database. The slash lets chown follow the link.
+    let database = shell_word(&database.to_string_lossy());
+    let dir = shell_word(&format!("{}/", dir.display()));
+    Some(Finding::warning(
+        Code::KeysUnreadable,
+        format!(
+            "User {} of corosync-qnetd cannot use the tokens in {dir}, so no node can join",
+            user.0
+        ),
+        format!("run chown -R {} {database} {dir}", user.0),
     ))
 }
 
@@ -146,6 +168,22 @@ mod tests {
         apply(finding.remedy.as_deref());
         chown(dir.path().join("noise.txt"), Some(0), Some(0)).unwrap();
         assert_eq!(check_access(dir.path(), USER), None);
+    }
+
+    #[test]
+    fn proposed_owner_can_use_the_tokens() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let (database, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        assert_eq!(check_tokens(database.path(), USER), None);
+        std::os::unix::fs::symlink(state.path(), database.path().join("joined")).unwrap();
+        let file = database.path().join(OpenTokens::FILE);
+        fs::write(&file, "").unwrap();
+        fs::set_permissions(file, fs::Permissions::from_mode(0o600)).unwrap();
+        let finding = check_tokens(database.path(), USER).unwrap();
+        apply(finding.remedy.as_deref());
+        assert_eq!(check_tokens(database.path(), USER), None);
     }
 
     #[test]

@@ -176,6 +176,7 @@ fn examine(
     findings.extend(status.map(check_tls));
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
         findings.extend(user.and_then(|user| files::check_access(&places.database, user)));
+        findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
         findings.extend(check_certificates(places));
     }
     findings.extend(check_clock());
