@@ -108,6 +108,17 @@ pub struct AgreementReport {
     pub awaited: Vec<AwaitedNode>,
 }
 
+impl AgreementReport {
+    /// Whether corosync.conf has only some of the servers that count, and no other one.
+    pub fn drops_arbiters(&self) -> bool {
+        self.configured.len() < self.servers.len()
+            && self
+                .configured
+                .iter()
+                .all(|host| self.servers.contains(host))
+    }
+}
+
 /// Failure to store the agreement.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct StorageReport {

@@ -121,10 +121,7 @@ impl Case<'_> {
         } else if let Some(who) = awaited(AwaitedFor::Configuration) {
             (
                 format!("corosync-qdevice on {who} has started with other arbiters"),
-                format!(
-                    "on {who}, run corosync-qdevice-tool arbiters set {}",
-                    change.configured.join(" ")
-                ),
+                same_arbiters(change, &who),
             )
         } else if let Some(who) = awaited(AwaitedFor::Connection) {
             (
@@ -197,5 +194,20 @@ impl Case<'_> {
             Some(who) => Err(NoTakeOver::OtherServer(who)),
             None => Ok(()),
         }
+    }
+}
+
+/// Returns the fix for nodes that still have the agreed arbiters in their file, while this node has others.
+///
+/// A node that has joined again may have only the arbiter of its token. The other nodes must not follow it by default.
+fn same_arbiters(change: &AgreementReport, others: &str) -> String {
+    let (old, new) = (change.servers.join(" "), change.configured.join(" "));
+    let set = "run corosync-qdevice-tool arbiters set";
+    if change.drops_arbiters() {
+        format!(
+            "{set} {old} on this node. If the cluster should have fewer arbiters, {set} {new} on {others} instead"
+        )
+    } else {
+        format!("on {others}, {set} {new}")
     }
 }

@@ -219,6 +219,18 @@ fn full_disk_does_not_hide_lost_arbiter() {
 }
 
 #[test]
+fn other_nodes_do_not_follow_a_shorter_list_by_default() {
+    let mut agreement = change("a", "a", "configuration");
+    agreement["servers"] = json!(["a", "b", "c"]);
+    let fix = "Fix: run corosync-qdevice-tool arbiters set a b c on this node";
+    let state = HealthState::ChangingArbiters;
+    expect(&json!({"agreement": agreement}), state, fix);
+    agreement["configured"] = json!(["d"]);
+    let fix = "Fix: on n2, run corosync-qdevice-tool arbiters set d";
+    expect(&json!({"agreement": agreement}), state, fix);
+}
+
+#[test]
 fn full_disk_delays_the_first_vote() {
     let changes = json!({"cast": cast("nack"), "joining": [{"node": 2, "reason": "disk"}],
         "storage": {"failing": [2], "file": "/f", "error": null}});
