@@ -18,6 +18,7 @@ mod site;
 mod status;
 mod table;
 mod take_over;
+mod timeouts;
 mod wait;
 mod watchdog;
 

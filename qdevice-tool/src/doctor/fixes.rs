@@ -1,14 +1,19 @@
-//! Lets the planner and the judge of the commands review each fix that names one of them.
+//! Lets the planner and the judge of the commands review each fix that names one of them, or takes one of their steps.
 
 use super::new_device::{WITH_FFSPLIT, WITH_LMS};
-use crate::setup::{Proposal, dry_run};
+use crate::setup::{Obstacle, Proposal, dry_run, join_needs_arbiters, obstacle};
 use crate::site::Site;
 use libqdevice::base::Algorithm;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 
+/// The fix that loads a device or starts its daemon for the first time. The single steps would have no guards.
+pub(super) const JOIN: &str = "run corosync-qdevice-tool join";
+
 /// Replaces a fix whose command would refuse, or would do harm that a preparation avoids. Names the other dangers.
-pub(super) fn review(site: &Site, finding: &mut Finding) {
+///
+/// `unreachable` has a finding for each arbiter that a test connection has not reached.
+pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding) {
     let Some(remedy) = &finding.remedy else {
         return;
     };
@@ -17,12 +22,17 @@ pub(super) fn review(site: &Site, finding: &mut Finding) {
         return;
     };
     let Some((proposal, command)) = proposal(remedy) else {
-        return;
+        return review_steps(site, finding);
     };
-    let objections = match dry_run(site, proposal) {
+    let mut objections = match dry_run(site, proposal) {
         Ok(dangers) => dangers,
         Err(refusal) => vec![format!("{refusal:#}")],
     };
+    if let Some(fix) = unreachable.first().and_then(|cause| cause.remedy.as_ref()) {
+        if proposal == Proposal::Join && join_needs_arbiters(site, unreachable.len()) {
+            objections.push(format!("It needs the arbiter. Fix: {fix}"));
+        }
+    }
     let mut text = finding.text.clone();
     for objection in objections {
         let objection = objection.replace("This command", "It");
@@ -47,12 +57,44 @@ pub(super) fn review(site: &Site, finding: &mut Finding) {
     finding.text = text;
 }
 
-/// Returns the command that the first alternative of a fix names for this node.
-fn proposal(remedy: &str) -> Option<(Proposal, &'static str)> {
+/// Postpones a fix whose reload or restart would end the quorum, or let sbd reset the nodes.
+fn review_steps(site: &Site, finding: &mut Finding) {
+    let Some(remedy) = &finding.remedy else {
+        return;
+    };
+    let first = first_alternative(remedy);
+    // Proxmox VE reloads the shared file by itself.
+    let reloads = first.contains("corosync-cfgtool -R") || first.contains("corosync.conf.new");
+    let restarts = first.contains("systemctl restart corosync-qdevice");
+    let (reason, remedy) = match obstacle(site, reloads, restarts) {
+        Some(Obstacle::Absent(nodes)) => (
+            format!("It could end the quorum while this partition is without {nodes}"),
+            format!(
+                "start {nodes}, but only with a working network to this node. Then run this command again. If the services may \
+                 stop, you need not wait: {remedy}"
+            ),
+        ),
+        // The fix of that finding is the preparation itself.
+        Some(Obstacle::Watchdog(found)) if finding.code != Code::Watchdog => (
+            format!("After a reload, {}", found.harm),
+            format!("{}. Then run this command again", found.fix),
+        ),
+        Some(Obstacle::Watchdog(_)) | None => return,
+    };
+    finding.text = format!("{}. The fix must wait. {reason}", finding.text);
+    finding.remedy = Some(remedy);
+}
+
+fn first_alternative(remedy: &str) -> &str {
     let ends = [". If ", ". Or "]
         .into_iter()
         .filter_map(|end| remedy.find(end));
-    let first = &remedy[..ends.min().unwrap_or(remedy.len())];
+    &remedy[..ends.min().unwrap_or(remedy.len())]
+}
+
+/// Returns the command that the first alternative of a fix names for this node.
+fn proposal(remedy: &str) -> Option<(Proposal, &'static str)> {
+    let first = first_alternative(remedy);
     if first.starts_with("on ") || first.starts_with("if ") {
         return None;
     }

@@ -2,6 +2,7 @@
 //!
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
+use super::fixes::JOIN;
 use crate::site::{AUTHKEY, Corosync, TWO_NODE};
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
@@ -203,7 +204,7 @@ fn check_votes(
         return Some(Finding::error(
             Code::ConfNotLoaded,
             "corosync has not loaded section quorum.device of corosync.conf",
-            "run corosync-cfgtool -R. If that fails on a new node, run systemctl restart corosync corosync-qdevice there",
+            JOIN,
         ));
     }
     let mut differences = Vec::new();
@@ -294,12 +295,20 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn new_device_is_loaded_by_join() {
+        let view = QuorumView {
+            device_votes: 0,
+            ..running_with(&[])
+        };
+        assert_eq!(findings("", &view, 2)[0].remedy.as_deref(), Some(JOIN));
+    }
+
+    #[test]
     fn other_votes_need_reload() {
         for (expected_votes, device_votes, nodes, difference) in [
             (1, 1, 2, "1 expected votes instead of 3"),
             (4, 1, 2, "4 expected votes instead of 3"),
             (3, 2, 2, "2 votes of the device instead of 1"),
-            (3, 0, 2, "has not loaded section quorum.device"),
             (3, 1, 3, "3 nodes instead of 2"),
         ] {
             let view = QuorumView {

@@ -22,7 +22,7 @@
 //! running       compares the settings of the daemon with corosync.conf
 //! state         adds the state of the daemon and its vote
 //! verdict       says which failures the cluster survives
-//! fixes         lets the planner and the judge of a command review each fix that names it
+//! fixes         lets the planner and the judge of a command review each fix that names it, or that takes its steps by hand
 //! ```
 
 mod combinations;
@@ -50,6 +50,7 @@ pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, forecast, is_risk};
 
 use crate::site::{CONF, Unknown, Votequorum};
+use crate::timeouts;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
@@ -138,8 +139,10 @@ pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
     let mut findings = findings(situation);
     let verdict = Verdict::of(situation, &findings);
     findings.extend(verdict.finding(situation, &findings));
+    let mut unreachable = findings.clone();
+    unreachable.retain(|one| one.code == Code::ServerUnreachable);
     for finding in &mut findings {
-        fixes::review(&situation.site, finding);
+        fixes::review(&situation.site, &unreachable, finding);
     }
     // Within these groups, the order of the checks stays: causes before effects.
     findings.sort_by_key(|one| {
@@ -298,6 +301,8 @@ fn check_device(
         if let Some(ring_ms) = view.and_then(|view| Some(view.token_ms? + view.consensus_ms?)) {
             findings.extend(timing::check_c_nodes(report, ring_ms, edit));
         }
+        let slow_link = view.and_then(|view| timeouts::of_slow_link(report, view));
+        findings.extend(slow_link.map(|misfit| timing::warning(misfit, edit)));
     }
     findings
 }

@@ -1,5 +1,6 @@
 //! The state of the daemon and its vote, and how it relates to the causes that the other checks have found.
 
+use super::fixes::JOIN;
 use super::situation::Situation;
 use super::{DAEMON, quorum, reach};
 use libqdevice::base::{NodeId, TlsSupport, shell_word};
@@ -128,7 +129,7 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
     };
     let mut of_daemon = silence.clone();
     if silence.code == Code::DaemonStopped {
-        let causes = [removing, not_joined, joining];
+        let causes = [removing, not_joined, joining, first_start];
         if let Some(finding) = causes.iter().find_map(|cause| cause(situation)) {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
@@ -192,6 +193,22 @@ fn joining(situation: &Situation) -> Option<Finding> {
     ))
 }
 
+/// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a device.
+fn first_start(situation: &Situation) -> Option<Finding> {
+    let node = situation.site.node().ok()??;
+    let (daemon, view) = (&node.site.daemon, node.view()?);
+    // A partition that has lost its daemons needs the vote now, and `join` would wait for the nodes that are down.
+    let is_urgent = daemon.has_voted && !view.quorate && !node.absent().is_empty();
+    let is_new = !node.has_used_device() && !daemon.is_joining() && node.conf.nodes.len() > 1;
+    (is_new && !is_urgent).then(|| {
+        Finding::error(
+            Code::DaemonStopped,
+            format!("{DAEMON} does not run, and must not vote before all nodes have the device"),
+            JOIN,
+        )
+    })
+}
+
 /// Finds a daemon that runs now, but not after a reboot.
 pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
     let daemon = &situation.site.daemon;
@@ -219,7 +236,7 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
             format!(
                 "corosync starts at boot, but {DAEMON} does not. After a reboot, this node has no vote"
             ),
-            "run corosync-qdevice-tool join",
+            JOIN,
         )),
         (Ok(false), _) | (Ok(true), Ok(_)) => None,
         (Err(why), _) | (_, Err(why)) => Some(Finding::warning(

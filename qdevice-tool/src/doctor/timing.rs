@@ -1,6 +1,7 @@
 use super::conf::Edit;
+use crate::timeouts::{self, Misfit};
 use libqdevice::base::{Millis, vote_times};
-use libqdevice::client::{ClientConfig, HeuristicsMode};
+use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
@@ -8,69 +9,23 @@ use tool_common::words;
 
 /// Compares the timeouts with each other.
 pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
-    let ClientConfig {
-        timeout,
-        sync_timeout,
-        connect_timeout,
-        heuristics,
-        ..
-    } = config;
-    let has_heuristics = heuristics.mode != HeuristicsMode::Off;
-    let rules = [
-        (
-            sync_timeout < timeout,
-            "quorum.device.sync_timeout",
-            sync_timeout,
-            "shorter than quorum.device.timeout",
-            timeout,
-            "when a node dies, corosync may stop waiting for the vote too early, and the other nodes lose quorum",
-        ),
-        (
-            connect_timeout > timeout,
-            "quorum.device.net.connect_timeout",
-            connect_timeout,
-            "longer than quorum.device.timeout",
-            timeout,
-            "one unreachable address of the server costs the vote before the next one is tried",
-        ),
-        (
-            has_heuristics && heuristics.timeout >= *timeout,
-            "quorum.device.heuristics.timeout",
-            &heuristics.timeout,
-            "not shorter than quorum.device.timeout",
-            timeout,
-            "a slow command is detected only after the vote was due",
-        ),
-        (
-            has_heuristics && heuristics.sync_timeout >= *sync_timeout,
-            "quorum.device.heuristics.sync_timeout",
-            &heuristics.sync_timeout,
-            "not shorter than quorum.device.sync_timeout",
-            sync_timeout,
-            "a slow command costs the vote while a membership forms",
-        ),
-    ];
-    let mut findings: Vec<Finding> = rules
-        .into_iter()
-        .filter(|rule| rule.0)
-        .map(|(_, key, value, relation, other, harm)| {
-            Finding::warning(
-                Code::Timeouts,
-                format!(
-                    "{key} ({} ms) is {relation} ({} ms): {harm}",
-                    value.0, other.0
-                ),
-                edit.remedy_for_device(&format!("correct or remove {key}")),
-            )
-        })
-        .collect();
+    let misfits = timeouts::of_config(config).into_iter();
+    let mut findings: Vec<Finding> = misfits.map(|one| warning(one, edit)).collect();
     if findings.is_empty() {
         findings.push(Finding::ok(format!(
             "Timeouts are consistent: timeout {} ms, sync_timeout {} ms, connect_timeout {} ms",
-            timeout.0, sync_timeout.0, connect_timeout.0
+            config.timeout.0, config.sync_timeout.0, config.connect_timeout.0
         )));
     }
     findings
+}
+
+pub(super) fn warning(misfit: Misfit, edit: Edit) -> Finding {
+    Finding::warning(
+        Code::Timeouts,
+        misfit.text,
+        edit.remedy_for_device(&misfit.edit),
+    )
 }
 
 /// Checks that corosync waits for the vote until our server has given up a dead node that runs the C program.

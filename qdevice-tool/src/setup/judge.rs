@@ -20,20 +20,28 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Ve
     let Some(node) = site.node()? else {
         return Ok(Vec::new());
     };
+    let harms = new_harms(node, answers, steps)?;
+    let questions = harms.iter().map(|harm| harm.question(node));
+    let mut questions = questions.collect::<Result<Vec<String>>>()?;
+    questions.dedup();
+    Ok(questions)
+}
+
+/// Returns each kind of harm that follows a step, unless the site has it already. Fails if a step cannot work.
+pub(super) fn new_harms(node: Node<'_>, answers: &Answers, steps: &[Step]) -> Result<Vec<Harm>> {
     let mut state = State::of(node, answers);
     let mut known: Vec<_> = state.harms().iter().map(discriminant).collect();
-    let mut questions = Vec::new();
+    let mut harms = Vec::new();
     for step in steps {
         state.take(step)?;
         for harm in state.harms() {
             if !known.contains(&discriminant(&harm)) {
                 known.push(discriminant(&harm));
-                questions.push(harm.question(node)?);
+                harms.push(harm);
             }
         }
     }
-    questions.dedup();
-    Ok(questions)
+    Ok(harms)
 }
 
 /// Whether a node has a quorum and a vote that do not end by themselves.
@@ -80,7 +88,7 @@ impl Standing {
 }
 
 #[derive(Debug)]
-enum Harm {
+pub(super) enum Harm {
     /// corosync does not start with the file.
     NoStart(Conflict),
     NoQuorum,

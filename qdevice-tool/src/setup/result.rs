@@ -6,6 +6,7 @@ use super::wait::{State, has_new_port, missing_arbiters, node_of};
 use crate::site::{
     ConfFile, Corosync, END_TRACKED_VOTES, Node, Site, TWO_NODE, Votequorum, arbiters_of,
 };
+use crate::timeouts;
 use anyhow::{Result, anyhow, bail, ensure};
 use libqdevice::base::NodeId;
 use libqdevice::report::{HealthState, QuorumView, judge};
@@ -55,7 +56,13 @@ pub(super) fn report_vote(
             "This node is ready, but casts no vote until you have run the same command on {who}, which {is} down.\nIf you \
              need the vote before that, run corosync-qdevice-tool join --take-over here."
         ),
-        State::Behind(_) => format!("This node is ready. Next, run the same command on {who}."),
+        State::Behind(_) => match forgotten_arbiters(before, node) {
+            Some(all) => format!(
+                "The other nodes have more arbiters than the token names. Next, run corosync-qdevice-tool arbiters set {all} \
+                 here."
+            ),
+            None => format!("This node is ready. Next, run the same command on {who}."),
+        },
         State::Down(_) => format!(
             "{subject} {is} down, so the earlier arbiters still count. Keep them running until you have run the same \
              command there."
@@ -88,6 +95,13 @@ pub(super) fn report_vote(
     Ok(())
 }
 
+/// Returns the arbiters of the cluster if `join` has given this node a new device with only one of them.
+fn forgotten_arbiters(before: Node<'_>, node: Node<'_>) -> Option<String> {
+    let agreement = node.site.daemon.report()?.agreement.as_ref()?;
+    (!before.conf.text.has_device() && agreement.drops_arbiters())
+        .then(|| agreement.servers.join(" "))
+}
+
 /// Explains a loss that the judge has not predicted.
 pub(super) fn loss_text(after: &Site, loss: &str) -> String {
     let view = after.node().ok().flatten().and_then(Node::view);
@@ -109,6 +123,15 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
             tasks.push(format!(
                 "This node is not connected to {}, so the cluster survives fewer failures. Fix: run corosync-qdevice-tool doctor",
                 server.host
+            ));
+        }
+        let slow_link = node
+            .view()
+            .and_then(|view| timeouts::of_slow_link(report, view));
+        if let Some(misfit) = slow_link {
+            tasks.push(format!(
+                "{}. Fix: run corosync-qdevice-tool doctor",
+                misfit.text
             ));
         }
         if has_new_port(before, report) {

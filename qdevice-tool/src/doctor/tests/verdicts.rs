@@ -268,3 +268,22 @@ fn stranger_at_the_arbiter_ends_the_verdict() {
     assert!(text.starts_with("It is unknown"), "{text}");
     assert!(text.contains("also has node 3 under this"), "{text}");
 }
+
+#[test]
+fn restart_waits_while_it_would_end_a_forced_vote() {
+    let node = Node::new(&conf().replace("device {", "device {\nsync_timeout: 5000"));
+    for is_alone in [true, false] {
+        let situation = node.running(|view, report| {
+            if is_alone {
+                (view.nodes[1].state, view.total_votes) = (NodeState::Dead, 2);
+                report.membership.pop();
+            }
+            report.forced = from_value(json!({"is_cast": true, "starts_at_ms": 1})).unwrap();
+        });
+        let findings = diagnose(&situation).findings;
+        let found = findings.iter().find(|one| one.code == Code::Timeouts);
+        let fix = found.unwrap().remedy.as_deref().unwrap();
+        assert_eq!(fix.starts_with("start "), is_alone, "{fix}");
+        assert!(fix.contains("restart corosync-qdevice"), "{fix}");
+    }
+}

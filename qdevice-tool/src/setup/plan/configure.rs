@@ -26,6 +26,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     let new = plan.change(node, Edits(edits))?;
     if let Ok(config) = config(node, &new) {
         plan.drop_idle_wait(node, &config);
+        plan.check_timeouts(node, &config);
     }
     let present = node.present_device().ok();
     if let Some(present) = &present {

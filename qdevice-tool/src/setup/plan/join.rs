@@ -66,6 +66,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.doubts.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
+    plan.check_timeouts(node, &config);
     if !node.has_used_device() || !node.runs_with(&config) {
         for arbiter in addresses(&config) {
             plan.check_addresses(&arbiter.host, answers)?;

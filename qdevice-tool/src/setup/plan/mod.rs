@@ -10,6 +10,7 @@ mod remove;
 use super::step::{Edits, Plan, Step, Stored};
 use super::wish::{Address, Answer, Answers, Wish};
 use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS};
+use crate::timeouts;
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
@@ -148,6 +149,19 @@ impl Plan {
     fn hold_vote_back(&mut self, node: Node<'_>) {
         if !node.site.daemon.is_joining() && !node.has_used_device() {
             self.steps.push(Step::HoldVoteBack);
+        }
+    }
+
+    /// Warns of timeouts that cost the vote, before the quorum depends on it.
+    fn check_timeouts(&mut self, node: Node<'_>, config: &ClientConfig) {
+        if !node.has_used_device() {
+            let misfits = timeouts::of_config(config).into_iter();
+            self.doubts.extend(misfits.map(|misfit| {
+                format!(
+                    "{}. To prevent that, first {} in corosync.conf on every node.",
+                    misfit.text, misfit.edit
+                )
+            }));
         }
     }
 

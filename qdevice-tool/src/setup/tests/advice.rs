@@ -1,5 +1,6 @@
 //! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and follows its fixes.
 
+use super::faults::{When, faults, is_announced};
 use super::trials::Dice;
 use super::world::{Machine, World};
 use super::{join, run};
@@ -249,6 +250,9 @@ impl Reader<'_> {
             self.world.nodes.iter_mut().for_each(Machine::boot);
         } else if begins(&["run corosync-cfgtool -R"]) {
             self.world.take(self.here, &Step::Reload);
+        } else if begins(&["undo this edit"]) {
+            let node = &mut self.world.nodes[self.here];
+            node.file = node.loaded.clone().unwrap();
         } else if begins(&["copy corosync.conf from n"]) {
             let copy = self.world.nodes[places[0]].file.clone();
             if !copy.has_device() && rest.contains("has lost the device too") {
@@ -316,6 +320,9 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
     let mut history = vec![format!(
         "seed {seed}: {joined} of {count} nodes run {wish:?}"
     )];
+    if joined == 0 && dice.below(3) > 0 {
+        history.push(write_device(&mut world, &mut dice, &wish));
+    }
     for _ in 0..dice.below(4) {
         history.push(mishap(&mut world, &mut dice, &first_file));
     }
@@ -361,13 +368,49 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
         assert!(!earlier.contains(&world), "a circle: {history:#?}");
         earlier.push(world.clone());
         codes.push(finding.code.word());
+        let before = world.clone();
         let followed = Reader {
             world: &mut world,
             here,
         }
         .follow(&finding);
         assert_eq!(followed, Ok(()), "{history:#?}");
+        check_harm(&before, &world, &finding, &history);
     }
+}
+
+/// Panics if a fix has harmed the running cluster without saying so.
+fn check_harm(before: &World, after: &World, finding: &Finding, history: &[String]) {
+    let mut known = faults(before);
+    let fix = finding.remedy.as_deref().unwrap();
+    if before.up() != after.up() || fix.to_lowercase().contains("stop the cluster") {
+        // Any start of these nodes would have these effects.
+        let at_start: Vec<_> = known.iter().map(|(fault, _)| (*fault, When::Now)).collect();
+        known.extend(at_start);
+    }
+    for fault in faults(after).difference(&known) {
+        assert!(
+            fault.1 == When::AfterReboot || is_announced(*fault, &finding.text),
+            "{fault:?} after {history:#?}"
+        );
+    }
+}
+
+/// Lets a template write the device into the files of the first nodes, which get certificates. The administrator may reload.
+fn write_device(world: &mut World, dice: &mut Dice, wish: &Wish) -> String {
+    let mut joined = world.clone();
+    joined.nodes.iter_mut().for_each(|node| node.sbd = None);
+    if run(&mut joined, 0, wish, usize::MAX, &mut |_, _| {}).is_err() {
+        return "no template".to_owned();
+    }
+    let (count, reloads) = (dice.pick(&[1, world.nodes.len()]), dice.below(2) == 0);
+    for node in &mut world.nodes[..count] {
+        (node.file, node.ca) = (joined.nodes[0].file.clone(), joined.nodes[0].ca);
+    }
+    if reloads {
+        world.take(0, &Step::Reload);
+    }
+    format!("a template gives {count} nodes the device; reload: {reloads}")
 }
 
 /// `ADVICE_SEEDS` sets another number of trials.

@@ -3,13 +3,13 @@
 use super::administrator::{run_tool, script, watch_for_split_brain};
 use super::command_sites::type_on;
 use super::commands::{
-    expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, places,
-    quick_token, split, start_without_device, token,
+    back_up_arbiter, expect_partitions, expect_refusal, expect_state, expect_waiting, heal,
+    on_node, places, quick_token, split, start_without_device, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place, QNETD_NAME};
-use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use crate::conf::{CLUSTER, Conf, Device, PLACE, QNETD};
 use crate::interrupt;
 use crate::program::{Program, Side};
 use anyhow::{Result, ensure};
@@ -46,6 +46,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "join-overtaken",
             "node 1 joins while the join of node 2 waits for the arbiter",
             only_ours(overtaken),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "join-one-of-three",
+            "a node that has lost its device joins one of three arbiters, and is told to add the others",
+            only_ours(one_of_three),
         )
         .by_name_only(),
         Scenario::new(
@@ -179,6 +185,39 @@ fn overtaken(stage: &Stage<'_>) -> Result<Outcome> {
             now["link"]["state"] == "connected"
         })?;
         cluster.join(&places(&[2]), &[Place::Qnetd])?;
+        wait_for_agreement(cluster)
+    })
+}
+
+fn one_of_three(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let original = start_without_device(cluster, "")?;
+        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+        let join = format!("join {token}");
+        on_node(cluster, 1, &join)?;
+        on_node(cluster, 2, &join)?;
+        let (restore, all) = (back_up_arbiter(cluster)?, addresses(3));
+        let start = format!("mkdir -p qnetd && {restore} && systemctl start corosync-qnetd");
+        let copies = [
+            cluster.add_host("second", all[1])?,
+            cluster.add_host("third", all[2])?,
+        ];
+        for copy in &copies {
+            run_tool(cluster, copy, &start)?;
+        }
+        let set = format!("arbiters set {} {} {}", all[0], all[1], all[2]);
+        on_node(cluster, 1, &set)?;
+        expect_state(&on_node(cluster, 2, &set)?, "voting")?;
+
+        let host = cluster.node(2)?.host();
+        let stop = "systemctl stop corosync-qdevice && systemctl stop corosync";
+        run_tool(cluster, host, stop)?;
+        host.write(PLACE, &original)?;
+        run_tool(cluster, host, "systemctl start corosync")?;
+        heal(cluster)?;
+        let again = on_node(cluster, 2, &join)?;
+        ensure!(again["notes"].to_string().contains(&set), "{again}");
+        expect_state(&on_node(cluster, 2, &set)?, "voting")?;
         wait_for_agreement(cluster)
     })
 }

@@ -354,3 +354,15 @@ fn take_over_needs_agreeing_members() {
     world.nodes[1].is_joining = false;
     assert!(is_refused(&world, AwaitedFor::NewServers));
 }
+
+/// `join` has no options for timeouts, so administrators write them into the file first.
+#[test]
+fn join_warns_of_prepared_timeouts() {
+    for (milliseconds, warns) in [(3_000, true), (10_000, false)] {
+        let prepared = format!("device {{\nsync_timeout: {milliseconds}\n}}\n");
+        let (world, wish) = (cluster(2, &prepared, None), join("a", Algorithm::FfSplit));
+        let site = world.site(0);
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.doubts.concat().contains("sync_timeout"), warns);
+    }
+}
