@@ -219,7 +219,7 @@ fn full_disk_does_not_hide_lost_arbiter() {
 }
 
 #[test]
-fn other_nodes_do_not_follow_a_shorter_list_by_default() {
+fn shorter_list_is_not_the_default() {
     let mut agreement = change("a", "a", "configuration");
     agreement["servers"] = json!(["a", "b", "c"]);
     let fix = "Fix: run corosync-qdevice-tool arbiters set a b c on this node";

@@ -270,7 +270,7 @@ fn stranger_at_the_arbiter_ends_the_verdict() {
 }
 
 #[test]
-fn restart_waits_while_it_would_end_a_forced_vote() {
+fn restart_waits_during_forced_vote() {
     let node = Node::new(&conf().replace("device {", "device {\nsync_timeout: 5000"));
     for is_alone in [true, false] {
         let situation = node.running(|view, report| {
