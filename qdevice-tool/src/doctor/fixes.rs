@@ -1,9 +1,11 @@
 //! Lets the planner and the judge of the commands review each fix that names one of them, or takes one of their steps.
 
+use super::conf::RESTART_DEVICE;
 use super::new_device::{WITH_FFSPLIT, WITH_LMS};
 use crate::setup::{Obstacle, Proposal, dry_run, join_needs_arbiters, obstacle};
-use crate::site::Site;
+use crate::site::{Corosync, Node, Site, TWO_NODE};
 use libqdevice::base::Algorithm;
+use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 
@@ -18,12 +20,29 @@ pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding
         return;
     };
     // A site that cannot be read has a finding of its own. The fix of `joining` is for other nodes.
-    let (Ok(Some(_)), false) = (site.node(), finding.code == Code::Joining) else {
+    let (Ok(Some(node)), false) = (site.node(), finding.code == Code::Joining) else {
         return;
     };
-    let Some((proposal, command)) = proposal(remedy) else {
+    let Some((proposal, command)) = named_command(remedy) else {
+        finding.remedy = Some(with_safe_steps(node, remedy));
         return review_steps(site, finding);
     };
+    let starts_device =
+        remedy == JOIN && [Code::DaemonStopped, Code::ConfNotLoaded].contains(&finding.code);
+    review_command(site, proposal, command, unreachable, finding);
+    if starts_device && may_have_had_device(node) {
+        finding.remedy = finding.remedy.take().map(|join| start_or(node, &join));
+    }
+}
+
+fn review_command(
+    site: &Site,
+    proposal: Proposal,
+    command: &str,
+    unreachable: &[Finding],
+    finding: &mut Finding,
+) {
+    let remedy = finding.remedy.as_deref().unwrap_or_default();
     let mut objections = match dry_run(site, proposal) {
         Ok(dangers) => dangers,
         Err(refusal) => vec![format!("{refusal:#}")],
@@ -52,10 +71,67 @@ pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding
             "run this command again"
         };
         finding.remedy = Some(format!("{}. Then {next}", preparation(fix)));
+        // The preparation can be the same command with a token.
+        if let (Proposal::Join, Some((enrol @ Proposal::Enrol(_), _))) =
+            (proposal, named_command(fix))
+        {
+            review_command(site, enrol, command, unreachable, finding);
+        }
         return;
     }
     finding.text = text;
 }
+
+/// Whether `join` may withhold a vote that the cluster has had, and needs. Only the administrator knows.
+///
+/// The C daemon stores nothing, and our daemon forgets its arbiters when a reload removes the device.
+fn may_have_had_device(node: Node<'_>) -> bool {
+    let (daemon, Some(corosync)) = (&node.site.daemon, node.corosync) else {
+        return false;
+    };
+    let may_need_vote = corosync.has_device() || !corosync.view.quorate;
+    !node.has_used_device()
+        && !daemon.is_joining()
+        && (daemon.has_voted || may_need_vote && !node.absent().is_empty())
+}
+
+/// Offers the plain start beside the fix that leads to `join`.
+fn start_or(node: Node<'_>, join: &str) -> String {
+    let reload = if node.corosync.is_some_and(Corosync::has_device) {
+        ""
+    } else {
+        "run corosync-cfgtool -R, then "
+    };
+    format!(
+        "if all nodes have run with this device, and none has run without it since, {reload}run systemctl start \
+         corosync-qdevice. Otherwise that could cause split brain, so the vote must wait for all nodes: {join}"
+    )
+}
+
+/// Leaves the steps that bring a new device into use to the next diagnosis, which proposes `join`. Keeps `two_node` beside sbd.
+fn with_safe_steps(node: Node<'_>, remedy: &str) -> String {
+    let mut remedy = remedy.to_owned();
+    if node.site.sbd.is_some() {
+        // A running sbd does not notice that the key is deleted.
+        let (remove, set) = (
+            Remedy::Remove(TWO_NODE),
+            Remedy::Set(TWO_NODE, "0".to_owned()),
+        );
+        remedy = remedy.replace(&remove.to_string(), &set.to_string());
+    }
+    let is_unloaded =
+        node.conf.text.has_device() && node.corosync.is_some_and(|it| !it.has_device());
+    let reload = first_alternative(&remedy).find(", then run corosync-cfgtool -R");
+    match reload {
+        Some(at) if is_unloaded => format!("{}. {AGAIN}", &remedy[..at]),
+        _ if !node.has_used_device() && !node.site.daemon.process.answers() => {
+            remedy.replace(RESTART_DEVICE, AGAIN)
+        }
+        _ => remedy,
+    }
+}
+
+const AGAIN: &str = "Then run this command again";
 
 /// Postpones a fix whose reload or restart would end the quorum, or let sbd reset the nodes.
 fn review_steps(site: &Site, finding: &mut Finding) {
@@ -93,7 +169,7 @@ fn first_alternative(remedy: &str) -> &str {
 }
 
 /// Returns the command that the first alternative of a fix names for this node.
-fn proposal(remedy: &str) -> Option<(Proposal, &'static str)> {
+fn named_command(remedy: &str) -> Option<(Proposal, &'static str)> {
     let first = first_alternative(remedy);
     if first.starts_with("on ") || first.starts_with("if ") {
         return None;

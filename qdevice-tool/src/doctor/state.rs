@@ -196,11 +196,8 @@ fn joining(situation: &Situation) -> Option<Finding> {
 /// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a device.
 fn first_start(situation: &Situation) -> Option<Finding> {
     let node = situation.site.node().ok()??;
-    let (daemon, view) = (&node.site.daemon, node.view()?);
-    // A partition that has lost its daemons needs the vote now, and `join` would wait for the nodes that are down.
-    let is_urgent = daemon.has_voted && !view.quorate && !node.absent().is_empty();
-    let is_new = !node.has_used_device() && !daemon.is_joining() && node.conf.nodes.len() > 1;
-    (is_new && !is_urgent).then(|| {
+    let is_new = !node.has_used_device() && !node.site.daemon.is_joining();
+    (is_new && node.corosync.is_some() && node.conf.nodes.len() > 1).then(|| {
         Finding::error(
             Code::DaemonStopped,
             format!("{DAEMON} does not run, and must not vote before all nodes have the device"),

@@ -287,3 +287,65 @@ fn restart_waits_during_forced_vote() {
         assert!(fix.contains("restart corosync-qdevice"), "{fix}");
     }
 }
+
+/// Returns the situation of a node whose daemon is stopped. No other daemon runs either.
+fn without_daemons(node: &Node, peer: NodeState, has_voted: bool) -> Situation {
+    let mut situation = node.running(|view, _| {
+        view.nodes.iter_mut().for_each(|voter| voter.device.clear());
+        (view.nodes[1].state, view.quorate) = (peer, peer == NodeState::Member);
+    });
+    situation.silence = node.stopped().silence;
+    let daemon = &mut situation.site.daemon;
+    (daemon.process, daemon.has_voted) = (Process::Stopped, has_voted);
+    situation
+}
+
+fn fix_of(situation: &Situation, code: Code) -> String {
+    let mut findings = diagnose(situation).findings.into_iter();
+    let found = findings.find(|one| one.code == code);
+    found.unwrap().remedy.unwrap()
+}
+
+#[test]
+fn plain_start_needs_a_used_device() {
+    let node = Node::new(&conf());
+    for (peer, has_voted, start) in [
+        (NodeState::Member, false, "run corosync-qdevice-tool join"),
+        (NodeState::Member, true, "if all nodes have run with"),
+        // The C daemon may have run here.
+        (NodeState::Dead, false, "if all nodes have run with"),
+        (NodeState::Dead, true, "run systemctl start"),
+    ] {
+        let situation = without_daemons(&node, peer, has_voted);
+        let fix = fix_of(&situation, Code::DaemonStopped);
+        assert!(fix.starts_with(start), "{peer:?} {has_voted}: {fix}");
+    }
+}
+
+#[test]
+fn edit_of_new_device_starts_nothing() {
+    let node = Node::new(&conf().replace("device {", "device {\nsync_timeout: 5000"));
+    let mut situation = without_daemons(&node, NodeState::Member, false);
+    let fix = fix_of(&situation, Code::Timeouts);
+    assert!(
+        fix.contains("cfgtool -R") && !fix.contains("restart"),
+        "{fix}"
+    );
+    let old = conf().replace("device {", "other {");
+    let view = situation.view().unwrap().clone();
+    let corosync = Corosync::with(view, &CorosyncConf::parse(old.as_bytes()));
+    situation.site.corosync = Ok(Some(corosync));
+    let fix = fix_of(&situation, Code::Timeouts);
+    assert!(
+        fix.ends_with("every node. Then run this command again"),
+        "{fix}"
+    );
+}
+
+#[test]
+fn two_node_stays_in_the_file_beside_sbd() {
+    let node = Node::new(&conf().replace("device {", "two_node: 1\ndevice {"));
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=35");
+    let fix = fix_of(&node.running(|_, _| {}), Code::ConfConflict);
+    assert!(fix.starts_with("set quorum.two_node to 0"), "{fix}");
+}

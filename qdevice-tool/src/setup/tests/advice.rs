@@ -166,7 +166,18 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn follow(&mut self, finding: &Finding) -> Result<(), String> {
-        let fix = finding.remedy.as_deref().unwrap();
+        let mut fix = finding.remedy.as_deref().unwrap();
+        if fix.starts_with("if all nodes have run with this device") {
+            let runs_with_it = |node: &Machine| {
+                node.has_voted && node.loaded.as_ref().is_none_or(CorosyncConf::has_device)
+            };
+            let (start, join) = fix.split_once(". Otherwise ").unwrap();
+            fix = if self.world.nodes.iter().all(runs_with_it) {
+                start.split_once("since, ").unwrap().1
+            } else {
+                join.split_once(": ").unwrap().1
+            };
+        }
         let mut has_acted = false;
         for (at, _) in fix
             .char_indices()
@@ -208,6 +219,7 @@ impl Reader<'_> {
         let begins = |words: &[&str]| words.iter().any(|one| rest.starts_with(one));
         if begins(&[
             "the command that it prints",
+            "the line that it prints",
             "run corosync-qdevice-tool join TOKEN",
         ]) {
             let Wish::Join(mut wish) = join(ARBITER, Algorithm::Lms) else {
