@@ -227,6 +227,15 @@ fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
             "the link to an arbiter is slow, and a new connection takes several round trips",
         );
     }
+    let is_renamed = |server: &BackingServer| {
+        let mut agreed = report.agreement.iter().flat_map(|it| &it.servers);
+        server.same_as.is_some() && agreed.any(|host| *host == server.host)
+    };
+    if servers.iter().any(is_renamed) {
+        return Some(
+            "the new daemon needs the earlier name of the arbiter. If that is gone, only a take-over brings the vote back",
+        );
+    }
     let has_c_arbiter = servers
         .iter()
         .any(|server| server.link.has_lease == Some(false));

@@ -9,7 +9,7 @@ use crate::site::{
 use crate::timeouts;
 use anyhow::{Result, anyhow, bail, ensure};
 use libqdevice::base::NodeId;
-use libqdevice::report::{HealthState, QuorumView, judge};
+use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
 use std::time::Duration;
 use tool_common::change::Change;
 use tool_common::words::{sentence, verb};
@@ -134,6 +134,8 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
                 misfit.text
             ));
         }
+        let earlier = before.site.daemon.report();
+        tasks.extend(earlier.and_then(|earlier| change_to_c_arbiter(earlier, report)));
         if has_new_port(before, report) {
             tasks.push(
                 "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every \
@@ -159,6 +161,19 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
         ));
     }
     tasks
+}
+
+/// Warns if the command has led the node from our arbiters to one that runs the C program.
+pub(super) fn change_to_c_arbiter(earlier: &DeviceReport, report: &DeviceReport) -> Option<String> {
+    let c_arbiter = |report: &DeviceReport| {
+        let mut servers = report.all_servers().into_iter();
+        servers.find(|server| server.link.has_lease == Some(false))
+    };
+    let new = c_arbiter(report).filter(|_| c_arbiter(earlier).is_none())?;
+    Some(format!(
+        "{} runs the C program. It gives no leases, so both halves of a split can be quorate. Fix: update corosync-qnetd there",
+        new.host
+    ))
 }
 
 fn voting_text(node: Node<'_>) -> String {

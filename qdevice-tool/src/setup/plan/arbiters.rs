@@ -36,6 +36,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
         plan.check_list(node, &wish.hosts, answers)?;
+        plan.note_shorter_list(node, &wish.hosts);
         // No arbiter tells a node about its other clusters.
         plan.notes.push(format!(
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",

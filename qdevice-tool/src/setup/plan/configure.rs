@@ -34,18 +34,12 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     }
     // The certificate program has no way to ask. It refuses at any other question, but the old port is closed.
     plan.notes.append(&mut plan.questions);
+    plan.note_shorter_list(node, hosts);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
         plan.check_list(node, hosts, answers)?;
         if let (Some(present), true) = (&present, node.has_used_device()) {
             plan.change_arbiters(node, present, hosts, answers)?;
         }
-    }
-    let old_hosts = arbiters_of(&node.conf.text);
-    if hosts.len() < old_hosts.len() {
-        plan.notes.push(format!(
-            "The list replaces all arbiters ({}), so the cluster survives fewer of their failures. To keep one, name it too.",
-            old_hosts.join(", ")
-        ));
     }
     if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {
         plan.notes.push(loss_of_plain_arbiter(node, arbiter)?);

@@ -85,7 +85,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         }
     }
     match node.corosync {
-        None => plan.steps.push(Step::StartCorosync),
+        None => plan.start_corosync(node, &config),
         Some(_) if node.is_new_machine() => plan.steps.push(Step::RestartCorosync),
         Some(_) => plan.load(node, &new)?,
     }

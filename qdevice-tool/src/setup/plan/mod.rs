@@ -9,11 +9,14 @@ mod remove;
 
 use super::step::{Edits, Plan, Step, Stored};
 use super::wish::{Address, Answer, Answers, Wish};
-use crate::site::{CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS};
+use crate::site::{
+    CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS, arbiters_of,
+};
 use crate::timeouts;
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
-use libqdevice::client::{ClientConfig, server_names};
+use libqdevice::base::KeepActivePartition;
+use libqdevice::client::{ClientConfig, HeuristicsMode, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
@@ -165,6 +168,20 @@ impl Plan {
         }
     }
 
+    /// Starts corosync. Warns if this node could then take the vote from a partition that serves, although it runs no service.
+    fn start_corosync(&mut self, node: Node<'_>, config: &ClientConfig) {
+        self.steps.push(Step::StartCorosync);
+        let may_win = config.heuristics.mode != HeuristicsMode::Off
+            || config.keep_active_partition == KeepActivePartition::Disabled;
+        if may_win && node.has_used_device() && node.conf.nodes.len() > 1 {
+            self.doubts.push(
+                "This command starts corosync, but not Pacemaker. If this node cannot reach the others, heuristics or the \
+                 tie-breaker can give it their vote, and their services stop. So repair the network between the nodes first."
+                    .to_owned(),
+            );
+        }
+    }
+
     /// Leaves no wait behind if a daemon works with these arbiters, and keeps running.
     ///
     /// That daemon would never end the wait. It would begin only at the next boot, when the other nodes may be down.
@@ -271,6 +288,16 @@ impl Plan {
             );
         }
         Ok(())
+    }
+
+    fn note_shorter_list(&mut self, node: Node<'_>, names: &[String]) {
+        let old_names = arbiters_of(&node.conf.text);
+        if names.len() < old_names.len() {
+            self.notes.push(format!(
+                "The list replaces all arbiters ({}), so the cluster survives fewer of their failures. To keep one, name it too.",
+                old_names.join(", ")
+            ));
+        }
     }
 
     /// Guards a name with several addresses. A node connects to any of them, so they must lead to one server.

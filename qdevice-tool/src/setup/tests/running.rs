@@ -9,6 +9,7 @@ use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, TieBreaker};
 use libqdevice::report::{ConnectionState, HeuristicsMode};
+use serde_json::{from_value, json};
 
 #[test]
 fn restart_asks_only_if_it_ends_a_lasting_vote() {
@@ -220,6 +221,26 @@ fn restart_asks_on_a_slow_link() {
         report.link.round_trip_ms = Some(round_trip_ms);
         let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
         assert_eq!(questions.contains("several round trips"), asks);
+    }
+}
+
+#[test]
+fn restart_asks_during_a_rename() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    for (agreed, asks) in [("old", true), ("a", false)] {
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.servers = report.all_servers();
+        let mut old = report.servers[0].clone();
+        (old.host, old.same_as) = ("old".to_owned(), Some("a".to_owned()));
+        report.servers.push(old);
+        let agreement = json!({"servers": [agreed], "configured": ["a"], "is_configured": !asks, "awaited": []});
+        report.agreement = from_value(agreement).unwrap();
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("earlier name"), asks);
     }
 }
 

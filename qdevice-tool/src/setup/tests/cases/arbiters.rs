@@ -2,6 +2,7 @@
 
 use super::{joined, set, whole};
 use crate::setup::plan::plan;
+use crate::setup::result::change_to_c_arbiter;
 use crate::setup::tests::{cluster, join};
 use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
@@ -132,5 +133,33 @@ fn arbiter_with_a_namesake_is_no_success() {
             cause,
         });
         assert_eq!(check_no_namesake(&report).is_ok(), is_success, "{state:?}");
+    }
+}
+
+#[test]
+fn set_warns_of_a_shorter_list() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let hosts = ["a", "copy", "third"].map(str::to_owned);
+    world.nodes[0].file.set_arbiters(&hosts, None);
+    world.nodes[0].boot();
+    let (site, wish) = (world.site(0), set("a"));
+    let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+    assert!(plan.notes.concat().contains("survives fewer"), "{plan:?}");
+}
+
+#[test]
+fn result_names_a_new_c_arbiter() {
+    let report = |has_lease| {
+        let mut report = crate::fixture::device();
+        report.link.has_lease = Some(has_lease);
+        report
+    };
+    for (before, after, warns) in [
+        (true, false, true),
+        (false, false, false),
+        (true, true, false),
+    ] {
+        let warning = change_to_c_arbiter(&report(before), &report(after));
+        assert_eq!(warning.is_some(), warns);
     }
 }

@@ -366,3 +366,18 @@ fn join_warns_of_prepared_timeouts() {
         assert_eq!(plan.doubts.concat().contains("sync_timeout"), warns);
     }
 }
+
+#[test]
+fn start_warns_if_it_can_move_the_vote() {
+    for (value, warns) in [("off", true), ("on", false)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        let key = "quorum.device.net.keep_active_partition_tie_breaker";
+        world.nodes[0]
+            .file
+            .apply(&Remedy::Set(key, value.to_owned()));
+        world.nodes[0].switch_off();
+        let (site, wish) = (world.site(0), Wish::Join(Join::default()));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.doubts.concat().contains("their vote"), warns);
+    }
+}
