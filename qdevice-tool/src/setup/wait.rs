@@ -4,7 +4,7 @@ use super::retry::retry;
 use crate::site::{Node, Site, Votequorum, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use libqdevice::base::NodeId;
+use libqdevice::base::{NodeId, Vote};
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
 use libqdevice::report::{
@@ -245,7 +245,11 @@ pub(super) fn has_new_port(before: Node<'_>, report: &DeviceReport) -> bool {
     old.is_ok_and(|old| old.port != report.server.port)
 }
 
-fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -> Option<State> {
+pub(super) fn state_of_daemon(
+    before: Node<'_>,
+    view: &QuorumView,
+    report: &DeviceReport,
+) -> Option<State> {
     let awaited: Vec<NodeId> = report
         .agreement
         .iter()
@@ -268,9 +272,13 @@ fn state_of_daemon(before: Node<'_>, view: &QuorumView, report: &DeviceReport) -
     let replaces_server = servers.iter().any(|server| server.link.replaces_server);
     // The agreement has no port, so only its missing vote shows that a node still uses the old one.
     let votes_on_new_port = has_new_port(before, report) && view.has_vote(view.node);
+    // A daemon does not poll while its arbiter decides, for example until the vote of a lost node must have ended.
+    let is_deciding = servers
+        .iter()
+        .any(|server| server.counts && server.is_connected() && server.vote == Vote::WaitForReply);
     let mut behind = peers.clone();
     behind.retain(|peer| {
-        !view.is_device_alive(*peer)
+        !(view.is_device_alive(*peer) || is_deciding && view.is_device_registered(*peer))
             || awaited.contains(peer)
             || votes_on_new_port && !view.has_vote(*peer)
             || replaces_server && report.apart.iter().any(|apart| apart.node == *peer)

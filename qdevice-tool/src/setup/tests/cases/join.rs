@@ -5,9 +5,10 @@ use crate::setup::plan::plan;
 use crate::setup::step::{Step, Stored};
 use crate::setup::tests::world::{Machine, World};
 use crate::setup::tests::{cluster, conf, join};
+use crate::setup::wait::{State, state_of_daemon};
 use crate::setup::wish::{Join, Wish};
 use crate::site::{Process, TWO_NODE};
-use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::base::{Algorithm, NodeId, Vote};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::{AwaitedFor, AwaitedNode};
 
@@ -379,5 +380,19 @@ fn start_warns_if_it_can_move_the_vote() {
         let (site, wish) = (world.site(0), Wish::Join(Join::default()));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(plan.doubts.concat().contains("their vote"), warns);
+    }
+}
+
+#[test]
+fn peer_that_awaits_the_arbiter_is_not_behind() {
+    for (vote, is_behind) in [(Vote::WaitForReply, false), (Vote::Ack, true)] {
+        let site = joined(2, Algorithm::FfSplit).site(0);
+        let node = site.node().unwrap().unwrap();
+        let mut view = node.view().unwrap().clone();
+        view.nodes[1].device = vec!["registered".to_owned()];
+        let mut report = site.daemon.report().unwrap().clone();
+        report.cast.vote = vote;
+        let behind = Some(State::Behind(vec![NodeId(2)]));
+        assert_eq!(state_of_daemon(node, &view, &report) == behind, is_behind);
     }
 }
