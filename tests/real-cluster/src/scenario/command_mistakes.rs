@@ -8,8 +8,9 @@ use super::commands::{
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{CLUSTER, PLACE, QNETD};
+use crate::interrupt;
 use crate::keys::NODE_DB;
 use anyhow::{Result, ensure};
 
@@ -318,6 +319,11 @@ fn unknown_cluster(stage: &Stage<'_>) -> Result<Outcome> {
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
         on_server(&format!("rm {file}"))?;
         on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
+        // Only a server that its nodes have reached again stores their cluster.
+        interrupt::until("a node at the server", EVENT_TIMEOUT, || {
+            let list = on_server("corosync-qnetd-tool -l")?;
+            Ok(list.contains("ACK").then_some(()))
+        })?;
         on_server("corosync-qnetd-tool backup moved.tar --move --yes")?;
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
         on_server("rm -r qnetd/nssdb.moved")?;
