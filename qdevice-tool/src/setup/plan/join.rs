@@ -1,5 +1,8 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
+use super::apart::{
+    danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
+};
 use super::{addresses, check_cluster_name, check_edits, config, on_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
@@ -10,7 +13,7 @@ use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART, Remedy};
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
 use tool_common::service::Start;
 
@@ -67,6 +70,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let config = config(node, &new)?;
     check_same_rules(&config, wish)?;
     plan.check_timeouts(node, &config);
+    plan.doubts.extend(danger_of_other_votes(node, &new, wish));
+    plan.doubts
+        .extend(danger_of_moved_vote(node, &config, wish));
     if !node.has_used_device() || !node.runs_with(&config) {
         for arbiter in addresses(&config) {
             plan.check_addresses(&arbiter.host, answers)?;
@@ -85,7 +91,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         }
     }
     match node.corosync {
-        None => plan.start_corosync(node, &config),
+        None => plan.steps.push(Step::StartCorosync),
         Some(_) if node.is_new_machine() => plan.steps.push(Step::RestartCorosync),
         Some(_) => plan.load(node, &new)?,
     }
@@ -163,34 +169,6 @@ fn danger_of_cold_start(node: Node<'_>) -> Option<String> {
             "Do not restart the cluster before you have run this command on {}. With wait_for_all, this node could stay \
              without quorum until then.",
             node.conf.phrase(&missing)
-        )
-    })
-}
-
-/// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
-///
-/// The vote of this node makes up for a device with a single vote. Nodes that are connected to the arbiter expect its votes already.
-fn danger_of_unseen_nodes(node: Node<'_>, new: &CorosyncConf, wish: &Join) -> Option<String> {
-    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
-        && !node.has_used_device()
-        && wish.terms.connected.is_empty()
-        && new.votes().device_votes() > 1;
-    is_at_risk.then(|| {
-        "This node is not in its cluster now, so this command cannot see the other nodes. If some of them are down, the rest can lose \
-         their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
-            .to_owned()
-    })
-}
-
-/// Warns that the other nodes may still run with a key that this one gives up. Only a running corosync could show that.
-fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
-    let mut keys = EXCLUDED_UNTIL_RESTART.into_iter();
-    let key = keys.find(|key| node.conf.text.is_set(key))?;
-    (node.corosync.is_none() || node.is_new_machine()).then(|| {
-        format!(
-            "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
-             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
-             Without {key}, the cluster may also survive fewer failures than before. Only lms lets a single node of many go on."
         )
     })
 }

@@ -2,6 +2,7 @@
 //!
 //! An error is a refusal. It names the steps that work instead.
 
+mod apart;
 mod arbiters;
 mod configure;
 mod join;
@@ -15,8 +16,7 @@ use crate::site::{
 use crate::timeouts;
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::KeepActivePartition;
-use libqdevice::client::{ClientConfig, HeuristicsMode, server_names};
+use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
@@ -165,20 +165,6 @@ impl Plan {
                     misfit.text, misfit.edit
                 )
             }));
-        }
-    }
-
-    /// Starts corosync. Warns if this node could then take the vote from a partition that serves, although it runs no service.
-    fn start_corosync(&mut self, node: Node<'_>, config: &ClientConfig) {
-        self.steps.push(Step::StartCorosync);
-        let may_win = config.heuristics.mode != HeuristicsMode::Off
-            || config.keep_active_partition == KeepActivePartition::Disabled;
-        if may_win && node.has_used_device() && node.conf.nodes.len() > 1 {
-            self.doubts.push(
-                "This command starts corosync, but not Pacemaker. If this node cannot reach the others, heuristics or the \
-                 tie-breaker can give it their vote, and their services stop. So repair the network between the nodes first."
-                    .to_owned(),
-            );
         }
     }
 

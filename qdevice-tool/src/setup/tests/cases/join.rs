@@ -369,17 +369,34 @@ fn join_warns_of_prepared_timeouts() {
 }
 
 #[test]
-fn start_warns_if_it_can_move_the_vote() {
-    for (value, warns) in [("off", true), ("on", false)] {
+fn join_warns_if_it_can_move_the_vote() {
+    for (value, stopped, warns) in [("off", 0, true), ("off", 1, true), ("on", 0, false)] {
         let mut world = joined(2, Algorithm::FfSplit);
         let key = "quorum.device.net.keep_active_partition_tie_breaker";
-        world.nodes[0]
-            .file
-            .apply(&Remedy::Set(key, value.to_owned()));
-        world.nodes[0].switch_off();
+        let node = &mut world.nodes[0];
+        node.file.apply(&Remedy::Set(key, value.to_owned()));
+        node.boot();
+        node.daemon = None;
+        node.has_voted = true;
+        world.nodes[stopped].switch_off();
         let (site, wish) = (world.site(0), Wish::Join(Join::default()));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(plan.doubts.concat().contains("their vote"), warns);
+    }
+}
+
+#[test]
+fn rebuilt_node_warns_of_other_device_votes() {
+    for (algorithm, warns) in [(Algorithm::Lms, true), (Algorithm::FfSplit, false)] {
+        let mut world = cluster(4, "", None);
+        world.nodes[0].switch_off();
+        let Wish::Join(mut wish) = join("a", algorithm) else {
+            unreachable!()
+        };
+        wish.terms.connected = vec![NodeId(2)];
+        let (site, wish) = (world.site(0), Wish::Join(wish));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.doubts.concat().contains("device 3 votes"), warns);
     }
 }
 

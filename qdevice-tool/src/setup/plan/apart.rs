@@ -1,0 +1,78 @@
+//! Dangers of `join` on a node that cannot see the other nodes, because it is stopped or cut off.
+
+use crate::setup::wish::Join;
+use crate::site::Node;
+use libqdevice::base::KeepActivePartition;
+use libqdevice::client::{ClientConfig, HeuristicsMode};
+use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
+
+/// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
+///
+/// The vote of this node makes up for a device with a single vote. Nodes that are connected to the arbiter expect its votes already.
+pub(super) fn danger_of_unseen_nodes(
+    node: Node<'_>,
+    new: &CorosyncConf,
+    wish: &Join,
+) -> Option<String> {
+    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
+        && !node.has_used_device()
+        && wish.terms.connected.is_empty()
+        && new.votes().device_votes() > 1;
+    is_at_risk.then(|| {
+        "This node is not in its cluster now, so this command cannot see the other nodes. If some of them are down, the rest can lose \
+         their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
+            .to_owned()
+    })
+}
+
+/// Warns that the other nodes may still run with a key that this one gives up. Only a running corosync could show that.
+pub(super) fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
+    let mut keys = EXCLUDED_UNTIL_RESTART.into_iter();
+    let key = keys.find(|key| node.conf.text.is_set(key))?;
+    (node.corosync.is_none() || node.is_new_machine()).then(|| {
+        format!(
+            "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
+             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
+             Without {key}, the cluster may also survive fewer failures than before. Only lms lets a single node of many go on."
+        )
+    })
+}
+
+/// Warns that the nodes at the arbiter may give their device fewer votes than the default. The arbiter does not know that number.
+pub(super) fn danger_of_other_votes(
+    node: Node<'_>,
+    new: &CorosyncConf,
+    wish: &Join,
+) -> Option<String> {
+    let votes = new.votes().device_votes();
+    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
+        && !node.conf.text.has_device()
+        && !wish.terms.connected.is_empty()
+        && votes > 1;
+    is_at_risk.then(|| {
+        format!(
+            "Other nodes already use the arbiter, and this command cannot see their corosync.conf. It gives the device {votes} \
+             votes. If it has another number there, split brain is possible: copy their corosync.conf to this node first."
+        )
+    })
+}
+
+/// Warns that a node without quorum can take the vote from a partition that serves, once it reaches the arbiter.
+pub(super) fn danger_of_moved_vote(
+    node: Node<'_>,
+    config: &ClientConfig,
+    wish: &Join,
+) -> Option<String> {
+    let may_win = config.heuristics.mode != HeuristicsMode::Off
+        || config.keep_active_partition == KeepActivePartition::Disabled;
+    let may_be_apart = match node.view() {
+        Some(view) => !view.quorate && !node.absent().is_empty(),
+        None => node.conf.nodes.len() > 1,
+    };
+    // With a take-over, the administrator has said that the others have no vote.
+    (may_win && may_be_apart && node.has_used_device() && !wish.take_over).then(|| {
+        "This command connects this node to the arbiter. If other nodes serve, and this one cannot reach them, heuristics or the \
+         tie-breaker can give it their vote. Their services then stop. So repair the network between the nodes first."
+            .to_owned()
+    })
+}
