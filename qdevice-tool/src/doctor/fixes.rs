@@ -90,9 +90,7 @@ fn may_have_had_device(node: Node<'_>) -> bool {
         return false;
     };
     let may_need_vote = corosync.has_device() || !corosync.view.quorate;
-    !node.has_used_device()
-        && !daemon.is_joining()
-        && (daemon.has_voted || may_need_vote && !node.absent().is_empty())
+    node.lacks_first_wait() && (daemon.has_voted || may_need_vote && !node.absent().is_empty())
 }
 
 /// Offers the plain start beside the fix that leads to `join`.

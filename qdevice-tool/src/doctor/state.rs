@@ -196,8 +196,7 @@ fn joining(situation: &Situation) -> Option<Finding> {
 /// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a device.
 fn first_start(situation: &Situation) -> Option<Finding> {
     let node = situation.site.node().ok()??;
-    let is_new = !node.has_used_device() && !node.site.daemon.is_joining();
-    (is_new && node.corosync.is_some() && node.conf.nodes.len() > 1).then(|| {
+    (node.lacks_first_wait() && node.corosync.is_some() && node.conf.nodes.len() > 1).then(|| {
         Finding::error(
             Code::DaemonStopped,
             format!("{DAEMON} does not run, and must not vote before all nodes have the device"),

@@ -78,6 +78,9 @@ pub(crate) enum Obstacle {
 ///
 /// The fix may edit the file first. So only those harms count that hardly depend on the edit.
 pub(crate) fn obstacle(site: &Site, reloads: bool, restarts: bool) -> Option<Obstacle> {
+    if !reloads && !restarts {
+        return None;
+    }
     let node = site.node().ok()??;
     let reload = reloads.then_some(Step::Reload);
     let restart = restarts.then_some(Step::RestartDaemon);

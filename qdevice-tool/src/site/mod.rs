@@ -210,6 +210,11 @@ impl<'a> Node<'a> {
             && (daemon.process.answers() || daemon.has_voted && !self.may_have_removed_device())
     }
 
+    /// Whether the first vote of this node must wait for the other nodes, but nothing holds it back yet.
+    pub(crate) fn lacks_first_wait(self) -> bool {
+        !self.has_used_device() && !self.site.daemon.is_joining()
+    }
+
     /// Whether the cluster may have run without a device since the last vote of this node.
     ///
     /// Cluster tools and editors remove a device without deleting the stored arbiters. They disable the daemon.

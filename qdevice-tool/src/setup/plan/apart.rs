@@ -6,6 +6,11 @@ use libqdevice::base::KeepActivePartition;
 use libqdevice::client::{ClientConfig, HeuristicsMode};
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 
+/// Whether corosync does not run here, or only as the cluster of a new machine.
+fn is_outside_cluster(node: Node<'_>) -> bool {
+    node.corosync.is_none() || node.is_new_machine()
+}
+
 /// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
 ///
 /// The vote of this node makes up for a device with a single vote. Nodes that are connected to the arbiter expect its votes already.
@@ -14,7 +19,7 @@ pub(super) fn danger_of_unseen_nodes(
     new: &CorosyncConf,
     wish: &Join,
 ) -> Option<String> {
-    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
+    let is_at_risk = is_outside_cluster(node)
         && !node.has_used_device()
         && wish.terms.connected.is_empty()
         && new.votes().device_votes() > 1;
@@ -29,7 +34,7 @@ pub(super) fn danger_of_unseen_nodes(
 pub(super) fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
     let mut keys = EXCLUDED_UNTIL_RESTART.into_iter();
     let key = keys.find(|key| node.conf.text.is_set(key))?;
-    (node.corosync.is_none() || node.is_new_machine()).then(|| {
+    is_outside_cluster(node).then(|| {
         format!(
             "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
              and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
@@ -45,7 +50,7 @@ pub(super) fn danger_of_other_votes(
     wish: &Join,
 ) -> Option<String> {
     let votes = new.votes().device_votes();
-    let is_at_risk = (node.corosync.is_none() || node.is_new_machine())
+    let is_at_risk = is_outside_cluster(node)
         && !node.conf.text.has_device()
         && !wish.terms.connected.is_empty()
         && votes > 1;

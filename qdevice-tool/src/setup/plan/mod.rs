@@ -150,7 +150,7 @@ impl Plan {
     ///
     /// This comes before the change of the file, so that it also holds after a crash between the two steps.
     fn hold_vote_back(&mut self, node: Node<'_>) {
-        if !node.site.daemon.is_joining() && !node.has_used_device() {
+        if node.lacks_first_wait() {
             self.steps.push(Step::HoldVoteBack);
         }
     }
