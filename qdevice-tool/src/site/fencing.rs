@@ -9,10 +9,22 @@ use tool_common::service::{Service, output_of};
 
 /// The devices that can switch off a quorate node. A watchdog is not one.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Fencing(Vec<Device>);
+pub(crate) struct Fencing {
+    devices: Vec<Device>,
+    topology: Vec<Level>,
+}
+
+/// A level of the fencing topology. Pacemaker fences a node that has levels only with their devices.
+#[derive(Debug, Clone)]
+struct Level {
+    /// `None` if a pattern or an attribute selects the nodes.
+    target: Option<String>,
+    devices: Vec<String>,
+}
 
 #[derive(Debug, Clone)]
 struct Device {
+    id: String,
     /// Names of the nodes that the device fences. Empty if its agent finds them itself.
     targets: Vec<String>,
     /// Nodes that must not use the device.
@@ -45,17 +57,47 @@ impl Fencing {
         let resources = elements(configuration, "primitive");
         let devices =
             resources.filter_map(|(resource, body)| device(configuration, &resource, body));
-        Self(devices.collect())
+        let levels = elements(configuration, "fencing-level").map(|(level, _)| {
+            let devices = level
+                .get("devices")
+                .into_iter()
+                .flat_map(|it| it.split(','));
+            Level {
+                target: level.get("target").map(ToString::to_string),
+                devices: devices.map(str::to_owned).collect(),
+            }
+        });
+        Self {
+            devices: devices.collect(),
+            topology: levels.collect(),
+        }
     }
 
     /// Whether one node can switch off another one.
     pub(crate) fn can_fence(&self, by: &str, target: &str) -> bool {
         let names =
             |list: &[String], node: &str| list.iter().any(|one| one.eq_ignore_ascii_case(node));
-        self.0.iter().any(|device| {
+        let levels = self.levels_of(target);
+        self.devices.iter().any(|device| {
             (device.targets.is_empty() || names(&device.targets, target))
                 && !names(&device.banned_from, by)
+                && (levels.is_empty() || levels.iter().any(|it| it.devices.contains(&device.id)))
         })
+    }
+
+    /// Returns the levels that name a node. Without such levels, returns those that may select it in another way.
+    fn levels_of(&self, node: &str) -> Vec<&Level> {
+        let (named, selecting): (Vec<_>, Vec<_>) = self
+            .topology
+            .iter()
+            .filter(|level| {
+                level
+                    .target
+                    .as_ref()
+                    .is_none_or(|it| it.eq_ignore_ascii_case(node))
+            })
+            .partition(|level| level.target.is_some());
+        if named.is_empty() { selecting } else { named }
     }
 }
 
@@ -97,6 +139,7 @@ fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<
     });
     let banned_from = bans.filter_map(|(ban, _)| Some((*ban.get("node")?).to_owned()));
     Some(Device {
+        id: (*resource.get("id")?).to_owned(),
         targets,
         banned_from: banned_from.collect(),
     })
@@ -220,6 +263,28 @@ mod tests {
                 counts,
                 "{rest}"
             );
+        }
+    }
+
+    #[test]
+    fn topology_must_use_the_device() {
+        let level = |target: &str, devices: &str| {
+            format!(r#"<fencing-level id="l" {target} index="1" devices="{devices}"/>"#)
+        };
+        let (n1, n2, any) = (
+            r#"target="n1""#,
+            r#"target="n2""#,
+            r#"target-pattern="n.*""#,
+        );
+        for (levels, counts) in [
+            (level(n2, "watchdog"), false),
+            (level(n1, "watchdog"), true),
+            (level(n2, "kdump") + &level(n2, "ping,bmc"), true),
+            (level(any, "watchdog"), false),
+            (level(any, "bmc"), true),
+            (level(any, "bmc") + &level(n2, "watchdog"), false),
+        ] {
+            assert_eq!(can_fence("fence_ipmilan", "", &levels), counts, "{levels}");
         }
     }
 
