@@ -109,13 +109,9 @@ pub struct AgreementReport {
 }
 
 impl AgreementReport {
-    /// Whether corosync.conf has only some of the servers that count, and no other one.
+    /// Whether corosync.conf has fewer servers than count now. It may have another name for one of them.
     pub fn drops_arbiters(&self) -> bool {
         self.configured.len() < self.servers.len()
-            && self
-                .configured
-                .iter()
-                .all(|host| self.servers.contains(host))
     }
 }
 

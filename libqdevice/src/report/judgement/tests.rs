@@ -225,8 +225,10 @@ fn shorter_list_is_not_the_default() {
     let fix = "Fix: run corosync-qdevice-tool arbiters set a b c on this node";
     let state = HealthState::ChangingArbiters;
     expect(&json!({"agreement": agreement}), state, fix);
-    agreement["configured"] = json!(["d"]);
-    let fix = "Fix: on n2, run corosync-qdevice-tool arbiters set d";
+    agreement["configured"] = json!(["address-of-a"]);
+    expect(&json!({"agreement": agreement}), state, fix);
+    agreement["configured"] = json!(["a", "b", "d"]);
+    let fix = "Fix: on n2, run corosync-qdevice-tool arbiters set a b d";
     expect(&json!({"agreement": agreement}), state, fix);
 }
 
