@@ -76,7 +76,7 @@ pub(crate) fn of_slow_link(report: &DeviceReport, view: &QuorumView) -> Option<M
         let slow = server.link.heartbeat_ms?;
         let silent = vote_times::silent(Millis(slow.try_into().ok()?));
         let arbiter = u64::from(silent.0) + server.link.round_trip_ms?;
-        let is_late = server.counts && slow > report.server.heartbeat_ms && arbiter > corosync;
+        let is_late = slow > report.server.heartbeat_ms && arbiter > corosync;
         is_late.then(|| Misfit {
             text: format!(
                 "The link to {} is slow. If a node dies, the vote takes up to {arbiter} ms, but corosync waits only \

@@ -87,6 +87,14 @@ pub(super) fn report_vote(
         bail!("No quorum. {text}");
     }
     change.note(&text);
+    // The other nodes may have fast links, so the last command would not show this.
+    let daemon = node.site.daemon.report().zip(node.view());
+    if let Some(misfit) = daemon.and_then(|(report, view)| timeouts::of_slow_link(report, view)) {
+        change.note(&format!(
+            "{}. Fix: run corosync-qdevice-tool doctor",
+            misfit.text
+        ));
+    }
     if *state == State::Voting {
         for task in tasks_after_vote(before, node) {
             change.note(&task);
@@ -123,15 +131,6 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
             tasks.push(format!(
                 "This node is not connected to {}, so the cluster survives fewer failures. Fix: run corosync-qdevice-tool doctor",
                 server.host
-            ));
-        }
-        let slow_link = node
-            .view()
-            .and_then(|view| timeouts::of_slow_link(report, view));
-        if let Some(misfit) = slow_link {
-            tasks.push(format!(
-                "{}. Fix: run corosync-qdevice-tool doctor",
-                misfit.text
             ));
         }
         let earlier = before.site.daemon.report();
