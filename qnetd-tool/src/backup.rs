@@ -88,7 +88,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     change.confirm(
         "This server takes the identity in the file. If it also has the name or address of the server that wrote the file, \
          that server must stay off: otherwise both halves of a cluster can get a vote. If this server has had another CA, \
-         nodes that still use that CA lose their vote.",
+         nodes that still use that CA lose their vote. So do nodes whose certificates the file lists as revoked.",
     )?;
     if was_running {
         QNETD.stop(change)?;

@@ -100,11 +100,27 @@ fn is_resumed(dir: &Path) -> Result<bool, Failure> {
 /// Fails if [`relocate`] would.
 pub(super) fn check_relocate(dir: &Path, file: &Path) -> Result<(), Failure> {
     check_target(file)?;
+    check_outside(dir, file)?;
     find_server()?;
     if is_resumed(dir)? {
         Ok(())
     } else {
         check_backup(dir, file)
+    }
+}
+
+/// Fails if the file would be in the directory that the move takes away.
+fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
+    let folder = std::path::absolute(file).ok();
+    let folder = folder.and_then(|file| file.parent()?.canonicalize().ok());
+    match (folder, dir.canonicalize()) {
+        (Some(folder), Ok(dir)) if folder.starts_with(&dir) && file != Path::new("-") => {
+            Err(Failure::usage(format!(
+                "The move renames {}, so the file cannot be in it. Choose another directory",
+                dir.display()
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -116,6 +132,7 @@ pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<M
     let disabled = disabled(dir);
     let failed = |error: io::Error| CertError::file(dir, error);
     check_target(file)?;
+    check_outside(dir, file)?;
     let is_resumed = is_resumed(dir)?;
     let server = find_server()?;
     let moved = Moved {

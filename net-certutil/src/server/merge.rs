@@ -16,10 +16,12 @@ use std::fmt;
 use std::path::Path;
 
 /// Additions from a backup. `Display` describes them in whole sentences.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Merged {
     /// Entries of the list of revoked certificates.
     revocations: usize,
+    /// Descriptions of the certificates that this server has accepted until now.
+    locked_out: Vec<String>,
     /// Certificates of clusters and nodes.
     certificates: usize,
     is_renewed: bool,
@@ -38,6 +40,13 @@ impl fmt::Display for Merged {
             "Revoked fingerprints added from it: {}. Certificates of clusters and nodes added: {}.",
             self.revocations, self.certificates
         )?;
+        if !self.locked_out.is_empty() {
+            write!(
+                f,
+                " The server now rejects {}.",
+                self.locked_out.join(", and ")
+            )?;
+        }
         if self.is_renewed {
             f.write_str(" The server also uses its newer certificate.")?;
         }
@@ -53,7 +62,14 @@ impl fmt::Display for Merged {
 /// Merges the unpacked backup in `backup` into a database. The revocations come first, in case this is interrupted.
 pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
     let revoked = read_deny_list(backup)?;
+    let mut valid = from_files(database.dir(), Utc::now())?;
+    let denied = read_deny_list(database.dir())?;
+    valid.retain(|entry| !denied.contains(&entry.fingerprint));
+    let locked_out = valid
+        .iter()
+        .filter(|entry| revoked.contains(&entry.fingerprint));
     Ok(Merged {
+        locked_out: locked_out.map(Entry::title).collect(),
         has_invalid_list: revoked.fault(backup).is_some(),
         revocations: add_revocations(&revoked, database)?,
         certificates: add_certificates(backup, database)?,

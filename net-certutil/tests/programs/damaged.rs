@@ -78,6 +78,19 @@ fn locked_database_is_not_called_damaged() {
 }
 
 #[test]
+fn move_into_database_stops_no_server() {
+    let Some(mut server) = Arbiter::start() else {
+        return;
+    };
+    let file = "/etc/corosync/qnetd/nssdb/qnetd.tar";
+    assert_fails(
+        &server.host.run(OURS.server, &["--move", file]),
+        "Choose another directory",
+    );
+    assert_eq!(server.daemon.end(), None);
+}
+
+#[test]
 fn move_of_damaged_database_stops_no_server() {
     let Some(mut server) = Arbiter::start() else {
         return;

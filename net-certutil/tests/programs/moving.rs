@@ -42,6 +42,25 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
     assert_eq!(join(&added, &server.token(&["--add"])).exit, Some(0));
 }
 
+#[test]
+fn restore_names_the_nodes_that_it_locks_out() {
+    let Some((server, _node)) = enrolled() else {
+        return;
+    };
+    let copy = Host::new().unwrap();
+    let restore = || {
+        server.host.run_ok(OURS.server, &["--backup", FILE]);
+        fs::rename(server.host.path("arbiter.tar"), copy.path("arbiter.tar")).unwrap();
+        copy.run_ok(OURS.server, &["--restore", FILE])
+    };
+    restore();
+    server.host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    let words = "now rejects the certificate of node";
+    let (first, second) = (restore(), restore());
+    assert!(first.contains(words), "{first}");
+    assert!(!second.contains(words), "{second}");
+}
+
 /// All arbiters of a cluster have the same identity, so a node needs only one certificate.
 #[test]
 fn node_can_use_several_arbiters() {
