@@ -11,15 +11,15 @@ use crate::shared::failure::Failure;
 use crate::shared::option_values;
 use chrono::Utc;
 use libqdevice::base::ClusterName;
-use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, Side, certified_names};
+use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, JoinToken, Side, certified_names};
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::with_port;
 use libqdevice::tls::Connector;
 use serde::Deserialize;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 /// Runs `--configure HOST...` on a node that is enrolled. Each host is an arbiter of the cluster.
 pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
@@ -37,7 +37,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         return Err(Failure::usage("All servers must use the same port"));
     }
     let hosts: Vec<&str> = servers.iter().map(|(host, _)| &**host).collect();
-    let change = Change::prepare(env, &hosts.join(","), port)?;
+    let change = Change::prepare(env, &hosts.join(","), port, None)?;
     for (host, port) in &servers {
         check_server(env, host, *port)?;
     }
@@ -91,7 +91,14 @@ pub(crate) struct Change {
 
 impl Change {
     /// Prepares the device for a server, or another server for the existing device.
-    pub(crate) fn prepare(env: &mut Env<'_>, hosts: &str, port: u16) -> Result<Self, Failure> {
+    ///
+    /// With a token, the dry run also learns from the server which nodes it serves under the name of this cluster.
+    pub(crate) fn prepare(
+        env: &mut Env<'_>,
+        hosts: &str,
+        port: u16,
+        token: Option<&JoinToken>,
+    ) -> Result<Self, Failure> {
         let file = file(env);
         let old =
             corosync_conf::read(&file).map_err(|error: io::Error| CertError::file(&file, error))?;
@@ -111,7 +118,7 @@ impl Change {
             conflicts,
         };
         if !change.is_shared(env) {
-            change.call_tool(&["--dry-run"])?;
+            change.call_tool(&["--dry-run"], token)?;
         }
         Ok(change)
     }
@@ -126,7 +133,7 @@ impl Change {
             );
             return Ok(());
         }
-        let (report, file) = (self.call_tool(&[])?, self.file.display());
+        let (report, file) = (self.call_tool(&[], None)?, self.file.display());
         let kept = report.details.old_file;
         let names_copy = |note: &&String| kept.as_ref().is_some_and(|kept| note.contains(kept));
         for note in report.notes.iter().filter(|note| !names_copy(note)) {
@@ -156,22 +163,26 @@ impl Change {
     }
 
     /// Runs the tool of the same package. Fails with its refusal.
-    fn call_tool(&self, options: &[&str]) -> Result<ToolReport, Failure> {
+    fn call_tool(
+        &self,
+        options: &[&str],
+        token: Option<&JoinToken>,
+    ) -> Result<ToolReport, Failure> {
         let beside = std::env::current_exe().map(|program| program.with_file_name(TOOL));
         let program = beside
             .ok()
             .filter(|tool| tool.exists())
             .unwrap_or_else(|| TOOL.into());
-        let output = Command::new(&program)
+        let mut command = Command::new(&program);
+        command
             .arg("--for-certutil")
             .args(options)
+            .args(token.map(|_| "--token"))
             .args(["--", &self.port.to_string()])
-            .args(self.hosts.split(','))
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|error| {
-                Failure::failed(format!("Cannot run {}: {error}", program.display()))
-            })?;
+            .args(self.hosts.split(','));
+        let output = output_of(&mut command, token).map_err(|error| {
+            Failure::failed(format!("Cannot run {}: {error}", program.display()))
+        })?;
         match serde_json::from_slice(&output.stdout) {
             Ok(ToolReport {
                 error: Some(error), ..
@@ -184,6 +195,20 @@ impl Change {
             ))),
         }
     }
+}
+
+/// Runs a command with the token on its standard input. Every user could read it in the command line.
+fn output_of(command: &mut Command, token: Option<&JoinToken>) -> io::Result<Output> {
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    if let (Some(mut input), Some(token)) = (child.stdin.take(), token) {
+        // If the tool has ended early, its output says why.
+        let _ = writeln!(input, "{token}");
+    }
+    child.wait_with_output()
 }
 
 const TOOL: &str = "corosync-qdevice-tool";
@@ -298,7 +323,7 @@ mod tests {
             err: &mut err,
             unwritten: None,
         };
-        let change = Change::prepare(&mut env, "h", 5403).unwrap();
+        let change = Change::prepare(&mut env, "h", 5403, None).unwrap();
         change.make(&mut env).unwrap();
         let new = fs::read_to_string(etc.join("corosync.conf")).unwrap();
         let mut names: Vec<_> = fs::read_dir(&etc)

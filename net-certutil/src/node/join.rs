@@ -131,7 +131,7 @@ fn prepare_change(
     token: &JoinToken,
 ) -> Result<Option<Change>, Failure> {
     if call.configures && !conf.has_several_servers() {
-        return Change::prepare(env, &token.host, token.port).map(Some);
+        return Change::prepare(env, &token.host, token.port, Some(token)).map(Some);
     }
     if let Some(fault) = &conf.fault {
         env.print_error(format_args!("corosync.conf, {fault}"));

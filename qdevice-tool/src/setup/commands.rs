@@ -79,6 +79,9 @@ struct ConfigureOptions {
     port: u16,
     #[arg(required = true)]
     hosts: Vec<String>,
+    /// A token of the arbiter is on the standard input
+    #[arg(long)]
+    token: bool,
     #[command(flatten)]
     change: ChangeOptions,
 }
@@ -87,12 +90,8 @@ struct ConfigureOptions {
 pub(crate) fn configure(context: &Context, votequorum: Votequorum, args: &[OsString]) -> Exit {
     let options = ConfigureOptions::parse_from(args);
     change::run(context, "configure", options.change, |change| {
-        procedure::run(
-            context,
-            votequorum,
-            change,
-            Wish::Configure(options.hosts, options.port),
-            None,
-        )
+        let token = options.token.then(|| read_token("-")).transpose()?;
+        let wish = Wish::Configure(options.hosts, options.port);
+        procedure::run(context, votequorum, change, wish, token.as_ref())
     })
 }

@@ -2,6 +2,7 @@
 
 use super::config;
 use super::join::{end_two_node, odd_nodes};
+use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answers};
 use crate::site::{CLUSTER_SECTIONS, CONF, Node, Site, arbiters_of};
@@ -27,6 +28,14 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     if let Ok(config) = config(node, &new) {
         plan.drop_idle_wait(node, &config);
         plan.check_timeouts(node, &config);
+        if let (Some(terms), true) = (&answers.terms, node.conf.is_cluster()) {
+            check_own_id(node, terms, answers)?;
+            // A script may bring a finished file to a new node before the running nodes load theirs.
+            if arbiters_of(&node.conf.text) != hosts {
+                check_same_nodes(node, terms)?;
+                check_same_rules(&config, terms, None)?;
+            }
+        }
     }
     let present = node.present_device().ok();
     if let Some(present) = &present {
@@ -36,6 +45,10 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     plan.notes.append(&mut plan.questions);
     plan.note_shorter_list(node, hosts);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
+        if let (Some(terms), [host]) = (&answers.terms, hosts) {
+            plan.questions
+                .extend(danger_of_hidden_node(host, terms, answers));
+        }
         plan.check_list(node, hosts, answers)?;
         if let (Some(present), true) = (&present, node.has_used_device()) {
             plan.change_arbiters(node, present, hosts, answers)?;

@@ -3,16 +3,14 @@
 use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
 };
-use super::{addresses, check_cluster_name, check_edits, config, on_node};
+use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
+use super::{addresses, check_cluster_name, check_edits, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{
-    ConfFile, MASKED_FIX, Node, Process, Site, TWO_NODE, VOTE_SECTIONS, awaited_after_join,
-};
+use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, awaited_after_join};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
-use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
 use tool_common::service::Start;
@@ -26,8 +24,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         "corosync is masked. Fix: {MASKED_FIX}"
     );
     let mut plan = Plan::new(Goal::Running);
-    check_own_id(node, wish, answers)?;
-    check_same_nodes(node, wish)?;
+    check_own_id(node, &wish.terms, answers)?;
+    check_same_nodes(node, &wish.terms)?;
     let algorithm = choose_algorithm(node, wish)?;
     if !node.is_new_machine() {
         check_cluster_name(node)?;
@@ -68,7 +66,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         .extend(danger_of_unseen_nodes(node, &new, wish));
     plan.doubts.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
-    check_same_rules(&config, wish)?;
+    check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
     plan.doubts.extend(danger_of_other_votes(node, &new, wish));
     plan.doubts
@@ -208,36 +206,6 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     }
 }
 
-/// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
-fn check_own_id(node: Node<'_>, wish: &Join, answers: &Answers) -> Result<()> {
-    let is_new =
-        !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
-    let mut without_daemon = node.peers_without_device();
-    if is_new {
-        without_daemon.extend(node.view().map(|view| view.node).or(answers.own_node));
-    }
-    without_daemon.retain(|id| wish.terms.connected.contains(id));
-    ensure!(
-        node.has_used_device() || without_daemon.is_empty(),
-        "Another machine is connected to the arbiter with this cluster_name and the nodeid of {}. Both clusters would lose \
-         their vote. Fix: give this cluster a name of its own. If that node has just crashed, try again in a minute",
-        node.conf.phrase(&without_daemon)
-    );
-    Ok(())
-}
-
-/// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them when one fails.
-fn check_same_nodes(node: Node<'_>, wish: &Join) -> Result<()> {
-    let own = node.conf.nodes.iter().copied().collect();
-    ensure!(
-        node.has_used_device() || wish.terms.node_lists.iter().all(|list| *list == own),
-        "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
-         lose their vote at the next failure. Fix: if they belong to this cluster, give every node the same nodelist, and \
-         run corosync-cfgtool -R on one of them. Otherwise give this cluster a name of its own"
-    );
-    Ok(())
-}
-
 /// Explains the price of each algorithm for an odd number of nodes.
 pub(super) fn odd_nodes(count: usize) -> String {
     format!(
@@ -245,34 +213,6 @@ pub(super) fn odd_nodes(count: usize) -> String {
          only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter is down."
     )
 }
-
-/// Fails if the arbiter would reject the daemon, because the connected nodes decide by other rules.
-fn check_same_rules(config: &ClientConfig, wish: &Join) -> Result<()> {
-    let Some(rules) = wish.terms.rules else {
-        return Ok(());
-    };
-    let (own, other) = (config.strategy.algorithm(), rules.algorithm);
-    ensure!(
-        own == other,
-        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. For another algorithm, run \
-         corosync-qdevice-tool remove on every node first",
-        other.word(),
-        own.word(),
-        if wish.algorithm.is_some() {
-            "leave out --algorithm"
-        } else {
-            COPY_DEVICE
-        }
-    );
-    ensure!(
-        config.tie_breaker == rules.tie_breaker,
-        "The other nodes use another tie_breaker than this node would. Fix: {COPY_DEVICE}"
-    );
-    Ok(())
-}
-
-const COPY_DEVICE: &str =
-    "copy the section quorum of corosync.conf from one of them, then run this command again";
 
 /// Fails if this node cannot use the arbiters in its file.
 fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
@@ -367,10 +307,8 @@ impl Plan {
         answers: &Answers,
     ) -> Result<()> {
         let host = &arbiter.host;
-        // Only the server knows that, if the token has an address that corosync does not use.
-        if wish.terms.is_node && answers.hosts.get(host).is_none_or(|it| it.node.is_none()) {
-            self.questions.push(on_node(host, "a node of this cluster"));
-        }
+        self.questions
+            .extend(danger_of_hidden_node(host, &wish.terms, answers));
         self.check_list(node, std::slice::from_ref(host), answers)
     }
 

@@ -7,6 +7,7 @@ mod arbiters;
 mod configure;
 mod join;
 mod remove;
+mod terms;
 
 use super::step::{Edits, Plan, Step, Stored};
 use super::wish::{Address, Answer, Answers, Wish};

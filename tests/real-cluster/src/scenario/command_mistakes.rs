@@ -39,7 +39,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "mistake-algorithm",
-            "node 1 joins with lms; node 2 refuses ffsplit before any change, and takes lms without the option",
+            "node 1 joins with lms; node 2 refuses ffsplit and --configure before any change, and takes lms without the option",
             other_algorithm,
         ),
         scenario(
@@ -236,7 +236,11 @@ fn other_algorithm(stage: &Stage<'_>) -> Result<Outcome> {
             &[2],
         )?;
         let other = format!("{join} --algorithm ffsplit");
-        expect_no_change(cluster, 2, &other, "The other nodes use the algorithm lms")?;
+        let reason = "The other nodes use the algorithm lms";
+        expect_no_change(cluster, 2, &other, reason)?;
+        let configure = format!("! corosync-qdevice-net-certutil --{join} --configure 2>&1");
+        let refusal = type_on(cluster, 2, &configure)?;
+        ensure!(refusal.contains(reason), "{refusal}");
         expect_state(&on_node(cluster, 2, join)?, "voting")?;
         ensure!(
             conf_of(cluster, 1)? == conf_of(cluster, 2)?,

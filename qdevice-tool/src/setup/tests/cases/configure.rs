@@ -6,7 +6,8 @@ use crate::setup::tests::cluster;
 use crate::setup::tests::world::{SbdModel, World};
 use crate::setup::wish::{Address, Wish};
 use crate::site::TWO_NODE;
-use libqdevice::base::Algorithm;
+use corosync_net_certutil::{Rules, Terms};
+use libqdevice::base::{Algorithm, NodeId, TieBreaker};
 
 #[test]
 fn configure_names_what_the_device_still_lacks() {
@@ -85,4 +86,40 @@ fn configure_warns_of_a_shorter_list() {
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(plan.notes.concat().contains("replaces all"), warns);
     }
+}
+
+#[test]
+fn configure_compares_the_terms_of_its_token() {
+    let wish = Wish::Configure(vec!["a".to_owned()], 5403);
+    let outcome = |world: &World, terms: &Terms| {
+        let site = world.site(0);
+        let mut answers = world.answers(0, &site, &wish);
+        answers.terms = Some(terms.clone());
+        plan(&site, &wish, &answers).map_or_else(|it| it.to_string(), |it| it.questions.concat())
+    };
+    let changed = |change: fn(&mut Terms)| {
+        let mut terms = Terms::default();
+        change(&mut terms);
+        terms
+    };
+    let other_nodes = changed(|it| it.node_lists = [[NodeId(2), NodeId(3)].into()].into());
+    let lms = changed(|it| {
+        it.rules = Some(Rules {
+            algorithm: Algorithm::Lms,
+            tie_breaker: TieBreaker::Lowest,
+        });
+    });
+    let mut world = cluster(2, "", None);
+    assert_eq!(outcome(&world, &Terms::default()), "");
+    for (terms, words) in [
+        (&changed(|it| it.connected.push(NodeId(2))), "Both clusters"),
+        (&changed(|it| it.is_node = true), "runs on a node"),
+        (&other_nodes, "another nodelist"),
+        (&lms, "algorithm lms"),
+    ] {
+        assert!(outcome(&world, terms).contains(words), "{words}");
+    }
+    // The command leaves a finished file as it is.
+    whole(&mut world, 0, &wish).unwrap();
+    assert_eq!(outcome(&world, &other_nodes), "");
 }

@@ -1,0 +1,83 @@
+//! Compares this node with the nodes that the arbiter of a token already serves under its cluster name.
+
+use super::on_node;
+use crate::setup::wish::Answers;
+use crate::site::{Node, Process};
+use anyhow::{Result, ensure};
+use corosync_net_certutil::Terms;
+use libqdevice::base::Algorithm;
+use libqdevice::client::ClientConfig;
+
+/// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
+pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> Result<()> {
+    let is_new =
+        !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
+    let mut without_daemon = node.peers_without_device();
+    if is_new {
+        without_daemon.extend(node.view().map(|view| view.node).or(answers.own_node));
+    }
+    without_daemon.retain(|id| terms.connected.contains(id));
+    ensure!(
+        node.has_used_device() || without_daemon.is_empty(),
+        "Another machine is connected to the arbiter with this cluster_name and the nodeid of {}. Both clusters would lose \
+         their vote. Fix: give this cluster a name of its own. If that node has just crashed, try again in a minute",
+        node.conf.phrase(&without_daemon)
+    );
+    Ok(())
+}
+
+/// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them when one fails.
+pub(super) fn check_same_nodes(node: Node<'_>, terms: &Terms) -> Result<()> {
+    let own = node.conf.nodes.iter().copied().collect();
+    ensure!(
+        node.has_used_device() || terms.node_lists.iter().all(|list| *list == own),
+        "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
+         lose their vote at the next failure. Fix: if they belong to this cluster, give every node the same nodelist, and \
+         run corosync-cfgtool -R on one of them. Otherwise give this cluster a name of its own"
+    );
+    Ok(())
+}
+
+/// Fails if the arbiter would reject the daemon, because the connected nodes decide by other rules.
+///
+/// `chosen` is the value of the option `--algorithm`.
+pub(super) fn check_same_rules(
+    config: &ClientConfig,
+    terms: &Terms,
+    chosen: Option<Algorithm>,
+) -> Result<()> {
+    let Some(rules) = terms.rules else {
+        return Ok(());
+    };
+    let (own, other) = (config.strategy.algorithm(), rules.algorithm);
+    ensure!(
+        own == other,
+        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. For another algorithm, run \
+         corosync-qdevice-tool remove on every node first",
+        other.word(),
+        own.word(),
+        if chosen.is_some() {
+            "leave out --algorithm"
+        } else {
+            COPY_DEVICE
+        }
+    );
+    ensure!(
+        config.tie_breaker == rules.tie_breaker,
+        "The other nodes use another tie_breaker than this node would. Fix: {COPY_DEVICE}"
+    );
+    Ok(())
+}
+
+const COPY_DEVICE: &str =
+    "copy the section quorum of corosync.conf from one of them, then run this command again";
+
+/// Warns of an arbiter that runs on a node. Only the server knows that, if the token has an address that corosync does not use.
+pub(super) fn danger_of_hidden_node(
+    host: &str,
+    terms: &Terms,
+    answers: &Answers,
+) -> Option<String> {
+    let is_hidden = terms.is_node && answers.hosts.get(host).is_none_or(|it| it.node.is_none());
+    is_hidden.then(|| on_node(host, "a node of this cluster"))
+}
