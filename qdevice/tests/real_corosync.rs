@@ -204,11 +204,16 @@ async fn registers_again_when_forgotten(library: &mut Library, ring: RingId) {
         let view = corosync_qdevice::quorum_view(Heading::of("qdevice-quorum", Moment(0)));
         view.unwrap().nodes[0].device.clone()
     };
-    library.set_master_wins(MasterWins::On).await.unwrap();
-    let mut other = Library::open(0).await.unwrap();
-    other.register("Qdevice").await.unwrap();
-    assert_eq!(other.leave().await, []);
-    assert_eq!(flags(), [""; 0]);
+    let forget = async || {
+        let mut other = Library::open(0).await.unwrap();
+        other.register("Qdevice").await.unwrap();
+        assert_eq!(other.leave().await, []);
+        assert_eq!(flags(), [""; 0]);
+    };
+    // The daemon makes this call during its start, before its first vote.
+    forget().await;
+    assert_eq!(library.set_master_wins(MasterWins::On).await, Ok(()));
+    forget().await;
     assert_eq!(library.cast(Poll { ring, vote: true }).await, Ok(()));
     assert_eq!(flags(), ["registered", "alive", "cast-vote", "master-wins"]);
     let master_wins = library.set_master_wins(MasterWins::Off).await;

@@ -113,9 +113,13 @@ impl Corosync for Library {
     }
 
     async fn set_master_wins(&mut self, master_wins: MasterWins) -> Result<(), CsError> {
-        self.votequorum
-            .run(move |client| client.set_master_wins(master_wins))
-            .await?
+        let set = async || {
+            self.votequorum
+                .run(move |client| client.set_master_wins(master_wins))
+                .await?
+        };
+        // The call may have to register the device again.
+        retry(self.retries, set, |error| *error == CsError::TRY_AGAIN).await
     }
 
     async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> VoteFacts {

@@ -107,8 +107,7 @@ impl VotequorumClient {
             MasterWins::Off | MasterWins::Model => 0,
             MasterWins::On => 1,
         };
-        let name = self.name.clone();
-        self.connected()?.master_wins(&name, allow)?;
+        self.call_as_device(|connection, name| connection.master_wins(name, allow))?;
         self.master_wins = master_wins;
         Ok(())
     }
@@ -154,26 +153,32 @@ impl VotequorumClient {
             .collect())
     }
 
-    /// Casts the vote. Registers the device again if votequorum has lost the registration.
-    ///
-    /// This happens after a token loss: votequorum then receives an old `nodeinfo` message of its
-    /// own, which cancels the registration. The C qdevice exits in this case. Such a message also
-    /// cancels "master wins", so that flag is set before each vote. [C:
-    /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
+    /// Casts the vote. An old message of votequorum can cancel "master wins", so that flag is set before each vote.
     pub(super) fn poll(&mut self, poll: Poll) -> Result<(), CsError> {
-        let name = self.name.clone();
         let master_wins = self.master_wins;
-        let connection = self.connected()?;
-        let cast = |connection: &mut Votequorum| {
+        self.call_as_device(|connection, name| {
             if master_wins == MasterWins::On {
-                connection.master_wins(&name, 1)?;
+                connection.master_wins(name, 1)?;
             }
-            connection.poll(&name, poll.vote.into(), poll.ring)
-        };
-        match cast(connection) {
+            connection.poll(name, poll.vote.into(), poll.ring)
+        })
+    }
+
+    /// Makes a call that needs the registration of the device. Registers it again if votequorum has lost that.
+    ///
+    /// This happens when the membership changes: votequorum then receives an old `nodeinfo` message of its own, which
+    /// cancels the registration. The C qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in
+    /// exec/votequorum.c]
+    fn call_as_device(
+        &mut self,
+        call: impl Fn(&mut Votequorum, &CStr) -> Result<(), CsError>,
+    ) -> Result<(), CsError> {
+        let name = self.name.clone();
+        let connection = self.connected()?;
+        match call(connection, &name) {
             Err(CsError::NOT_EXIST) => {
                 register(connection, &name)?;
-                let result = cast(connection);
+                let result = call(connection, &name);
                 self.attach_text();
                 result
             }
