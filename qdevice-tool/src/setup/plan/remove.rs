@@ -61,11 +61,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         edits.push(Edit::SetTwoNode);
     }
     // A template may have put the key back. It must not take effect without a reason.
-    let lacks_two_node = |it: &Corosync| it.key(TWO_NODE) != Some("1");
-    if two_node.is_none()
-        && node.conf.text.is_set(TWO_NODE)
-        && node.corosync.is_some_and(lacks_two_node)
-    {
+    if two_node.is_none() && node.conf.text.is_set(TWO_NODE) {
         edits.extend(end_two_node(node));
     }
     let new = plan.change(node, Edits(edits))?;
@@ -147,6 +143,8 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
 enum TwoNode {
     /// The unfinished `join` has removed it, and the other node may still have it.
     AsBefore,
+    /// corosync has not loaded the device, and still runs with the key. Beside a loaded device, the key has no effect.
+    InEffect,
     FenceDevices,
 }
 
@@ -156,6 +154,10 @@ fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
     let [one, other] = conf.nodes[..] else {
         return None;
     };
+    let is_in_effect = |it: &Corosync| it.key(TWO_NODE) == Some("1") && !it.has_device();
+    if conf.text.is_set(TWO_NODE) && node.corosync.is_some_and(is_in_effect) {
+        return Some(TwoNode::InEffect);
+    }
     if conf.file != ConfFile::Own || conf.text.votes().node_votes() != 2 {
         return None;
     }
@@ -184,6 +186,9 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
     match (node.conf.nodes.len(), two_node, &node.site.fencing) {
         (_, Some(TwoNode::AsBefore), _) => {
             "This node gets two_node back, as before join: both nodes are quorate after a split.".to_owned()
+        }
+        (_, Some(TwoNode::InEffect), _) => {
+            "This node keeps two_node: both nodes are quorate after a split.".to_owned()
         }
         (_, Some(TwoNode::FenceDevices), _) => "Without the arbiter, this cluster gets two_node: both nodes are quorate after a \
              split, and their fence devices decide which one goes on."

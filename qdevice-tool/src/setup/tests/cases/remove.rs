@@ -9,6 +9,7 @@ use crate::setup::wish::{Answers, Wish};
 use crate::site::TWO_NODE;
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::corosync_conf::Remedy;
 
 #[test]
 fn unfinished_join_gives_two_node_back() {
@@ -73,6 +74,33 @@ fn no_command_loads_two_node_from_a_template() {
         })
         .unwrap();
     }
+}
+
+/// corosync ignores the key beside a device, also if a reload has brought it into cmap.
+#[test]
+fn remove_wakes_no_two_node() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    for node in &mut world.nodes {
+        node.file.apply(&Remedy::Set(TWO_NODE, "1".to_owned()));
+        node.loaded = Some(node.file.clone());
+    }
+    for node in [0, 1] {
+        let asked = whole(&mut world, node, &Wish::Remove).unwrap().questions;
+        assert!(asked.contains("need each other"), "{asked}");
+        assert!(!world.nodes[node].file.is_set(TWO_NODE));
+    }
+}
+
+#[test]
+fn remove_names_two_node_that_stays() {
+    let mut world = cluster(2, "two_node: 1\n", None);
+    world.nodes[0].file = joined(2, Algorithm::FfSplit).nodes.remove(0).file;
+    world.nodes[0]
+        .file
+        .apply(&Remedy::Set(TWO_NODE, "1".to_owned()));
+    let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
+    assert!(asked.contains("keeps two_node"), "{asked}");
+    assert!(world.nodes[0].file.is_set(TWO_NODE));
 }
 
 #[test]
