@@ -1,9 +1,10 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
+use crate::node::daemon_settings::server_name;
+use crate::node::database::check_replaceable;
 use crate::node::enrolment::Joining;
-use crate::node::join::accepted_cluster;
+use crate::node::join::{accepted_cluster, has_other_ca};
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
-use crate::node::server_name::server_name;
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
 use crate::shared::join_link::Terms;
@@ -82,21 +83,23 @@ impl NodeCertificates {
         if accepted_cluster(&self.dir, token, cluster).is_some() {
             return Enrolment::Accepted;
         }
-        match self.identity() {
-            Ok(identity) if !identity.anchors.iter().any(|anchor| token.is_of(anchor)) => {
-                Enrolment::OtherAuthority
-            }
-            // The enrolment reports a database that it cannot use.
-            Ok(_) | Err(_) => Enrolment::Missing,
+        // The enrolment reports a database that it cannot use.
+        if has_other_ca(&self.dir, token) {
+            Enrolment::OtherAuthority
+        } else {
+            Enrolment::Missing
         }
     }
 
-    /// Fails if [`enrol`](Self::enrol) would, as far as the server and the token are concerned. Does not use the token up.
+    /// Fails if [`enrol`](Self::enrol) would, as far as the server, the token and the directory are concerned. Does not use the token up.
     pub fn check_token(
         &self,
         token: &JoinToken,
         cluster: Option<&str>,
     ) -> Result<(), CommandError> {
+        if has_other_ca(&self.dir, token) {
+            check_replaceable(&self.dir).map_err(node_error)?;
+        }
         joining(token, cluster)
             .and_then(|joining| joining.check())
             .map_err(node_error)

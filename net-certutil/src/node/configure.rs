@@ -3,8 +3,8 @@
 //! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command `join`.
 
 use crate::node::check::NodeConf;
+use crate::node::daemon_settings::{danger_of_other_database, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
-use crate::node::server_name::server_name;
 use crate::shared::command_line::NodeCall;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
@@ -125,6 +125,9 @@ impl Change {
 
     /// Makes the change and prints what to do next.
     pub(crate) fn make(self, env: &mut Env<'_>) -> Result<(), Failure> {
+        if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
+            env.print_error(warning);
+        }
         if self.is_shared(env) {
             print_section(env, &self.hosts, self.port);
             env.print(

@@ -1,4 +1,4 @@
-//! The name that the daemon of this node expects in the certificate of an arbiter.
+//! Settings of the daemon of this node that concern its certificates.
 
 use libqdevice::client::QdeviceSettings;
 use std::path::Path;
@@ -7,13 +7,30 @@ use tool_common::doctor::{self, DaemonOptions};
 
 const DAEMON: &str = "corosync-qdevice";
 
-/// Returns `net_nss_qnetd_cn` of the daemon as it runs, or as its unit would start it.
+/// Returns the name that the daemon expects in the certificate of an arbiter.
 ///
 /// A test with another name would take a working arbiter for a broken one.
 pub(crate) fn server_name() -> String {
+    settings().net_nss_qnetd_cn
+}
+
+/// Warns if the daemon does not read the database in `dir`, with which this program has tested the arbiter.
+pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
+    let used = settings().net_nss_db_dir;
+    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    (real(used.as_ref()) != real(dir)).then(|| {
+        format!(
+            "Warning: {DAEMON} reads its certificates from {used}, not from {}. The cluster may get no vote, and survive \
+             fewer failures. So first let its option -S net_nss_db_dir name the right directory.",
+            dir.display()
+        )
+    })
+}
+
+/// Returns the settings of the daemon as it runs, or as its unit would start it.
+fn settings() -> QdeviceSettings {
     let socket_of = |settings: QdeviceSettings| settings.local_socket_file;
     let usual = socket_of(QdeviceSettings::default());
     let socket = doctor::socket(Path::new(&usual), DAEMON, socket_of);
-    let settings: QdeviceSettings = DaemonOptions::of(Source::at(&socket), DAEMON).settings();
-    settings.net_nss_qnetd_cn
+    DaemonOptions::of(Source::at(&socket), DAEMON).settings()
 }

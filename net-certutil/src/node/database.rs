@@ -3,6 +3,7 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
 use crate::shared::new_database::NewDatabase;
+use crate::shared::other_files::other_file;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, Database,
     KeyKind, LockedDir, Request, Side, generate_key, issued_by, parse_authority, parse_certificate,
@@ -20,6 +21,7 @@ pub(crate) fn init(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     if !replaces {
         return create(env, &dir, &call.file);
     }
+    check_replaceable(&dir)?;
     let old = set_aside(&dir)?;
     let created = create(env, &dir, &call.file);
     if created.is_ok() {
@@ -28,6 +30,18 @@ pub(crate) fn init(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         fs::rename(&old, &dir).map_err(|error| CertError::file(&old, error))?;
     }
     created
+}
+
+/// Fails if a new database would take the place of a directory that other programs use. The usual directory is ours alone.
+pub(super) fn check_replaceable(dir: &Path) -> Result<(), Failure> {
+    match other_file(dir).filter(|_| !dir.ends_with("qdevice/net/nssdb")) {
+        Some(name) => Err(Failure::failed(format!(
+            "A new database would replace the directory {}, which also has {name}. Nothing was changed. Fix: move \
+             cert9.db and key4.db out of that directory, then run this command again",
+            dir.display()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Renames the directory of a database. Returns the new path.

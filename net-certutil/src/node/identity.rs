@@ -1,6 +1,6 @@
 //! Stores the certificates that a node has received from the server.
 
-use crate::node::database::BUNDLE_FILE;
+use crate::node::database::{BUNDLE_FILE, check_replaceable};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock};
@@ -47,7 +47,7 @@ impl NewIdentity {
     pub(crate) fn store(self, env: &mut Env<'_>, configured: Option<&str>) -> Result<(), Failure> {
         let dir = env.database(Side::Node);
         if Database::files(&dir).is_none() {
-            return self.create(env, &dir);
+            return self.create(env, &dir, Owner::root());
         }
         let trusts_server = {
             let database = Database::open(&dir, Access::Read)?;
@@ -83,13 +83,13 @@ impl NewIdentity {
     }
 
     /// Creates the database without printing messages.
-    fn create(&self, env: &Env<'_>, dir: &Path) -> Result<(), Failure> {
+    fn create(&self, env: &Env<'_>, dir: &Path, owner: Owner) -> Result<(), Failure> {
         let bundle = self.bundle()?;
         let new = NewDatabase {
             dir,
             exists_message: "Another program has created the certificate database. Try again"
                 .to_owned(),
-            owner: &Owner::root,
+            owner: &|| owner,
             dir_mode: 0o770,
             mode: 0o660,
         };
@@ -121,6 +121,7 @@ impl NewIdentity {
             let shown = dir.display();
             Failure::failed(format!("Cannot replace {shown}: {error}"))
         };
+        check_replaceable(dir)?;
         // Other programs may be changing the old database.
         let _locked = lock(dir)?;
         let new = beside(dir, "new");
@@ -128,7 +129,8 @@ impl NewIdentity {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             Ok(()) | Err(_) => {}
         }
-        self.create(env, &new)?;
+        // The daemon may run as the owner of the old database.
+        self.create(env, &new, Owner::of(dir))?;
         // The file names its own directory.
         fs::write(new.join("pkcs11.txt"), Database::module_list(dir)).map_err(failed)?;
         exchange(&new, dir).map_err(failed)?;

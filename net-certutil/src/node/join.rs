@@ -4,9 +4,10 @@
 
 use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, print_section};
+use crate::node::daemon_settings::server_name;
+use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, target};
 use crate::node::probe::{Outcome, probe};
-use crate::node::server_name::server_name;
 use crate::node::token_input::token_of;
 use crate::shared::command_line::{Existing, NodeCall};
 use crate::shared::env::Env;
@@ -50,6 +51,9 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         "corosync-qnetd-certutil --token --add -n",
     )?;
     let gives_up_ca = has_other_ca(&env.database(Side::Node), joining.token());
+    if gives_up_ca {
+        check_replaceable(&env.database(Side::Node))?;
+    }
     let cluster = joining.run(env)?;
     if gives_up_ca {
         env.print_error(format_args!(
@@ -91,7 +95,7 @@ fn check_same_name(loaded: &NodeConf, file: &NodeConf) -> Result<(), Failure> {
     ))
 }
 
-fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
+pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
     let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now());
     identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
 }

@@ -1,11 +1,12 @@
 //! Moves the server's database out of its directory, and into it.
 //!
 //! One rename of the directory does that atomically. But a container cannot rename a volume, or a directory of its image.
-//! The files then move one by one. A directory is a database only while it has the file with the certificates, so that
-//! file leaves first and arrives last.
+//! And a directory with files of other programs must stay. The files then move one by one. A directory is a database only
+//! while it has the file with the certificates, so that file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;
 use crate::shared::files::Owner;
+use crate::shared::other_files::other_file;
 use libqdevice::certs::DenyList;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 use rustix::io::Errno;
@@ -103,7 +104,7 @@ pub(super) fn has_files(dir: &Path) -> io::Result<bool> {
 
 /// Moves the database from `dir` to the [`spare`] path `to`. Also completes an interrupted move.
 pub(super) fn take_out(dir: &Path, to: &Path) -> io::Result<()> {
-    if !to.exists() && !to.starts_with(dir) {
+    if !to.exists() && !to.starts_with(dir) && other_file(dir).is_none() {
         match fs::rename(dir, to) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::XDEV) => {}
             renamed => return renamed,

@@ -12,4 +12,5 @@ pub(crate) mod listing;
 pub(crate) mod new_database;
 pub(crate) mod option_values;
 pub(crate) mod options;
+pub(crate) mod other_files;
 pub(crate) mod usage;

@@ -6,7 +6,10 @@ use crate::host::{Host, OURS};
 use corosync_net_certutil::{NodeCertificates, read_token};
 use libqdevice::certs::{CLUSTER_NICKNAME, Identity, Side};
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown};
 use test_support::servers::CServer;
+
+const NOBODY: u32 = 65534;
 
 /// Returns the fingerprint of the node's certificate.
 fn certificate(node: &Host) -> String {
@@ -274,7 +277,10 @@ fn replaces_certificates_of_previous_server() {
     assert!(refused.err.contains("would lose its vote"), "{refused:?}");
     assert_eq!(certificate(&node), before);
     drop(old);
+    let database = node.path("qdevice/net/nssdb");
+    chown(&database, Some(NOBODY), None).unwrap();
     let replaced = join(&node, &token);
+    assert_eq!(database.join("key4.db").metadata().unwrap().uid(), NOBODY);
     assert_eq!(replaced.exit, Some(0), "{replaced:?}");
     assert!(
         replaced.out.contains("previous server are now in") && replaced.err.contains("no vote"),
@@ -282,6 +288,34 @@ fn replaces_certificates_of_previous_server() {
     );
     assert_ne!(certificate(&node), before);
     assert!(join(&node, &token).out.contains("already enrolled"));
+}
+
+#[test]
+fn new_ca_renames_no_directory_of_other_programs() {
+    let (Some(old), Some(new)) = (Arbiter::start(), Arbiter::start()) else {
+        return;
+    };
+    let node = Host::new().unwrap();
+    fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();
+    let join = |token: &str, more: &[&str]| {
+        let args = ["--join", token, "--database", "/etc/corosync/shared"];
+        node.run(OURS.node, &[&args[..], more].concat())
+    };
+    assert_eq!(join(&old.token(&[]), &[]).exit, Some(0));
+    fs::write(node.path("shared/authkey"), "key").unwrap();
+    let token = new.token(&["--uses", "1"]);
+    let refused = join(&token, &[]);
+    assert!(refused.err.contains("also has authkey"), "{refused:?}");
+    for name in ["cert9.db", "key4.db"] {
+        fs::rename(node.path("shared").join(name), node.path(name)).unwrap();
+    }
+    let joined = join(&token, &["--configure"]);
+    assert_eq!(joined.exit, Some(0), "{joined:?}");
+    assert!(
+        joined.err.contains("not from /etc/corosync/shared"),
+        "{joined:?}"
+    );
+    assert!(node.path("shared/authkey").exists());
 }
 
 /// The host is server and node. After the enrolment it runs the C daemon with both servers.

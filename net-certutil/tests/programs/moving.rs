@@ -225,6 +225,18 @@ fn refuses_database_that_the_daemon_does_not_use() {
     assert!(daemon.child.wait().unwrap().success());
 }
 
+#[test]
+fn move_leaves_files_of_other_programs() {
+    let Some((server, node)) = enrolled() else {
+        return;
+    };
+    let other = server.host.path("qnetd/nssdb/authkey");
+    fs::write(&other, "key").unwrap();
+    server.host.run_ok(OURS.server, &["--move", FILE]);
+    assert!(other.exists() && !other.with_file_name("cert9.db").exists());
+    assert_restores(fs::read(server.host.path("arbiter.tar")).unwrap(), &node);
+}
+
 /// Runs the command that stands between two texts of a message.
 fn run_proposed(host: &Host, message: &str, before: &str, after: &str) {
     let (_, rest) = message.split_once(before).unwrap();

@@ -57,13 +57,6 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {
         plan.notes.push(loss_of_plain_arbiter(node, arbiter)?);
     }
-    if !site.daemon.has_certificates {
-        plan.notes.push(format!(
-            "corosync-qdevice reads its certificates from {}, which has none. It gets no vote until its option -S \
-             net_nss_db_dir names the right directory.",
-            site.daemon.settings.net_nss_db_dir
-        ));
-    }
     if count > 1 && !node.conf.has_working_device() {
         plan.notes.push(
             "A node that reboots with this file survives fewer failures until the device runs on all nodes. So finish the \

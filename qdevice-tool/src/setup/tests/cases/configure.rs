@@ -22,8 +22,8 @@ fn configure_names_what_the_device_still_lacks() {
             .notes
             .concat();
         assert_eq!(
-            ["net_nss_db_dir", "without delay", "same name"].map(|text| notes.contains(text)),
-            [warns; 3]
+            ["without delay", "same name"].map(|text| notes.contains(text)),
+            [warns; 2]
         );
     }
 }
