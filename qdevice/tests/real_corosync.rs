@@ -33,6 +33,41 @@ fn reports_whether_votequorum_waits_for_all() {
     }
 }
 
+#[test]
+fn start_reads_cmap_while_corosync_waits_for_the_vote() {
+    if is_inside("start_reads_cmap_while_corosync_waits_for_the_vote") {
+        complete(starts_beside_a_new_ring());
+    }
+}
+
+/// The earlier daemon has left its vote. A stall of corosync forms a new ring just after the next one has connected.
+async fn starts_beside_a_new_ring() {
+    hide_system_directories();
+    let file = configuration("first", "").replace("totem {", "totem {\ntoken: 500");
+    let mut corosync = start_corosync(&file);
+    let mut earlier = Library::open(0).await.unwrap();
+    let ring = registers(&mut earlier).await;
+    votes(&mut earlier, ring).await;
+    let mut next = Library::open(0).await.unwrap();
+    let pid = corosync.id().to_string();
+    assert!(run(
+        "sh",
+        &["-c", "kill -STOP $0; sleep 2; kill -CONT $0", &pid]
+    ));
+    while !matches!(earlier.next_event().await, Event::Membership { ring: new, .. } if new != ring)
+    {
+    }
+    let start = async {
+        next.snapshot().await.unwrap();
+        next.follow_config().await.unwrap();
+    };
+    // corosync would answer only after sync_timeout, which is 30 s.
+    let started = tokio::time::timeout(Duration::from_secs(15), start).await;
+    corosync.kill().unwrap();
+    corosync.wait().unwrap();
+    started.unwrap();
+}
+
 fn complete(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -250,7 +285,12 @@ fn quorum_view_matches_quorumtool() {
 }
 
 async fn follows_reloads(library: &mut Library) {
+    // The daemon has read the configuration some time before it follows it.
+    write_configuration("early", "");
+    assert!(reload());
     library.follow_config().await.unwrap();
+    next_config(library, "early").await;
+
     write_configuration("second", "");
     assert!(reload());
     assert_eq!(

@@ -5,6 +5,8 @@ use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::io::log::tell;
 use std::ffi::CStr;
 use std::os::fd::BorrowedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Connection owned by the cmap thread.
@@ -12,6 +14,8 @@ use tokio::sync::mpsc::UnboundedSender;
 pub(super) struct CmapClient {
     connection: Option<Cmap>,
     events: UnboundedSender<Event>,
+    /// Whether another client has taken the place of this one.
+    is_replaced: Arc<AtomicBool>,
 }
 
 impl Connection for CmapClient {
@@ -28,10 +32,11 @@ impl Connection for CmapClient {
 }
 
 impl CmapClient {
-    pub(super) fn new(events: UnboundedSender<Event>) -> Self {
+    pub(super) fn new(events: UnboundedSender<Event>, is_replaced: Arc<AtomicBool>) -> Self {
         Self {
             connection: None,
             events,
+            is_replaced,
         }
     }
 
@@ -52,6 +57,16 @@ impl CmapClient {
         }
         self.report_wait_status();
         Ok(())
+    }
+
+    /// Reports a change that has come before [`Self::follow`]. The next dispatch notices a lost connection.
+    pub(super) fn report_change_since(&mut self, known: &CmapSnapshot) {
+        // The check for consistency takes the notifications of other changes too.
+        if let Ok(Some(snapshot)) = self.consistent_snapshot() {
+            if snapshot != *known {
+                self.report(Event::Config(snapshot));
+            }
+        }
     }
 
     /// Reads all keys used by the daemon.
@@ -137,8 +152,10 @@ impl CmapClient {
     }
 
     fn report(&self, event: Event) {
-        // The receiver is dropped at shutdown.
-        let _ = self.events.send(event);
+        if !self.is_replaced.load(Ordering::Relaxed) {
+            // The receiver is dropped at shutdown.
+            let _ = self.events.send(event);
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! membership change, which in turn waits for our vote. So the vote must not wait for cmap.
 
 mod cmap;
+mod cmap_thread;
 mod group;
 mod thread;
 mod votequorum;
@@ -13,7 +14,7 @@ use super::{
     Corosync, CsError, Event, FollowFault, LeaveFault, MasterWins, OpenFault, Poll, RegisterFault,
     Registration, Service,
 };
-use cmap::CmapClient;
+use cmap_thread::CmapThread;
 use group::GroupClient;
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, VoteFacts};
@@ -28,7 +29,7 @@ use votequorum::VotequorumClient;
 #[derive(Debug)]
 pub struct Library {
     votequorum: ConnectionThread<VotequorumClient>,
-    cmap: ConnectionThread<CmapClient>,
+    cmap: CmapThread,
     group: ConnectionThread<GroupClient>,
     events: UnboundedReceiver<Event>,
     retries: u32,
@@ -53,8 +54,7 @@ impl Library {
                 VotequorumClient::new(sender.clone()),
             )
             .map_err(failed(Service::Votequorum))?,
-            cmap: ConnectionThread::start("cmap", CmapClient::new(sender.clone()))
-                .map_err(failed(Service::Cmap))?,
+            cmap: CmapThread::start(sender.clone()).map_err(failed(Service::Cmap))?,
             group: ConnectionThread::start("cpg", GroupClient::new(sender))
                 .map_err(failed(Service::Cpg))?,
             events,
@@ -62,12 +62,7 @@ impl Library {
             repeated_cast: None,
             text: None,
         };
-        let connected = retry(
-            retries,
-            async || this.cmap.run(CmapClient::connect).await?,
-            is_busy,
-        )
-        .await;
+        let connected = retry(retries, async || this.cmap.connect().await, is_busy).await;
         match connected {
             Ok(()) => Ok(this),
             Err(ConnectFault::Load(fault)) => Err(OpenFault::Missing(fault)),
@@ -78,15 +73,11 @@ impl Library {
 
 impl Corosync for Library {
     async fn snapshot(&mut self) -> Result<CmapSnapshot, CsError> {
-        self.cmap.run(CmapClient::snapshot).await?
+        self.cmap.snapshot().await
     }
 
     async fn follow_config(&mut self) -> Result<(), FollowFault> {
-        let followed = self.cmap.run(CmapClient::follow).await;
-        followed.map_err(|error| FollowFault {
-            key: "nodelist",
-            error,
-        })?
+        self.cmap.follow().await
     }
 
     async fn register(&mut self, name: &str) -> Result<Registration, RegisterFault> {
@@ -170,7 +161,7 @@ impl Corosync for Library {
     }
 
     fn cancel_wait_for_all(&mut self) {
-        drop(self.cmap.submit(CmapClient::cancel_wait_for_all));
+        self.cmap.cancel_wait_for_all();
     }
 
     fn set_text(&mut self, text: String) {

@@ -84,8 +84,13 @@ pub(super) struct JobResult<R>(oneshot::Receiver<R>);
 
 impl<R> JobResult<R> {
     /// Waits for the job and returns its result.
-    pub(super) async fn get(self) -> Result<R, CsError> {
-        self.0.await.map_err(|_| CsError::LIBRARY)
+    pub(super) async fn get(mut self) -> Result<R, CsError> {
+        self.wait().await
+    }
+
+    /// Like [`Self::get`], but the caller can stop waiting, and wait again later.
+    pub(super) async fn wait(&mut self) -> Result<R, CsError> {
+        (&mut self.0).await.map_err(|_| CsError::LIBRARY)
     }
 }
 

@@ -1,0 +1,104 @@
+//! The thread for cmap, which the start of the daemon replaces if corosync does not answer it.
+//!
+//! When a membership begins to form, corosync stops serving the connections to cmap that it has. It serves later ones. If an
+//! earlier daemon has left the device registered, corosync waits for our vote meanwhile. So a start that waited for cmap would
+//! stall the node for `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in exec/ipc_glue.c]
+
+use super::cmap::CmapClient;
+use super::thread::ConnectionThread;
+use crate::corosync::ffi::ConnectFault;
+use crate::corosync::{CsError, Event, FollowFault};
+use libqdevice::client::CmapSnapshot;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::timeout;
+
+#[derive(Debug)]
+pub(super) struct CmapThread {
+    thread: ConnectionThread<CmapClient>,
+    /// Silences the client of the thread, which may still get an old answer after it was replaced.
+    is_replaced: Arc<AtomicBool>,
+    /// For the next client. `None` once the client follows the configuration, because a new one would not.
+    events: Option<UnboundedSender<Event>>,
+    /// The configuration that the daemon has read last.
+    known: Option<CmapSnapshot>,
+}
+
+impl CmapThread {
+    pub(super) fn start(events: UnboundedSender<Event>) -> io::Result<Self> {
+        let is_replaced = Arc::default();
+        let client = CmapClient::new(events.clone(), Arc::clone(&is_replaced));
+        Ok(Self {
+            thread: ConnectionThread::start("cmap", client)?,
+            is_replaced,
+            events: Some(events),
+            known: None,
+        })
+    }
+
+    pub(super) async fn connect(&self) -> Result<(), ConnectFault> {
+        self.thread.run(CmapClient::connect).await?
+    }
+
+    pub(super) async fn snapshot(&mut self) -> Result<CmapSnapshot, CsError> {
+        let snapshot = self.ask(CmapClient::snapshot).await??;
+        self.known = Some(snapshot.clone());
+        Ok(snapshot)
+    }
+
+    /// Starts to report changes of the configuration, also those since the last snapshot.
+    pub(super) async fn follow(&mut self) -> Result<(), FollowFault> {
+        let followed = self.ask(CmapClient::follow).await;
+        self.events = None;
+        if let Some(known) = self.known.take() {
+            drop(
+                self.thread
+                    .submit(move |client| client.report_change_since(&known)),
+            );
+        }
+        followed.map_err(|error| FollowFault {
+            key: "nodelist",
+            error,
+        })?
+    }
+
+    pub(super) fn cancel_wait_for_all(&self) {
+        drop(self.thread.submit(CmapClient::cancel_wait_for_all));
+    }
+
+    /// Runs a job. The last attempt has no time limit, because corosync may only be slow.
+    async fn ask<R: Send + 'static>(
+        &mut self,
+        job: fn(&mut CmapClient) -> R,
+    ) -> Result<R, CsError> {
+        let mut reply = self.thread.submit(job);
+        for _ in 0..REPLACEMENTS {
+            if let Ok(result) = timeout(PATIENCE, reply.wait()).await {
+                return result;
+            }
+            if let Some(next) = self.successor().await {
+                self.is_replaced.store(true, Ordering::Relaxed);
+                *self = next;
+                reply = self.thread.submit(job);
+            }
+        }
+        reply.get().await
+    }
+
+    /// Returns a new thread that is connected. `None` if this one has to do.
+    async fn successor(&self) -> Option<Self> {
+        let mut next = Self::start(self.events.clone()?).ok()?;
+        timeout(PATIENCE, next.connect()).await.ok()?.ok()?;
+        next.known.clone_from(&self.known);
+        Some(next)
+    }
+}
+
+/// Time after which a connection counts as stopped. corosync usually answers within milliseconds.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// A new connection is only stopped again by another change of the membership.
+const REPLACEMENTS: u32 = 3;
