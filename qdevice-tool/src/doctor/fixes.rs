@@ -2,7 +2,7 @@
 
 use super::conf::RESTART_DEVICE;
 use super::new_device::{WITH_FFSPLIT, WITH_LMS};
-use crate::setup::{Obstacle, Proposal, dry_run, join_needs_arbiters, obstacle};
+use crate::setup::{Obstacle, Proposal, StepsByHand, dry_run, join_needs_arbiters, obstacle};
 use crate::site::{Corosync, Node, Site, TWO_NODE};
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::Remedy;
@@ -25,7 +25,7 @@ pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding
     };
     let Some((proposal, command)) = named_command(remedy) else {
         finding.remedy = Some(with_safe_steps(node, remedy));
-        return review_steps(site, finding);
+        return review_steps(node, finding);
     };
     let starts_device =
         remedy == JOIN && [Code::DaemonStopped, Code::ConfNotLoaded].contains(&finding.code);
@@ -132,15 +132,11 @@ fn with_safe_steps(node: Node<'_>, remedy: &str) -> String {
 const AGAIN: &str = "Then run this command again";
 
 /// Postpones a fix whose reload or restart would end the quorum, or let sbd reset the nodes.
-fn review_steps(site: &Site, finding: &mut Finding) {
+fn review_steps(node: Node<'_>, finding: &mut Finding) {
     let Some(remedy) = &finding.remedy else {
         return;
     };
-    let first = first_alternative(remedy);
-    // Proxmox VE reloads the shared file by itself.
-    let reloads = first.contains("corosync-cfgtool -R") || first.contains("corosync.conf.new");
-    let restarts = first.contains("systemctl restart corosync-qdevice");
-    let (reason, remedy) = match obstacle(site, reloads, restarts) {
+    let (reason, remedy) = match obstacle(node.site, steps_of(node, remedy)) {
         Some(Obstacle::Absent(nodes)) => (
             format!("It could end the quorum while this partition is without {nodes}"),
             format!(
@@ -157,6 +153,20 @@ fn review_steps(site: &Site, finding: &mut Finding) {
     };
     finding.text = format!("{}. The fix must wait. {reason}", finding.text);
     finding.remedy = Some(remedy);
+}
+
+/// Returns the steps that the first alternative of a fix names.
+fn steps_of(node: Node<'_>, remedy: &str) -> StepsByHand {
+    let first = first_alternative(remedy);
+    let conflicts = node.conf.text.conflicts().into_iter();
+    let is_named = |edit: &Remedy| edit.keys().iter().any(|key| first.contains(key));
+    StepsByHand {
+        edits: conflicts.map(|it| it.remedy).filter(is_named).collect(),
+        // Proxmox VE reloads the shared file by itself.
+        reloads: first.contains("corosync-cfgtool -R") || first.contains("corosync.conf.new"),
+        restarts_daemon: first.contains("systemctl restart corosync-qdevice"),
+        stops_cluster: first.contains("stop the cluster"),
+    }
 }
 
 fn first_alternative(remedy: &str) -> &str {

@@ -2,13 +2,14 @@
 
 use super::judge::{Harm, judge, new_harms};
 use super::plan::{arbiters_to_ask, plan};
-use super::step::Step;
+use super::step::{Edit, Edits, Step};
 use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
 use crate::site::Site;
 use crate::watchdog::Shortfall;
 use anyhow::Result;
 use libqdevice::base::Algorithm;
 use libqdevice::client::server_names;
+use libqdevice::corosync_conf::Remedy;
 
 /// A command that a fix names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,25 +75,43 @@ pub(crate) enum Obstacle {
     Watchdog(Shortfall),
 }
 
-/// Judges a reload of corosync.conf and a restart of the daemon that the administrator makes by hand.
-///
-/// The fix may edit the file first. So only those harms count that hardly depend on the edit.
-pub(crate) fn obstacle(site: &Site, reloads: bool, restarts: bool) -> Option<Obstacle> {
-    if !reloads && !restarts {
+/// The steps of a fix that the administrator takes by hand, in this order.
+#[derive(Debug)]
+pub(crate) struct StepsByHand {
+    /// The edits of corosync.conf that concern the votes. The fix may have others.
+    pub(crate) edits: Vec<Remedy>,
+    pub(crate) reloads: bool,
+    pub(crate) restarts_daemon: bool,
+    pub(crate) stops_cluster: bool,
+}
+
+/// Judges the steps of a fix. Only those harms count that hardly depend on its other edits.
+pub(crate) fn obstacle(site: &Site, by_hand: StepsByHand) -> Option<Obstacle> {
+    let node = site.node().ok()??;
+    let absent = node.absent();
+    let without_nodes =
+        || (!absent.is_empty()).then(|| Obstacle::Absent(node.conf.phrase(&absent)));
+    if by_hand.stops_cluster {
+        // After its start, corosync or the arbiter may wait for all nodes.
+        return without_nodes().filter(|_| node.view().is_some_and(|view| view.quorate));
+    }
+    if !by_hand.reloads && !by_hand.restarts_daemon {
         return None;
     }
-    let node = site.node().ok()??;
-    let reload = reloads.then_some(Step::Reload);
-    let restart = restarts.then_some(Step::RestartDaemon);
-    let steps: Vec<Step> = reload.into_iter().chain(restart).collect();
+    let edits = Edits(by_hand.edits.into_iter().map(Edit::Key).collect());
+    let mut steps = vec![Step::Change(node.conf.file, edits)];
+    steps.extend(by_hand.reloads.then_some(Step::Reload));
+    steps.extend(by_hand.restarts_daemon.then_some(Step::RestartDaemon));
     let harms = new_harms(node, &Answers::default(), &steps).ok()?;
-    let absent = node.absent();
     harms.into_iter().find_map(|harm| {
         if let Harm::Distrust(found) = harm {
             return Some(Obstacle::Watchdog(found));
         }
-        let ends_quorum = matches!(harm, Harm::NoQuorum | Harm::GapAtRestart(_));
-        (ends_quorum && !absent.is_empty()).then(|| Obstacle::Absent(node.conf.phrase(&absent)))
+        let ends_quorum = matches!(
+            harm,
+            Harm::NoQuorum | Harm::GapAtRestart(_) | Harm::OtherSettings(_) | Harm::EndOfKeptVote
+        );
+        without_nodes().filter(|_| ends_quorum)
     })
 }
 

@@ -3,14 +3,14 @@
 use super::faults::{When, faults, is_announced};
 use super::trials::Dice;
 use super::world::{Machine, World};
-use super::{join, run};
+use super::{cluster, join, run};
 use crate::doctor::tests::{model_test_connection, situation_of};
 use crate::doctor::{Diagnosis, Situation, diagnose};
 use crate::setup::step::Step;
 use crate::setup::wish::{Join, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, NodeId, NodeState, SplitMix64, Vote};
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::{ConfiguredNode, QuorumView};
 use std::collections::BTreeSet;
@@ -432,4 +432,57 @@ fn verdict_holds_and_fixes_end() {
     let (codes, content): (Vec<_>, Vec<bool>) = (0..seeds).map(trial).unzip();
     let codes: BTreeSet<&str> = codes.into_iter().flatten().collect();
     assert!(codes.len() >= 7 && content.contains(&true), "{codes:?}");
+}
+
+#[test]
+fn fix_that_ends_the_quorum_waits_for_all_nodes() {
+    // Each edit is loaded. The fixes are another edit, a restart of the daemon, and a restart of the cluster.
+    for (count, key, value, words) in [
+        (4, "quorum.device.votes", "1", "set quorum.device.votes"),
+        (
+            2,
+            "quorum.device.net.tie_breaker",
+            "highest",
+            "restart corosync-qdevice",
+        ),
+        (2, "quorum.wait_for_all", "1", "stop the cluster"),
+    ] {
+        for is_down in [false, true] {
+            let mut world = cluster(count, "", None);
+            for node in 0..count {
+                run(
+                    &mut world,
+                    node,
+                    &join(ARBITER, Algorithm::Lms),
+                    usize::MAX,
+                    &mut |_, _| {},
+                )
+                .unwrap();
+            }
+            let earlier = situation(&world, 0).site.daemon;
+            for node in &mut world.nodes {
+                node.file.apply(&Remedy::Set(key, value.to_owned()));
+                node.loaded = Some(node.file.clone());
+            }
+            if is_down {
+                world.nodes[count - 1].switch_off();
+            }
+            if count > 2 {
+                world.arbiters.remove(ARBITER);
+            }
+            world.settle();
+            let mut situation = situation(&world, 0);
+            if let (Process::Running(now), Some(earlier)) =
+                (&mut situation.site.daemon.process, earlier.report())
+            {
+                now.server.tie_breaker = earlier.server.tie_breaker;
+            }
+            let findings = diagnose(&situation).findings;
+            let has_fix =
+                |one: &&Finding| one.remedy.as_ref().is_some_and(|fix| fix.contains(words));
+            let found = findings.iter().find(has_fix);
+            let waits = found.map(|one| one.text.contains("The fix must wait"));
+            assert_eq!(waits, Some(is_down), "{key}: {findings:#?}");
+        }
+    }
 }
