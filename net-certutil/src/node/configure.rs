@@ -12,7 +12,7 @@ use crate::shared::option_values;
 use chrono::Utc;
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, JoinToken, Side, certified_names};
-use libqdevice::corosync_conf::{Conflict, CorosyncConf, RESTART_CLUSTER, device_section};
+use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::with_port;
 use libqdevice::tls::Connector;
@@ -117,9 +117,7 @@ impl Change {
             port,
             conflicts,
         };
-        if !change.is_shared(env) {
-            change.call_tool(&["--dry-run"], token)?;
-        }
+        change.call_tool(&["--dry-run"], token)?;
         Ok(change)
     }
 
@@ -129,11 +127,12 @@ impl Change {
             env.print_error(warning);
         }
         if self.is_shared(env) {
-            print_section(env, &self.hosts, self.port);
             env.print(
-                "On Proxmox, all nodes share /etc/pve/corosync.conf. Copy it to /etc/pve/corosync.conf.new, change the copy, \
-                 add 1 to config_version, and rename it to /etc/pve/corosync.conf.",
+                "On Proxmox, all nodes share /etc/pve/corosync.conf, and load a change at once. So all of them must be up. \
+                 Copy it to /etc/pve/corosync.conf.new, change the copy, add 1 to config_version, and rename it to \
+                 /etc/pve/corosync.conf.",
             );
+            print_section(env, &self.hosts, self.port);
             return Ok(());
         }
         let (report, file) = (self.call_tool(&[], None)?, self.file.display());
@@ -230,20 +229,18 @@ struct ToolDetails {
     old_file: Option<String>,
 }
 
-/// Says how the cluster loads a file in which these conflicts were ended.
-fn next_steps(conflicts: &[Conflict]) -> String {
-    let load = if conflicts.iter().any(|found| found.remedy.needs_restart()) {
-        format!(
-            "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate \
-             beside the others. When all nodes have the file, {RESTART_CLUSTER}."
-        )
+/// Says how the cluster begins to use a file in which these conflicts were ended.
+///
+/// `join` judges the reload and the start when they are due. The single steps would have no guards.
+pub(super) fn next_steps(conflicts: &[Conflict]) -> String {
+    let before = if conflicts.iter().any(|found| found.remedy.needs_restart()) {
+        "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate beside \
+         the others. When all nodes have the file, stop the cluster on all nodes, including corosync. Then"
     } else {
-        "When all nodes have it, run this on one node:\n  corosync-cfgtool -R".to_owned()
+        "When all nodes have the device in their file,"
     };
-    // Only the doctor sees settings that have left the file, but not the running corosync.
     format!(
-        "{load}\nThen on every node:\n  systemctl enable corosync-qdevice\n  systemctl restart corosync-qdevice\nIn the end, \
-         corosync-qdevice-tool --doctor says whether corosync needs a restart."
+        "{before} run this on every node. It loads the change and starts the device:\n  corosync-qdevice-tool join"
     )
 }
 
@@ -281,11 +278,7 @@ pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
     // A running sbd does not notice that the key is deleted, and would reset the node that survives.
     let two_node = "set quorum.two_node to 0";
     print_conflicts(env, "Change these settings too", &conflicts, two_node);
-    if conflicts.iter().any(|found| found.remedy.needs_restart()) {
-        env.print(format_args!(
-            "corosync reads some of them only when it starts. So after the change, {RESTART_CLUSTER}."
-        ));
-    }
+    env.print(next_steps(&conflicts));
 }
 
 /// `two_node` is the text for the end of that setting.
@@ -326,7 +319,12 @@ mod tests {
             err: &mut err,
             unwritten: None,
         };
-        let change = Change::prepare(&mut env, "h", 5403, None).unwrap();
+        let change = Change {
+            file: file(&env),
+            hosts: "h".to_owned(),
+            port: 5403,
+            conflicts: Vec::new(),
+        };
         change.make(&mut env).unwrap();
         let new = fs::read_to_string(etc.join("corosync.conf")).unwrap();
         let mut names: Vec<_> = fs::read_dir(&etc)
@@ -363,7 +361,7 @@ mod tests {
             let conf = format!("quorum {{\nprovider: corosync_votequorum\n{setting}: 1\n}}\n");
             let conflicts = CorosyncConf::parse(conf.as_bytes()).add_device("h", 5403);
             for out in [configured(&conf).2, next_steps(&conflicts.unwrap())] {
-                assert_eq!(out.contains(RESTART_CLUSTER), needs_restart, "{out}");
+                assert_eq!(out.contains("stop the cluster"), needs_restart, "{out}");
             }
         }
     }

@@ -3,7 +3,7 @@
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
 use crate::node::check::{NodeConf, copy_keys};
-use crate::node::configure::{Change, print_section};
+use crate::node::configure::{Change, next_steps, print_section};
 use crate::node::daemon_settings::server_name;
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, target};
@@ -153,10 +153,8 @@ fn configure_after_join(
         return change.make(env);
     }
     if call.configures {
-        env.print(
-            "corosync.conf names several servers and stays as it is. Start the device:\n  systemctl enable --now \
-             corosync-qdevice",
-        );
+        env.print("corosync.conf names several servers and stays as it is.");
+        env.print(next_steps(&[]));
     }
     Ok(())
 }
