@@ -34,8 +34,8 @@ fn reports_whether_votequorum_waits_for_all() {
 }
 
 #[test]
-fn start_reads_cmap_while_corosync_waits_for_the_vote() {
-    if is_inside("start_reads_cmap_while_corosync_waits_for_the_vote") {
+fn start_does_not_stall_a_new_ring() {
+    if is_inside("start_does_not_stall_a_new_ring") {
         complete(starts_beside_a_new_ring());
     }
 }

@@ -1,7 +1,7 @@
 //! Moves the server's database out of its directory, and into it.
 //!
 //! One rename of the directory does that atomically. But a container cannot rename a volume, or a directory of its image.
-//! And a directory with files of other programs must stay. The files then move one by one. A directory is a database only
+//! A directory with files of other programs must stay too. The files then move one by one. A directory is a database only
 //! while it has the file with the certificates, so that file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;

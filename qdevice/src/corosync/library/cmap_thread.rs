@@ -1,8 +1,8 @@
 //! The thread for cmap, which the start of the daemon replaces if corosync does not answer it.
 //!
 //! When a membership begins to form, corosync stops serving the connections to cmap that it has. It serves later ones. If an
-//! earlier daemon has left the device registered, corosync waits for our vote meanwhile. So a start that waited for cmap would
-//! stall the node for `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in exec/ipc_glue.c]
+//! earlier daemon has left the device registered, corosync waits for our vote meanwhile. Both would then
+//! wait for `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in `exec/ipc_glue.c`]
 
 use super::cmap::CmapClient;
 use super::thread::ConnectionThread;
