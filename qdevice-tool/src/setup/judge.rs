@@ -421,7 +421,9 @@ impl<'a> State<'a> {
         if !has_device && !node.absent().is_empty() {
             harms.push(Harm::AbsentNodeKeepsDevice);
         }
-        if !has_device && node.conf.text.lets_minority_win() && !node.holds_all_votes_back() {
+        // If an editor has removed the device, only the step that loads the file is new.
+        let ends_device = !has_device && (node.conf.text.has_device() || self.loaded.is_some());
+        if ends_device && node.lets_minority_win() && !node.holds_all_votes_back() {
             harms.push(Harm::MinorityKeepsVote);
         }
         harms

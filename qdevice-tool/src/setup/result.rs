@@ -225,7 +225,7 @@ pub(super) fn report_goal(site: &Site, goal: &Goal, change: &mut Change) -> Resu
         Goal::DaemonOff(others) => {
             tell_state(change, "waiting", others);
             change.note(&format!(
-                "The device stays in corosync.conf for now, because a single node could be quorate with its vote beside the \
+                "The device stays for now, because a single node could be quorate with its vote beside the \
                  others. Next, run the same command on {}, also where the daemon is stopped. Then run it here again.",
                 node_of(site)?.conf.phrase(others)
             ));

@@ -45,7 +45,7 @@ pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
-use libqdevice::base::NodeId;
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
@@ -221,6 +221,17 @@ impl<'a> Node<'a> {
     fn may_have_removed_device(self) -> bool {
         let is_enabled = matches!(self.site.daemon.start, Ok(Start::Together | Start::AtBoot));
         !self.has_working_peer() && (!is_enabled || !self.peers().is_empty())
+    }
+
+    /// Whether the device can make a minority quorate. corosync may still run with one that an editor has removed.
+    pub(crate) fn lets_minority_win(self) -> bool {
+        let has_other_algorithm = |it: &Corosync| {
+            let algorithm = it.key("quorum.device.net.algorithm");
+            it.has_device() && algorithm.is_some_and(|word| word != Algorithm::FfSplit.word())
+        };
+        self.conf.text.lets_minority_win()
+            || self.corosync.is_some_and(has_other_algorithm)
+                && self.conf.text.votes().node_votes() > 2
     }
 
     /// Whether a `join` has begun on this node, and no node of this partition has got the vote since.

@@ -7,11 +7,13 @@ use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_h
 use super::{addresses, check_cluster_name, check_edits, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, awaited_after_join};
+use crate::site::{
+    ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of, awaited_after_join,
+};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
 use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
 use tool_common::service::Start;
 
@@ -40,6 +42,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         (None, true) => check_own_arbiters(node, answers)?,
         (Some(arbiter), false) => {
             plan.enrol(arbiter, wish, answers);
+            // The daemon may still work with a device that an editor has removed.
+            if answers.enrolment == Some(Enrolment::OtherAuthority) {
+                plan.give_up_ca(node, arbiter, &[], &[])?;
+            }
             edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
         }
         (Some(arbiter), true) => {
@@ -47,7 +53,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             edits.extend(plan.replace_arbiters(node, arbiter, wish, answers)?);
         }
     }
-    if let (Some(arbiter), false) = (&wish.arbiter, edits.is_empty()) {
+    let keeps_list = edits.is_empty();
+    if let (Some(arbiter), false) = (&wish.arbiter, keeps_list) {
         plan.check_arbiter(node, arbiter, wish, answers)?;
     }
     edits.extend(end_two_node(node));
@@ -61,6 +68,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let new = plan.change(node, Edits(edits))?;
     if !node.conf.has_working_device() {
         check_new_device(node, &new)?;
+    } else if !node.has_used_device() {
+        check_written_device(node, &new)?;
     }
     plan.questions
         .extend(danger_of_unseen_nodes(node, &new, wish));
@@ -71,10 +80,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.doubts.extend(danger_of_other_votes(node, &new, wish));
     plan.doubts
         .extend(danger_of_moved_vote(node, &config, wish));
-    if !node.has_used_device() || !node.runs_with(&config) {
-        for arbiter in addresses(&config) {
-            plan.check_addresses(&arbiter.host, answers)?;
-        }
+    if keeps_list && (!node.has_used_device() || !node.runs_with(&config)) {
+        plan.check_written_list(node, &arbiters_of(&new), answers)?;
     }
     if let Ok(present) = node.present_device() {
         // Another CA separates the new server from the old one anyway.
@@ -257,6 +264,34 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
         "All nodes must be up to add a quorum device. Fix: start {}, then run this command again",
         node.conf.phrase(&absent)
     );
+    check_excluding_keys(node)?;
+    ensure!(
+        of_others == 0 || u64::from(of_others) == own,
+        "The device of another node has {of_others} votes, but that of this node would have {own}. Fix: use the same \
+         --algorithm on every node"
+    );
+    Ok(())
+}
+
+/// Fails if a device that the file already has would not work, or not be safe.
+fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
+    let mut conflicts = new.conflicts().into_iter();
+    if let Some(conflict) = conflicts.find(|it| !matches!(it.problem, Problem::VotesWithLms { .. }))
+    {
+        bail!(
+            "{}, {conflict}. Fix: first {}",
+            node.conf.file.path(),
+            conflict.remedy
+        );
+    }
+    check_excluding_keys(node)
+}
+
+/// Fails if corosync has started with a key that excludes a device.
+fn check_excluding_keys(node: Node<'_>) -> Result<()> {
+    let Some(corosync) = node.corosync else {
+        return Ok(());
+    };
     let excluding = corosync.excluding_keys().join(" and ");
     ensure!(
         excluding.is_empty(),
@@ -271,11 +306,6 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
                 "remove that from /etc/pve/corosync.conf, and stop corosync on all nodes. Start it again, then run this \
                  command on every node",
         }
-    );
-    ensure!(
-        of_others == 0 || u64::from(of_others) == own,
-        "The device of another node has {of_others} votes, but that of this node would have {own}. Fix: use the same \
-         --algorithm on every node"
     );
     Ok(())
 }
@@ -310,6 +340,22 @@ impl Plan {
         self.questions
             .extend(danger_of_hidden_node(host, &wish.terms, answers));
         self.check_list(node, std::slice::from_ref(host), answers)
+    }
+
+    /// Guards arbiters that an editor has written into the file. A script that has done so gets only warnings about the list.
+    fn check_written_list(
+        &mut self,
+        node: Node<'_>,
+        names: &[String],
+        answers: &Answers,
+    ) -> Result<()> {
+        for name in names {
+            self.check_addresses(name, answers)?;
+        }
+        let asked = self.questions.len();
+        self.check_list(node, names, answers)?;
+        self.doubts.extend(self.questions.drain(asked..));
+        Ok(())
     }
 
     /// Puts the arbiter of the token in place of those in the file.

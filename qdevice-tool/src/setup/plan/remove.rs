@@ -35,7 +35,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.questions.extend(danger_of_tracked_votes(node));
     }
 
-    if node.conf.text.lets_minority_win() && node.has_working_peer() {
+    if node.lets_minority_win() && node.has_working_peer() {
         plan.leave_daemon_off(node)?;
         // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
         plan.goal = Goal::DaemonOff(node.peers());
@@ -57,7 +57,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.leave_daemon_off(node)?;
     }
     let mut edits = vec![Edit::RemoveDevice];
-    if two_node.is_some() && node.conf.text.has_device() {
+    if two_node.is_some() {
         edits.push(Edit::SetTwoNode);
     }
     // A template may have put the key back. It must not take effect without a reason.
@@ -183,7 +183,11 @@ fn has_only_watchdog(site: &Site) -> bool {
 /// Says what the cluster survives without the device.
 fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
     let need_each_other = "Without the arbiter, the two nodes need each other: if one fails,";
-    match (node.conf.nodes.len(), two_node, &node.site.fencing) {
+    let (conf, nodes) = (node.conf, &node.conf.nodes);
+    let is_even = nodes
+        .iter()
+        .all(|one| conf.votes_of(*one) == conf.votes_of(nodes[0]));
+    match (nodes.len(), two_node, &node.site.fencing) {
         (_, Some(TwoNode::AsBefore), _) => {
             "This node gets two_node back, as before join: both nodes are quorate after a split.".to_owned()
         }
@@ -196,12 +200,12 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
         (1, ..) => "Without the arbiter, this node is quorate alone. No removed node may start again with its old \
              corosync.conf."
             .to_owned(),
-        (2, ..) if has_only_watchdog(node.site) => format!("{need_each_other} SBD resets the other."),
-        (2, _, Err(why)) => format!(
+        (2, ..) if is_even && has_only_watchdog(node.site) => format!("{need_each_other} SBD resets the other."),
+        (2, _, Err(why)) if is_even => format!(
             "{need_each_other} the other stops. {why}, so its fence devices are unknown. If it has some, start it on both \
              nodes first, and they get two_node."
         ),
-        (2, ..) => format!("{need_each_other} the other stops."),
+        (2, ..) if is_even => format!("{need_each_other} the other stops."),
         _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
     }
 }
@@ -225,7 +229,7 @@ impl Plan {
     fn leave_daemon_off(&mut self, node: Node<'_>) -> Result<()> {
         let daemon = &node.site.daemon;
         self.stop_daemon(daemon)?;
-        if node.conf.text.lets_minority_win() && !daemon.is_joining() {
+        if node.lets_minority_win() && !daemon.is_joining() {
             // A running daemon would not see the wait. The others may go on as soon as this one is disabled.
             let disable = self.steps.iter().position(|step| *step == Step::Disable);
             let disable = disable.map(|at| self.steps.remove(at));

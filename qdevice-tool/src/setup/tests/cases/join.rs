@@ -413,3 +413,27 @@ fn peer_that_awaits_the_arbiter_is_not_behind() {
         assert_eq!(state_of_daemon(node, &view, &report) == behind, is_behind);
     }
 }
+
+#[test]
+fn join_checks_a_device_from_an_editor() {
+    let planned = |key, value: &str| {
+        let mut world = cluster(2, "", None);
+        let template = joined(2, Algorithm::FfSplit).nodes.remove(0);
+        (world.nodes[0].file, world.nodes[0].ca) = (template.file, template.ca);
+        world.nodes[0]
+            .file
+            .apply(&Remedy::Set(key, value.to_owned()));
+        let (site, wish) = (world.site(0), Wish::Join(Join::default()));
+        plan(&site, &wish, &world.answers(0, &site, &wish))
+    };
+    let doubts = |hosts| {
+        planned("quorum.device.net.host", hosts)
+            .unwrap()
+            .doubts
+            .concat()
+    };
+    assert_eq!(doubts("a"), "");
+    assert!(doubts("a,copy").contains("Two arbiters"));
+    let refusal = planned("quorum.device.votes", "2").unwrap_err().to_string();
+    assert!(refusal.contains("does not start"), "{refusal}");
+}

@@ -8,8 +8,7 @@ use crate::setup::tests::{cluster, conf, join, run};
 use crate::setup::wish::{Answers, Wish};
 use crate::site::TWO_NODE;
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::corosync_conf::Remedy;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 
 #[test]
 fn unfinished_join_gives_two_node_back() {
@@ -140,4 +139,38 @@ fn remove_asks_if_tracked_votes_raise_the_quorum() {
         let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
         assert_eq!(plan.questions.concat().contains("ev_tracking"), asks);
     }
+}
+
+/// Deletes the device from all files, without a reload.
+fn edited(mut world: World) -> World {
+    world
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.file.remove_device());
+    world
+}
+
+#[test]
+fn remove_after_an_editor_keeps_the_guard_of_lms() {
+    let mut world = edited(joined(3, Algorithm::Lms));
+    for node in [0, 1] {
+        let run = whole(&mut world, node, &Wish::Remove).unwrap();
+        assert!(!run.steps.contains(&Step::Load), "{run:?}");
+    }
+    let last = whole(&mut world, 2, &Wish::Remove).unwrap();
+    assert!(
+        last.questions.contains("already run this command"),
+        "{last:?}"
+    );
+}
+
+#[test]
+fn remove_after_an_editor_writes_the_promised_two_node() {
+    let mut world = edited(joined(2, Algorithm::FfSplit));
+    world.has_fence_devices = true;
+    let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
+    assert!(
+        asked.contains("gets two_node") && world.nodes[0].file.is_set(TWO_NODE),
+        "{asked}"
+    );
 }
