@@ -11,7 +11,9 @@ use crate::shared::failure::Failure;
 use crate::shared::option_values;
 use chrono::Utc;
 use libqdevice::base::ClusterName;
-use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, JoinToken, Side, certified_names};
+use libqdevice::certs::{
+    CLUSTER_NICKNAME, CertError, Identity, JoinToken, Side, certified_names, host_text,
+};
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::with_port;
@@ -85,6 +87,8 @@ pub(crate) struct Change {
     /// Names of the servers, separated by commas.
     hosts: String,
     port: u16,
+    /// Whether the file has a device before the change.
+    has_device: bool,
     /// Other settings that change.
     conflicts: Vec<Conflict>,
 }
@@ -99,26 +103,31 @@ impl Change {
         port: u16,
         token: Option<&JoinToken>,
     ) -> Result<Self, Failure> {
+        let change = Self::read(env, hosts, port)?;
+        change.call_tool(&["--dry-run"], token)?;
+        Ok(change)
+    }
+
+    fn read(env: &Env<'_>, hosts: &str, port: u16) -> Result<Self, Failure> {
         let file = file(env);
         let old =
             corosync_conf::read(&file).map_err(|error: io::Error| CertError::file(&file, error))?;
-        let conflicts = CorosyncConf::parse(&old)
-            .add_device(hosts, port)
-            .map_err(|refusal| {
-                Failure::failed(format!(
-                    "{}, {refusal}. Nothing was changed",
-                    file.display()
-                ))
-            })?;
+        let mut conf = CorosyncConf::parse(&old);
+        let has_device = conf.has_device();
+        let conflicts = conf.add_device(hosts, port).map_err(|refusal| {
+            Failure::failed(format!(
+                "{}, {refusal}. Nothing was changed",
+                file.display()
+            ))
+        })?;
         let hosts = hosts.to_owned();
-        let change = Self {
+        Ok(Self {
             file,
             hosts,
             port,
+            has_device,
             conflicts,
-        };
-        change.call_tool(&["--dry-run"], token)?;
-        Ok(change)
+        })
     }
 
     /// Makes the change and prints what to do next.
@@ -127,12 +136,7 @@ impl Change {
             env.print_error(warning);
         }
         if self.is_shared(env) {
-            env.print(
-                "On Proxmox, all nodes share /etc/pve/corosync.conf, and load a change at once. So all of them must be up. \
-                 Copy it to /etc/pve/corosync.conf.new, change the copy, add 1 to config_version, and rename it to \
-                 /etc/pve/corosync.conf.",
-            );
-            print_section(env, &self.hosts, self.port);
+            self.print_for_proxmox(env);
             return Ok(());
         }
         let (report, file) = (self.call_tool(&[], None)?, self.file.display());
@@ -157,6 +161,34 @@ impl Change {
         );
         env.print(next_steps(&self.conflicts));
         Ok(())
+    }
+
+    /// Prints the change of the shared file. A new section would cost a present device its other settings.
+    fn print_for_proxmox(&self, env: &mut Env<'_>) {
+        if self.has_device {
+            let hosts: Vec<String> = self
+                .hosts
+                .split(',')
+                .map(|host| host_text(host, self.port))
+                .collect();
+            return env.print(format_args!(
+                "/etc/pve/corosync.conf already has a quorum device. To let it use these arbiters, run on every node:\n  \
+                 corosync-qdevice-tool arbiters set {}",
+                hosts.join(" ")
+            ));
+        }
+        env.print(
+            "On Proxmox, all nodes share /etc/pve/corosync.conf, and load a change at once. So all of them must be up. Copy it \
+             to /etc/pve/corosync.conf.new, change the copy, add 1 to config_version, and rename it to /etc/pve/corosync.conf.\n\
+             Add this to the section \"quorum\":",
+        );
+        for line in device_section(&self.hosts, self.port) {
+            env.print(format_args!("  {line}"));
+        }
+        // A running sbd does not notice that the key is deleted, and would reset the node that survives.
+        let two_node = "set quorum.two_node to 0";
+        print_conflicts(env, "Change these settings too", &self.conflicts, two_node);
+        env.print(next_steps(&self.conflicts));
     }
 
     /// Whether all nodes of a Proxmox cluster share the file. Proxmox has its own procedure to change it.
@@ -254,33 +286,6 @@ fn file(env: &Env<'_>) -> PathBuf {
     }
 }
 
-/// Prints the device section, for a node that is configured by hand.
-pub(crate) fn print_section(env: &mut Env<'_>, host: &str, port: u16) {
-    env.print("Add this to the section \"quorum\" of corosync.conf on every node:");
-    for line in device_section(host, port) {
-        env.print(format_args!("  {line}"));
-    }
-    // A node that has no usable file yet has no settings to change either.
-    let Ok(conf) = corosync_conf::read(&file(env)) else {
-        return;
-    };
-    let mut conf = CorosyncConf::parse(&conf);
-    let nodes = conf.votes().node_count();
-    if nodes > 1 && nodes % 2 == 1 && !conf.has_device() {
-        env.print(format_args!(
-            "With this section, {nodes} nodes survive the loss of one only while the arbiter runs. To choose another \
-             algorithm, run corosync-qdevice-tool join TOKEN on every node instead."
-        ));
-    }
-    let Ok(conflicts) = conf.add_device(host, port) else {
-        return;
-    };
-    // A running sbd does not notice that the key is deleted, and would reset the node that survives.
-    let two_node = "set quorum.two_node to 0";
-    print_conflicts(env, "Change these settings too", &conflicts, two_node);
-    env.print(next_steps(&conflicts));
-}
-
 /// `two_node` is the text for the end of that setting.
 fn print_conflicts(env: &mut Env<'_>, heading: &str, conflicts: &[Conflict], two_node: &str) {
     if !conflicts.is_empty() {
@@ -319,12 +324,7 @@ mod tests {
             err: &mut err,
             unwritten: None,
         };
-        let change = Change {
-            file: file(&env),
-            hosts: "h".to_owned(),
-            port: 5403,
-            conflicts: Vec::new(),
-        };
+        let change = Change::read(&env, "h", 5403).unwrap();
         change.make(&mut env).unwrap();
         let new = fs::read_to_string(etc.join("corosync.conf")).unwrap();
         let mut names: Vec<_> = fs::read_dir(&etc)
@@ -351,8 +351,15 @@ mod tests {
         };
         let two = configured(&conf(2, "two_node: 1\n")).2;
         assert!(two.contains("set quorum.two_node to 0"), "{two}");
-        let warning = "only while the arbiter runs";
-        assert!(!two.contains(warning) && configured(&conf(3, "")).2.contains(warning));
+        let lms = configured(&conf(
+            3,
+            "device {\nmodel: net\nnet {\nhost: old\nalgorithm: lms\n}\n}\n",
+        ))
+        .2;
+        assert!(
+            lms.contains("arbiters set h\n") && !lms.contains("ffsplit"),
+            "{lms}"
+        );
     }
 
     #[test]

@@ -3,8 +3,8 @@
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
 use crate::node::check::{NodeConf, copy_keys};
-use crate::node::configure::{Change, next_steps, print_section};
-use crate::node::daemon_settings::server_name;
+use crate::node::configure::{Change, next_steps};
+use crate::node::daemon_settings::{danger_of_other_database, server_name};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, target};
 use crate::node::probe::{Outcome, probe};
@@ -78,7 +78,10 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
                  corosync-qdevice-tool arbiters set {server}"
             ));
         } else {
-            print_section(env, &joining.token().host, joining.token().port);
+            // That command chooses the votes, and has the guards.
+            env.print(
+                "To add the quorum device, run this on every node, with the same token:\n  corosync-qdevice-tool join TOKEN",
+            );
         }
     }
     configure_after_join(env, call, change)
@@ -151,6 +154,9 @@ fn configure_after_join(
 ) -> Result<(), Failure> {
     if let Some(change) = change {
         return change.make(env);
+    }
+    if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
+        env.print_error(warning);
     }
     if call.configures {
         env.print("corosync.conf names several servers and stays as it is.");

@@ -9,6 +9,7 @@ use crate::server::merge::{Merged, merge};
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
+use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, certificate_der};
 use rustix::fs::OFlags;
@@ -152,7 +153,7 @@ fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
     if clusters.is_empty() {
         return Ok(());
     }
-    let obstacle = if database_dir::is_mount_point(dir) {
+    let obstacle = if database_dir::is_mount_point(dir) || other_file(dir).is_some() {
         dir.join(certificates)
     } else {
         dir.to_owned()

@@ -17,7 +17,7 @@ fn join_can_add_the_device() {
     let token = server.token(&[]);
     let shown = join(&node, &token);
     assert!(
-        shown.out.contains("Add this to the section \"quorum\""),
+        shown.out.contains("corosync-qdevice-tool join TOKEN"),
         "{shown:?}"
     );
     let args = ["--join", &token, "--configure"];
