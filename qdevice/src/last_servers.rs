@@ -168,6 +168,8 @@ fn write_durably(path: &Path, text: &[u8]) -> io::Result<()> {
         file.flush()?;
         file.get_ref().sync_all()
     })?;
+    // A bare name has no directory.
+    let path = std::path::absolute(path)?;
     let directory = path.parent();
     directory.map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
@@ -176,6 +178,13 @@ fn write_durably(path: &Path, text: &[u8]) -> io::Result<()> {
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn writes_file_without_a_directory() {
+        let file = tempfile::NamedTempFile::new_in(".").unwrap();
+        write_durably(file.path().file_name().unwrap().as_ref(), b"text").unwrap();
+        assert_eq!(fs::read(file.path()).unwrap(), b"text");
+    }
 
     #[tokio::test]
     async fn keeps_servers_and_agreement_across_restarts() -> io::Result<()> {

@@ -6,6 +6,7 @@ use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::{ClusterName, NodeId, TlsSupport};
 use libqdevice::certs::JoinToken;
+use libqdevice::client::JOINING_FILE;
 use libqdevice::io::os_error::Plain;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::io::{Errno, write};
@@ -87,14 +88,19 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     answers
 }
 
-/// Writes a file without a name beside `file`. Returns the error if the disk is full or read-only.
+/// Writes a file without a name beside `file`. Returns the error if the disk is full or read-only, or the directory is missing.
 ///
 /// The number of free blocks would not show that, because root can use only some of the reserved ones.
 fn try_disk(file: &Path) -> Option<String> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
-    let trial = open(file.parent()?, flags, Mode::empty());
+    let dir = file.parent().filter(|dir| dir.is_absolute())?;
+    let trial = open(dir, flags, Mode::empty());
     match trial.and_then(|trial| write(trial, b"\n")) {
         Err(error @ (Errno::NOSPC | Errno::DQUOT | Errno::ROFS)) => {
+            Some(Plain(&error.into()).to_string())
+        }
+        // The command creates only the directory of its own marker.
+        Err(error @ Errno::NOENT) if Path::new(JOINING_FILE).parent() != Some(dir) => {
             Some(Plain(&error.into()).to_string())
         }
         // Some file systems have no such files.
@@ -211,4 +217,16 @@ fn leads_to_this_machine(address: IpAddr) -> bool {
 pub(super) fn cluster_name(site: &Site) -> Option<String> {
     let node = site.node().ok()?.filter(|node| node.conf.is_cluster())?;
     node.conf.text.text("totem.cluster_name")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trial_finds_a_missing_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(try_disk(&dir.path().join("servers")), None);
+        assert!(try_disk(&dir.path().join("missing/servers")).is_some());
+    }
 }
