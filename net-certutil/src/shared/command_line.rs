@@ -4,6 +4,7 @@ use crate::shared::option_values::{
 };
 pub(crate) use crate::shared::option_values::{Existing, cluster_name};
 use crate::shared::options::{node_command, server_command};
+use crate::shared::slips::check_slips;
 use chrono::{Days, TimeDelta};
 use clap::Command;
 use libqdevice::base::Fingerprint;
@@ -257,6 +258,9 @@ fn read<Operation>(
     let others: Vec<&Given> = operations.map(|(_, given)| given).collect();
     check_single(last, &others)?;
     let is_of_scripts = last.long.is_none();
+    if !is_of_scripts && !is(last, "list") && !is(last, "check") {
+        check_slips(program, last, &given)?;
+    }
     let joins = others.iter().any(|other| is(other, "join"));
     let takes_hosts = last.letter == 'Q' || is(last, "configure") && !joins;
     for option in &mut given {
@@ -488,6 +492,30 @@ mod tests {
             assert!(node(args).is_ok(), "{args:?}");
         }
         assert!(node(&["--renew", "--configure"]).is_err());
+    }
+
+    #[test]
+    fn slips_change_nothing() {
+        for (args, words) in [
+            (&["--revoke", "-n", "c", "--node", " "][..], "is empty"),
+            (&["--revoke", "-n", "c", "-c", ""], "is empty"),
+            (&["--renew", "-n", ""], "is empty"),
+            (
+                &["--revoke", "-n", "c", "--node", "a", "--node", "b"],
+                "twice",
+            ),
+            (&["--move", "--dry-run"], "needs a file"),
+            (&["--move", "-h"], "needs a file"),
+            (&["--move", "file", "-n", "c"], "whole server"),
+        ] {
+            let text = server(args)
+                .unwrap_err()
+                .lines(libqdevice::certs::Side::Server);
+            assert!(text[0].contains(words), "{text:?}");
+        }
+        for args in [&["--move", "-"][..], &["--move", "./-h"], &["-i", "-n", ""]] {
+            assert!(server(args).is_ok(), "{args:?}");
+        }
     }
 
     #[test]

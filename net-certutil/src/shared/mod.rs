@@ -13,4 +13,5 @@ pub(crate) mod new_database;
 pub(crate) mod option_values;
 pub(crate) mod options;
 pub(crate) mod other_files;
+mod slips;
 pub(crate) mod usage;

@@ -1,0 +1,53 @@
+//! Refuses command lines that would change more, or something else, than the administrator can have meant.
+
+use crate::shared::failure::Failure;
+use clap::Command;
+use libqdevice::io::options::Given;
+
+/// Checks the options of an operation that changes something. The operations of the C scripts keep their rules.
+pub(super) fn check_slips(
+    program: &Command,
+    operation: &Given,
+    given: &[Given],
+) -> Result<(), Failure> {
+    let operation = operation.name();
+    for (position, option) in given.iter().enumerate() {
+        let (name, value) = (option.name(), option.value.to_string_lossy());
+        let is_one_of = |names: &[&str]| names.contains(&name.as_str());
+        let slip = if takes_value(program, option) && value.trim().is_empty() {
+            // As from a shell variable that is not set. Without its value, an option would select everything.
+            format!("The value of {name} is empty")
+        } else if is_one_of(&FILE_OPTIONS) && value.len() > 1 && value.starts_with('-') {
+            format!(
+                "Option {name} needs a file, not the option {value}. For a file of that name, write ./{value}"
+            )
+        } else if is_one_of(&["-n", "-c"]) && ["--move", "--restore"].contains(&operation.as_str())
+        {
+            format!("{operation} concerns the whole server, so it does not take {name}")
+        } else if operation == "--revoke"
+            && is_one_of(&["-n", "-c", "--node", "--fingerprint"])
+            && given[..position]
+                .iter()
+                .any(|earlier| earlier.name() == name && earlier.value != option.value)
+        {
+            format!("Option {name} is given twice. Run --revoke once for each value")
+        } else {
+            continue;
+        };
+        return Err(Failure::usage(slip));
+    }
+    Ok(())
+}
+
+const FILE_OPTIONS: [&str; 4] = ["--backup", "--restore", "--move", "--database"];
+
+fn takes_value(program: &Command, option: &Given) -> bool {
+    let is_it = |known: &&clap::Arg| match &option.long {
+        Some(long) => known.get_long() == Some(long),
+        None => known.get_short() == Some(option.letter),
+    };
+    let known = program.get_arguments().find(is_it);
+    known
+        .and_then(clap::Arg::get_num_args)
+        .is_some_and(|count| count.takes_values())
+}
