@@ -49,7 +49,7 @@ mod verdict;
 pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, forecast, is_risk};
 
-use crate::site::{CONF, Unknown, Votequorum};
+use crate::site::{CONF, RESTORE_DEVICE, Unknown, Votequorum};
 use crate::timeouts;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
@@ -238,6 +238,14 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         None if expects_device => "another node".to_owned(),
         None => return new_device::check(conf),
     };
+    let template = "If a template has replaced the file, also put the device into that template";
+    if situation.site.daemon.works() && others.is_empty() && !situation.absent().is_empty() {
+        return Finding::error(
+            Code::ConfNotLoaded,
+            format!("{CONF} has lost the quorum device with which this node still runs"),
+            format!("{RESTORE_DEVICE}. {template}"),
+        );
+    }
     if situation.report().is_none() || others.is_empty() {
         return new_device::beside_device(conf, &other, view.device_votes);
     }
@@ -245,9 +253,8 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         Code::ConfNotLoaded,
         format!("{CONF} has lost the quorum device with which this node and {other} still run"),
         format!(
-            "copy corosync.conf from {other} to this node. If that file has lost the device too, run corosync-cmapctl \
-             quorum, and give section quorum exactly these keys on every node. If a template has replaced the file, also put the device into \
-             that template"
+            "copy corosync.conf from {other} to this node. If that file has lost the device too, {RESTORE_DEVICE}. \
+             {template}"
         ),
     )
 }

@@ -1,7 +1,8 @@
 //! Compares the running daemon with corosync.conf.
 
 use super::conf::RESTART_DEVICE;
-use crate::site;
+use super::fixes::JOIN;
+use crate::site::{self, OldSetting};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, DeviceReport};
@@ -19,7 +20,12 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
             "corosync-qdevice still uses old settings: {}",
             differing.join(", ")
         ),
-        format!("run corosync-cfgtool -R. {RESTART_DEVICE}"),
+        // Only the command guards a change of the arbiters.
+        if settings.iter().any(OldSetting::is_address) {
+            format!("{JOIN} on every node")
+        } else {
+            format!("run corosync-cfgtool -R. {RESTART_DEVICE}")
+        },
     ))
 }
 

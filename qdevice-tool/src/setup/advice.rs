@@ -54,7 +54,12 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
         .iter()
         .flat_map(|node| arbiters_to_ask(*node, &wish, None))
     {
-        answers.arbiters.insert(arbiter, Answer::Accepts);
+        // Only the command can see whether an earlier port is closed already.
+        let answer = match &config {
+            Some(config) if config.port != arbiter.port => Answer::Unreachable(String::new()),
+            Some(_) | None => Answer::Accepts,
+        };
+        answers.arbiters.insert(arbiter, answer);
     }
     let plan = plan(site, &wish, &answers)?;
     judge(site, &answers, &[&plan.steps[..], &plan.by_hand].concat())

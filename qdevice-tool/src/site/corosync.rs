@@ -4,6 +4,7 @@ use super::conf::ConfFile;
 use super::names::resolve;
 use super::votequorum::Votequorum;
 use super::{Known, Unknown};
+use libqdevice::client::server_names;
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 use libqdevice::report::QuorumView;
 use std::collections::BTreeMap;
@@ -21,6 +22,10 @@ const TRACKED_VOTES: &str = "runtime.votequorum.ev_tracking_barrier";
 /// Makes a cluster forget the expected votes that it tracks. A node that keeps running would tell the others again.
 pub(crate) const END_TRACKED_VOTES: &str = "stop the cluster on all nodes, including corosync. Run rm /var/lib/corosync/ev_tracking \
                                             on each, and start the cluster again";
+
+/// Gives the file the device back with which corosync runs.
+pub(crate) const RESTORE_DEVICE: &str =
+    "run corosync-cmapctl quorum, and give section quorum exactly these keys on every node";
 
 /// A running corosync at one moment.
 #[derive(Debug, Clone)]
@@ -67,6 +72,17 @@ impl Corosync {
 
     pub(crate) fn key(&self, name: &str) -> Option<&str> {
         self.loaded.get(name).map(String::as_str)
+    }
+
+    /// Returns the names and the port of the arbiters that corosync has loaded.
+    pub(super) fn arbiters(&self) -> Option<(Vec<String>, u16)> {
+        let loaded = |name| self.key(&format!("quorum.device.net.{name}"));
+        let hosts = [Some(loaded("host")?), loaded("more_hosts")]
+            .into_iter()
+            .flatten();
+        let port = loaded("port").and_then(|port| port.parse().ok());
+        let hosts = hosts.flat_map(server_names).map(str::to_owned).collect();
+        Some((hosts, port.unwrap_or(5403)))
     }
 
     /// Whether corosync runs in another cluster than the file describes. A reload cannot change that.

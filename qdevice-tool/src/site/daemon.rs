@@ -106,21 +106,26 @@ impl Daemon {
         certificates(&self.settings)
     }
 
-    /// Whether the daemon runs, and has started with the arbiters of these settings.
-    pub(crate) fn uses_arbiters(&self, config: &ClientConfig) -> bool {
-        let Some(report) = self.report() else {
-            return false;
-        };
-        let started: BTreeSet<String> = match &report.agreement {
-            Some(agreement) => agreement.configured.iter().cloned().collect(),
+    /// Returns the names and the port of the arbiters with which the running daemon has started.
+    pub(crate) fn arbiters(&self) -> Option<(Vec<String>, u16)> {
+        let report = self.report()?;
+        let hosts = match &report.agreement {
+            Some(agreement) => agreement.configured.clone(),
             None => report
                 .all_servers()
                 .into_iter()
                 .map(|server| server.host)
                 .collect(),
         };
-        let wanted = server_names(&config.host).map(str::to_owned).collect();
-        started == wanted && report.server.port == config.port
+        Some((hosts, report.server.port))
+    }
+
+    /// Whether the daemon runs, and has started with the arbiters of these settings.
+    pub(crate) fn uses_arbiters(&self, config: &ClientConfig) -> bool {
+        self.arbiters().is_some_and(|(hosts, port)| {
+            let started: BTreeSet<&str> = hosts.iter().map(String::as_str).collect();
+            started == server_names(&config.host).collect() && port == config.port
+        })
     }
 }
 

@@ -32,21 +32,21 @@ mod votequorum;
 pub(crate) use conf::{
     CONF, Conf, ConfFile, SHARED_CONF, TWO_NODE, arbiters_of, cmap_of, cmap_without_lookup,
 };
-pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, corosync_log};
+pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, RESTORE_DEVICE, corosync_log};
 pub(crate) use daemon::{
     Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
 };
 pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
 pub(crate) use key_file::{AUTHKEY, changed_key_file};
 pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
-pub(crate) use outdated::old_settings;
+pub(crate) use outdated::{OldSetting, old_settings};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
 pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
 use libqdevice::base::{Algorithm, NodeId};
-use libqdevice::client::{ClientConfig, server_names};
+use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
 use std::path::Path;
@@ -172,20 +172,24 @@ impl<'a> Node<'a> {
         self.peers().iter().any(|peer| alive.contains(peer))
     }
 
-    /// Returns the settings of the device in the file, but with the arbiters that corosync has loaded.
+    /// Returns the settings of the device in the file, but with the arbiters of the daemon, or else those that corosync has loaded.
     ///
-    /// Other arbiters in the file are only a wish, of an interrupted command or of an editor.
+    /// Other arbiters in the file are only a wish, of an interrupted command or of an editor. A reload does not move the daemon.
     pub(crate) fn present_device(self) -> anyhow::Result<ClientConfig> {
-        let mut text = self.conf.text.clone();
-        let loaded = |name| self.corosync?.key(&format!("quorum.device.net.{name}"));
-        if let Some(host) = loaded("host") {
-            let hosts = [Some(host), loaded("more_hosts")].into_iter().flatten();
-            let hosts: Vec<String> = hosts.flat_map(server_names).map(str::to_owned).collect();
-            let port = loaded("port").and_then(|port| port.parse().ok());
-            text.set_arbiters(&hosts, Some(port.unwrap_or(5403)));
+        let daemon = &self.site.daemon;
+        let with = |arbiters: Option<(Vec<String>, u16)>| {
+            let mut text = self.conf.text.clone();
+            if let Some((hosts, port)) = arbiters {
+                text.set_arbiters(&hosts, Some(port));
+            }
+            self.conf
+                .config(&CorosyncConf::parse(&text.bytes()), &daemon.settings)
+        };
+        // The daemon may report the same names in another order.
+        match with(self.corosync.and_then(Corosync::arbiters))? {
+            loaded if daemon.report().is_none() || daemon.uses_arbiters(&loaded) => Ok(loaded),
+            _ => with(daemon.arbiters()),
         }
-        let text = CorosyncConf::parse(&text.bytes());
-        self.conf.config(&text, &self.site.daemon.settings)
     }
 
     fn select(self, is_wanted: impl Fn(&QuorumView, NodeId) -> bool) -> Vec<NodeId> {

@@ -30,10 +30,16 @@ impl Corosync {
         keys
     }
 
+    /// Returns the keys of the device itself that differ.
+    pub(crate) fn other_device_keys(&self, conf: &CorosyncConf) -> Vec<String> {
+        let mut keys = self.differences(conf);
+        keys.retain(|key| key.starts_with(DEVICE));
+        keys
+    }
+
     /// Whether corosync has a key of a device that this file does not have, also after an interrupted removal.
     pub(crate) fn has_rest_of_device(&self, conf: &CorosyncConf) -> bool {
-        let mut keys = self.differences(conf).into_iter();
-        !conf.has_device() && keys.any(|key| key.starts_with(DEVICE))
+        !conf.has_device() && !self.other_device_keys(conf).is_empty()
     }
 
     /// Returns the keys of these sections that someone has edited in the file, but not loaded.

@@ -66,7 +66,7 @@ pub(super) fn danger_of_other_votes(
 pub(super) fn danger_of_moved_vote(
     node: Node<'_>,
     config: &ClientConfig,
-    wish: &Join,
+    takes_over: bool,
 ) -> Option<String> {
     let may_win = config.heuristics.mode != HeuristicsMode::Off
         || config.keep_active_partition == KeepActivePartition::Disabled;
@@ -75,7 +75,7 @@ pub(super) fn danger_of_moved_vote(
         None => node.conf.nodes.len() > 1,
     };
     // With a take-over, the administrator has said that the others have no vote.
-    (may_win && may_be_apart && node.has_used_device() && !wish.take_over).then(|| {
+    (may_win && may_be_apart && node.has_used_device() && !takes_over).then(|| {
         "This command connects this node to the arbiter. If other nodes serve, and this one cannot reach them, heuristics or the \
          tie-breaker can give it their vote. Their services then stop. So repair the network between the nodes first."
             .to_owned()

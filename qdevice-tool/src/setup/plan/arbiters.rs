@@ -1,5 +1,7 @@
 //! Plans `arbiters set`: other arbiters for the device of this node.
 
+use super::apart::danger_of_moved_vote;
+use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
 use crate::setup::wish::{Answer, Answers, SetArbiters};
@@ -47,6 +49,16 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
         plan.load(node, &new)?;
+        // `--configure` or an editor has written the device, so this command does the rest of `join`.
+        if !node.has_used_device() {
+            check_written_device(node, &new)?;
+            plan.check_timeouts(node, &after);
+            plan.enable_daemon(site)?;
+        }
+        if !site.daemon.process.answers() {
+            plan.doubts
+                .extend(danger_of_moved_vote(node, &after, wish.take_over));
+        }
         plan.run_daemon(node, &after, answers);
     }
     Ok(plan)

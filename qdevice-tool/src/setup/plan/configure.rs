@@ -1,8 +1,8 @@
 //! Plans `--configure` of the certificate program, which changes the file and leaves reload and start to the administrator.
 
-use super::config;
 use super::join::{end_two_node, odd_nodes};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
+use super::{check_lost_device, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answers};
 use crate::site::{CLUSTER_SECTIONS, CONF, Node, Site, arbiters_of};
@@ -25,6 +25,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     let mut edits = vec![Edit::SetDevice(hosts.to_vec(), port)];
     edits.extend(end_two_node(node));
     let new = plan.change(node, Edits(edits))?;
+    check_lost_device(node, &new)?;
     if let Ok(config) = config(node, &new) {
         plan.drop_idle_wait(node, &config);
         plan.check_timeouts(node, &config);

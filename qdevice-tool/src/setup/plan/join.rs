@@ -4,7 +4,7 @@ use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
 };
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
-use super::{addresses, check_cluster_name, check_edits, config};
+use super::{addresses, check_cluster_name, check_edits, check_lost_device, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
 use crate::site::{
@@ -15,7 +15,6 @@ use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
 use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
 use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
-use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
@@ -66,6 +65,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         plan.steps.push(Step::ReleaseVote);
     }
     let new = plan.change(node, Edits(edits))?;
+    check_lost_device(node, &new)?;
     if !node.conf.has_working_device() {
         check_new_device(node, &new)?;
     } else if !node.has_used_device() {
@@ -79,7 +79,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.check_timeouts(node, &config);
     plan.doubts.extend(danger_of_other_votes(node, &new, wish));
     plan.doubts
-        .extend(danger_of_moved_vote(node, &config, wish));
+        .extend(danger_of_moved_vote(node, &config, wish.take_over));
     if keeps_list && (!node.has_used_device() || !node.runs_with(&config)) {
         plan.check_written_list(node, &arbiters_of(&new), answers)?;
     }
@@ -100,13 +100,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         Some(_) if node.is_new_machine() => plan.steps.push(Step::RestartCorosync),
         Some(_) => plan.load(node, &new)?,
     }
-    match site.daemon.start.clone()? {
-        Start::Together => {}
-        Start::AtBoot | Start::ByHand => plan.steps.push(Step::Enable),
-        Start::BothByHand => plan.notes.push(
-            "corosync does not start at boot, so corosync-qdevice does not either. Start both together.".to_owned(),
-        ),
-    }
+    plan.enable_daemon(site)?;
     if changes_ca(wish, answers) && site.daemon.process.answers() {
         plan.steps.push(Step::RestartDaemon);
     } else {
@@ -274,7 +268,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
 }
 
 /// Fails if a device that the file already has would not work, or not be safe.
-fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
+pub(super) fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let mut conflicts = new.conflicts().into_iter();
     if let Some(conflict) = conflicts.find(|it| !matches!(it.problem, Problem::VotesWithLms { .. }))
     {

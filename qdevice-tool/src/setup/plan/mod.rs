@@ -12,15 +12,18 @@ mod terms;
 use super::step::{Edits, Plan, Step, Stored};
 use super::wish::{Address, Answer, Answers, Wish};
 use crate::site::{
-    CLUSTER_SECTIONS, ConfFile, Corosync, Node, SHARED_CONF, Site, VOTE_SECTIONS, arbiters_of,
+    CLUSTER_SECTIONS, CONF, ConfFile, Corosync, Node, RESTORE_DEVICE, SHARED_CONF, Site,
+    VOTE_SECTIONS, arbiters_of,
 };
 use crate::timeouts;
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
+use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
+    check_file_exists(site)?;
     let plan = match wish {
         Wish::Join(wish) => join::plan(site, wish, answers)?,
         Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers)?,
@@ -30,6 +33,36 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
     };
     check_disk(site, &plan, answers)?;
     Ok(plan)
+}
+
+/// Fails if corosync runs with a device, but its file is gone. The plan would take the node for a machine without a cluster.
+fn check_file_exists(site: &Site) -> Result<()> {
+    let has_device = matches!(&site.corosync, Ok(Some(corosync)) if corosync.has_device());
+    ensure!(
+        !has_device || !matches!(site.conf, Ok(None)),
+        "corosync runs with a quorum device, but {CONF} is missing. Fix: copy that file from another node, then run this \
+         command again"
+    );
+    Ok(())
+}
+
+/// Fails if the file has lost the device with which the daemon works, and `new` has another one.
+///
+/// The guards of a change compare with the file. The default device would also cost the cluster its settings and further arbiters.
+fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
+    let daemon = &node.site.daemon;
+    let has_lost_it =
+        |it: &&Corosync| it.has_device() && daemon.works() && !node.conf.text.has_device();
+    let Some(corosync) = node.corosync.filter(has_lost_it) else {
+        return Ok(());
+    };
+    ensure!(
+        corosync.other_device_keys(new).is_empty() && daemon.uses_arbiters(&config(node, new)?),
+        "{} has lost the quorum device with which this node still runs, and this command would write another one. Fix: \
+         {RESTORE_DEVICE}",
+        node.conf.file.path()
+    );
+    Ok(())
 }
 
 /// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
@@ -154,6 +187,18 @@ impl Plan {
         if node.lacks_first_wait() {
             self.steps.push(Step::HoldVoteBack);
         }
+    }
+
+    /// Lets the daemon start whenever corosync does.
+    fn enable_daemon(&mut self, site: &Site) -> Result<()> {
+        match site.daemon.start.clone()? {
+            Start::Together => {}
+            Start::AtBoot | Start::ByHand => self.steps.push(Step::Enable),
+            Start::BothByHand => self.notes.push(
+                "corosync does not start at boot, so corosync-qdevice does not either. Start both together.".to_owned(),
+            ),
+        }
+        Ok(())
     }
 
     /// Warns of timeouts that cost the vote, before the quorum depends on it.

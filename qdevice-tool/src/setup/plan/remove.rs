@@ -26,6 +26,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     // The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
     check_edits(node, CLUSTER_SECTIONS)?;
     check_all_nodes_up(node)?;
+    check_expected_votes(node)?;
     let two_node = two_node_reason(node);
     plan.questions.push(consequence(node, two_node));
     if node.conf.nodes.len() > 2 || two_node.is_some() {
@@ -75,6 +76,25 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     }
     plan.delete_files(&site.daemon);
     Ok(plan)
+}
+
+/// Fails if an editor has deleted the section of the device, but has left its votes in `expected_votes`.
+fn check_expected_votes(node: Node<'_>) -> Result<()> {
+    const KEY: &str = "quorum.expected_votes";
+    let text = &node.conf.text;
+    let expected = text.key(KEY).and_then(|key| key.number());
+    // An interrupted command has lowered the number already.
+    let is_loaded =
+        |it: &Corosync| it.has_device() && it.key(KEY).and_then(|it| it.parse().ok()) == expected;
+    ensure!(
+        text.has_device()
+            || expected <= Some(text.votes().node_votes())
+            || !node.corosync.is_some_and(is_loaded),
+        "{} has no quorum device, but still expects its votes. Fix: remove {KEY} from that file on every node, then run this \
+         command again",
+        node.conf.file.path()
+    );
+    Ok(())
 }
 
 /// votequorum expects the votes of the device as long as one node has it, but counts them only where a daemon casts them.

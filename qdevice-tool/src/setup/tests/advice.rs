@@ -265,6 +265,11 @@ impl Reader<'_> {
         } else if begins(&["undo this edit"]) {
             let node = &mut self.world.nodes[self.here];
             node.file = node.loaded.clone().unwrap();
+        } else if begins(&["run corosync-cmapctl quorum"]) {
+            let running = self.world.nodes[self.here].loaded.clone().unwrap();
+            for node in &mut self.world.nodes {
+                node.file = running.clone();
+            }
         } else if begins(&["copy corosync.conf from n"]) {
             let copy = self.world.nodes[places[0]].file.clone();
             if !copy.has_device() && rest.contains("has lost the device too") {

@@ -12,7 +12,7 @@ use corosync_net_certutil::Enrolment;
 use libqdevice::base::{NodeId, NodeState, TieBreaker, TlsSupport};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::{AwaitedFor, AwaitedNode, ConnectionState, QuorumView};
+use libqdevice::report::{AwaitedFor, AwaitedNode, BackingServer, ConnectionState, QuorumView};
 use std::collections::BTreeMap;
 use tool_common::service::Start;
 
@@ -289,6 +289,14 @@ impl World {
         };
         if !self.reaches_arbiter(node) {
             report.link.state = ConnectionState::ConnectFailed;
+        }
+        if hosts.len() > 1 {
+            let first = report.all_servers().remove(0);
+            let server = |host: &String| BackingServer {
+                host: host.clone(),
+                ..first.clone()
+            };
+            report.servers = hosts.iter().map(server).collect();
         }
         let missing = (0..self.nodes.len()).filter(|other| self.nodes[*other].daemon.is_none());
         let awaited = missing.map(|other| AwaitedNode {

@@ -6,7 +6,7 @@ use crate::setup::step::{Step, Stored};
 use crate::setup::tests::world::{Machine, World};
 use crate::setup::tests::{cluster, conf, join};
 use crate::setup::wait::{State, state_of_daemon};
-use crate::setup::wish::{Join, Wish};
+use crate::setup::wish::{Address, Answer, Join, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId, Vote};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
@@ -436,4 +436,48 @@ fn join_checks_a_device_from_an_editor() {
     assert!(doubts("a,copy").contains("Two arbiters"));
     let refusal = planned("quorum.device.votes", "2").unwrap_err().to_string();
     assert!(refusal.contains("does not start"), "{refusal}");
+}
+
+#[test]
+fn join_replaces_a_lost_device_by_no_other_one() {
+    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
+    for wish in [
+        join("copy", Algorithm::FfSplit),
+        join("a", Algorithm::Lms),
+        configure,
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[0].file = conf(2, "");
+        let refusal = whole(&mut world, 0, &wish).unwrap_err();
+        assert!(refusal.contains("has lost the quorum device"), "{refusal}");
+    }
+}
+
+#[test]
+fn reload_does_not_hide_a_new_port() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    for node in &mut world.nodes {
+        node.file.set_arbiters(&["a".to_owned()], Some(5404));
+        node.loaded = Some(node.file.clone());
+    }
+    for wish in [Wish::Join(Join::default()), set("a")] {
+        let site = world.site(0);
+        let mut answers = world.answers(0, &site, &wish);
+        for port in [5403, 5404] {
+            answers
+                .arbiters
+                .insert(Address::new("a", port), Answer::Accepts);
+        }
+        let refusal = plan(&site, &wish, &answers).unwrap_err().to_string();
+        assert!(refusal.contains("still answers"), "{refusal}");
+    }
+}
+
+#[test]
+fn arbiters_set_enables_a_new_device() {
+    let mut world = cluster(2, "", None);
+    let template = joined(2, Algorithm::FfSplit).nodes.remove(0);
+    (world.nodes[0].file, world.nodes[0].ca) = (template.file, template.ca);
+    whole(&mut world, 0, &set("copy")).unwrap();
+    assert!(world.nodes[0].is_enabled);
 }

@@ -174,3 +174,40 @@ fn remove_after_an_editor_writes_the_promised_two_node() {
         "{asked}"
     );
 }
+
+#[test]
+fn remove_after_an_editor_leaves_no_expected_votes() {
+    let mut world = edited(joined(3, Algorithm::Lms));
+    let expected = Remedy::Set("quorum.expected_votes", "5".to_owned());
+    for node in &mut world.nodes {
+        node.file.apply(&expected);
+        node.loaded.as_mut().unwrap().apply(&expected);
+    }
+    let refusal = whole(&mut world, 0, &Wish::Remove).unwrap_err();
+    assert!(
+        refusal.contains("Fix: remove quorum.expected_votes"),
+        "{refusal}"
+    );
+    for node in &mut world.nodes {
+        node.file.apply(&Remedy::Remove("quorum.expected_votes"));
+    }
+    for node in [0, 1, 2, 0, 1] {
+        whole(&mut world, node, &Wish::Remove).unwrap();
+    }
+    assert!(
+        world
+            .nodes
+            .iter()
+            .all(|node| node.file.is_quorate(2, false))
+    );
+}
+
+#[test]
+fn commands_refuse_without_the_file_of_a_running_device() {
+    let mut site = joined(2, Algorithm::FfSplit).site(0);
+    site.conf = Ok(None);
+    for wish in [Wish::Remove, join("other", Algorithm::FfSplit)] {
+        let refusal = plan(&site, &wish, &Answers::default()).unwrap_err();
+        assert!(refusal.to_string().contains("is missing"), "{refusal}");
+    }
+}
