@@ -213,7 +213,7 @@ impl NodeCall {
         }
         let makes_key = matches!(operation, Request | Renew) && self.token.is_empty();
         if self.key_kind.is_some() && !makes_key {
-            return Err(only_with("key-type", "-r and --renew"));
+            return Err(only_with("key-type", "-r, and with --renew without --join"));
         }
         Ok(())
     }

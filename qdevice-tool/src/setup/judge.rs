@@ -5,7 +5,7 @@
 use super::plan::check_reload;
 use super::step::{Step, Stored};
 use super::wish::Answers;
-use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog, old_settings};
+use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
 use crate::watchdog::{self, Shortfall};
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
@@ -367,21 +367,6 @@ impl<'a> State<'a> {
         lost.is_empty() || counted.iter().filter(stays).count() * 2 > counted.len()
     }
 
-    /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".
-    fn other_settings(&self) -> Option<String> {
-        let daemon = &self.node.site.daemon;
-        let mut settings = old_settings(daemon.report()?, &self.config(&self.file)?);
-        settings.retain(|setting| !setting.is_address());
-        let mut parts: Vec<String> = settings.iter().map(|one| format!("with {one}")).collect();
-        parts.extend(
-            daemon
-                .pending_options
-                .iter()
-                .map(|options| format!("without the options {options}")),
-        );
-        (!parts.is_empty()).then(|| parts.join(", and "))
-    }
-
     fn config(&self, text: &CorosyncConf) -> Option<ClientConfig> {
         self.node
             .conf
@@ -397,7 +382,9 @@ impl<'a> State<'a> {
         } else if self.has_restarted_daemon && !self.is_quorate(false) {
             let report = node.site.daemon.report();
             harms.extend(report.and_then(cause_of_gap).map(Harm::GapAtRestart));
-            harms.extend(self.other_settings().map(Harm::OtherSettings));
+            let config = self.config(&self.file);
+            let settings = config.and_then(|config| node.site.daemon.other_settings(&config));
+            harms.extend(settings.map(Harm::OtherSettings));
         }
         if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
             harms.push(Harm::EndOfKeptVote);

@@ -1,6 +1,7 @@
 //! corosync-qdevice on this node. It need not run.
 
 use super::corosync::COROSYNC;
+use super::outdated::old_settings;
 use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::{ClusterName, NodeId};
@@ -118,6 +119,16 @@ impl Daemon {
                 .collect(),
         };
         Some((hosts, report.server.port))
+    }
+
+    /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".
+    pub(crate) fn other_settings(&self, config: &ClientConfig) -> Option<String> {
+        let mut settings = old_settings(self.report()?, config);
+        settings.retain(|setting| !setting.is_address());
+        let mut parts: Vec<String> = settings.iter().map(|one| format!("with {one}")).collect();
+        let options = self.pending_options.iter();
+        parts.extend(options.map(|options| format!("without the options {options}")));
+        (!parts.is_empty()).then(|| parts.join(", and "))
     }
 
     /// Whether the daemon runs, and has started with the arbiters of these settings.

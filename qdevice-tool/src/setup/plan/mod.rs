@@ -35,7 +35,7 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
     Ok(plan)
 }
 
-/// Fails if corosync runs with a device, but its file is gone. The plan would take the node for a machine without a cluster.
+/// Fails if corosync runs with a device, but its file is missing. The plan would take the node for a machine without a cluster.
 fn check_file_exists(site: &Site) -> Result<()> {
     let has_device = matches!(&site.corosync, Ok(Some(corosync)) if corosync.has_device());
     ensure!(
@@ -290,6 +290,13 @@ impl Plan {
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.steps.push(Step::RestartDaemon);
             self.doubts.extend(danger_of_restart(node));
+            // The judge asks if the quorum depends on the vote.
+            if let (Some(settings), false) = (daemon.other_settings(config), needs_vote(node)) {
+                self.doubts.push(format!(
+                    "This command restarts corosync-qdevice, which still runs {settings}. With the new settings, this node may \
+                     lose its vote until the daemons of all nodes have restarted."
+                ));
+            }
             for (arbiter, fault) in &answers.lost_at_restart {
                 self.doubts.push(format!(
                     "This command restarts corosync-qdevice, which then cannot connect to {arbiter} again, because {fault}. \
@@ -379,13 +386,18 @@ impl Plan {
     }
 }
 
+/// Whether this partition is quorate only with the vote.
+fn needs_vote(node: Node<'_>) -> bool {
+    node.view().is_some_and(|view| {
+        view.quorate
+            && view.has_vote(view.node)
+            && view.total_votes.saturating_sub(view.device_votes) < view.quorum
+    })
+}
+
 /// Warns that no restart is certain to keep a vote that the partition needs. The judge knows only some causes of a gap.
 fn danger_of_restart(node: Node<'_>) -> Option<String> {
-    let (view, report) = (node.view()?, node.site.daemon.report()?);
-    let needs_vote = view.quorate
-        && view.has_vote(view.node)
-        && view.total_votes.saturating_sub(view.device_votes) < view.quorum;
-    (needs_vote && report.reaches_arbiters()).then(|| {
+    (needs_vote(node) && node.site.daemon.report()?.reaches_arbiters()).then(|| {
         "This partition needs the vote, and this command restarts corosync-qdevice. If the new daemon is late, the quorum ends \
          for a moment, and the services stop. It is safer to start the other nodes first."
             .to_owned()

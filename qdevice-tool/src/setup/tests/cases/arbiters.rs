@@ -8,6 +8,7 @@ use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
 use crate::site::Process;
 use libqdevice::base::Algorithm;
+use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
 
 /// The checks compare with the arbiters that corosync has loaded.
@@ -133,6 +134,21 @@ fn arbiter_with_a_namesake_is_no_success() {
             cause,
         });
         assert_eq!(check_no_namesake(&report).is_ok(), is_success, "{state:?}");
+    }
+}
+
+#[test]
+fn set_warns_of_other_edits() {
+    for is_edited in [false, true] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        let edit = Remedy::Set("quorum.device.net.tie_breaker", "highest".to_owned());
+        if is_edited {
+            world.nodes[0].file.apply(&edit);
+            world.nodes[0].loaded.as_mut().unwrap().apply(&edit);
+        }
+        let (site, wish) = (world.site(0), set("copy"));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.doubts.concat().contains("tie_breaker"), is_edited);
     }
 }
 

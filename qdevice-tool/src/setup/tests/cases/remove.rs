@@ -165,7 +165,7 @@ fn remove_after_an_editor_keeps_the_guard_of_lms() {
 }
 
 #[test]
-fn remove_after_an_editor_writes_the_promised_two_node() {
+fn lost_section_still_gets_two_node() {
     let mut world = edited(joined(2, Algorithm::FfSplit));
     world.has_fence_devices = true;
     let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
@@ -176,7 +176,7 @@ fn remove_after_an_editor_writes_the_promised_two_node() {
 }
 
 #[test]
-fn remove_after_an_editor_leaves_no_expected_votes() {
+fn lost_section_leaves_no_expected_votes() {
     let mut world = edited(joined(3, Algorithm::Lms));
     let expected = Remedy::Set("quorum.expected_votes", "5".to_owned());
     for node in &mut world.nodes {
@@ -203,7 +203,7 @@ fn remove_after_an_editor_leaves_no_expected_votes() {
 }
 
 #[test]
-fn commands_refuse_without_the_file_of_a_running_device() {
+fn commands_refuse_a_missing_file() {
     let mut site = joined(2, Algorithm::FfSplit).site(0);
     site.conf = Ok(None);
     for wish in [Wish::Remove, join("other", Algorithm::FfSplit)] {
