@@ -94,6 +94,12 @@ impl LastServers {
         }
     }
 
+    /// Whether the node has reached a server, or has agreed on some with the other nodes.
+    pub fn knows_servers(&self) -> bool {
+        let is_agreed = |stored: &StoredAgreement| !stored.agreement.sets.is_empty();
+        !self.ids.is_empty() || self.agreement.as_ref().is_some_and(is_agreed)
+    }
+
     /// Stores the id of the server at `host`. Removes servers that are no longer configured.
     pub fn store(&mut self, host: &str, id: u64, configured: &[&str]) {
         self.ids
@@ -111,7 +117,11 @@ mod tests {
         let cluster = ClusterName::from("demo");
         let mut servers = LastServers::new(&cluster);
         assert_eq!(servers.id("a"), None);
+        servers.agreement = Some(StoredAgreement::default());
+        assert!(!servers.knows_servers());
+        servers.clear();
         servers.store("a", 5, &["a"]);
+        assert!(servers.knows_servers());
         assert_eq!(servers.id("a"), Some(5));
         assert_eq!(servers.id("b"), Some(OTHER_SERVER));
         let text = servers.to_text();

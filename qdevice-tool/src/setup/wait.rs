@@ -1,7 +1,7 @@
 //! Waits after the last step, until the nodes have the vote or another node must follow.
 
 use super::retry::retry;
-use crate::site::{Node, Site, Votequorum, not_joined};
+use crate::site::{Node, Site, Votequorum, awaited_after_join, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use libqdevice::base::{NodeId, Vote};
@@ -130,7 +130,11 @@ impl<'a> Wait<'a> {
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
         }
-        let missing = not_joined(&report);
+        let mut missing = not_joined(&report);
+        // After a change of the arbiter, the daemons of the other nodes still have the earlier one.
+        if node.has_used_device() {
+            missing.extend(awaited_after_join(&report, &[AwaitedFor::Configuration]));
+        }
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
         }
@@ -239,9 +243,7 @@ fn at_other_server(report: &DeviceReport) -> Vec<NodeId> {
 
 /// Whether the command has given the daemon another port.
 pub(super) fn has_new_port(before: Node<'_>, report: &DeviceReport) -> bool {
-    let old = before
-        .conf
-        .config(&before.conf.text, &before.site.daemon.settings);
+    let old = before.present_device();
     old.is_ok_and(|old| old.port != report.server.port)
 }
 

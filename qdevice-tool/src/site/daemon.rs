@@ -6,11 +6,11 @@ use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
-use libqdevice::ipc::QdeviceJson;
+use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{AwaitedFor, DeviceReport};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use tool_common::answer::{Failed, Source};
+use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::doctor::DaemonOptions;
 use tool_common::service::{Service, Start};
 
@@ -27,14 +27,18 @@ pub(crate) const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
 pub(crate) struct Daemon {
     pub(crate) settings: QdeviceSettings,
     pub(crate) process: Process,
+    /// Host and port in the status of a daemon that sends no report.
+    pub(crate) arbiter_in_text: Option<(String, u16)>,
     /// Options in the files of the unit that the running daemon does not have.
     pub(crate) pending_options: Option<String>,
     /// When the daemon starts, compared with corosync.
     pub(crate) start: Known<Start>,
     /// Whether [`JOINING_FILE`] exists. A daemon reads it only when it starts.
     pub(crate) has_joining_file: bool,
-    /// Whether the daemon has stored the arbiters that gave it the vote.
+    /// Whether the daemon has written the file with the arbiters that gave it the vote.
     pub(crate) has_voted: bool,
+    /// Whether that file names an arbiter. The daemon also writes it if it has only met the other nodes.
+    pub(crate) knows_arbiters: bool,
     /// Whether the nodes have agreed on their arbiters, so that they change them together.
     pub(crate) has_agreement: bool,
     /// See [`INTERRUPTED_FILE`].
@@ -72,13 +76,19 @@ impl Daemon {
             Err(Failed::Connect(_)) => Process::Stopped,
             Err(_) => Process::WithoutReport,
         };
+        let status = || source.text(&TextRequest::brief(Command::Status)).ok();
+        let text = matches!(process, Process::WithoutReport)
+            .then(status)
+            .flatten();
         let daemon = Self {
+            arbiter_in_text: text.as_deref().and_then(arbiter_in),
             has_agreement: keeps_agreement(&process, Path::new(&settings.server_file), cluster),
             process,
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
+            knows_arbiters: stored(Path::new(&settings.server_file), cluster).knows_servers(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,
@@ -109,7 +119,10 @@ impl Daemon {
 
     /// Returns the names and the port of the arbiters with which the running daemon has started.
     pub(crate) fn arbiters(&self) -> Option<(Vec<String>, u16)> {
-        let report = self.report()?;
+        let Some(report) = self.report() else {
+            let (host, port) = self.arbiter_in_text.clone()?;
+            return Some((server_names(&host).map(str::to_owned).collect(), port));
+        };
         let hosts = match &report.agreement {
             Some(agreement) => agreement.configured.clone(),
             None => report
@@ -131,13 +144,27 @@ impl Daemon {
         (!parts.is_empty()).then(|| parts.join(", and "))
     }
 
-    /// Whether the daemon runs, and has started with the arbiters of these settings.
+    /// Whether our daemon runs, and has started with the arbiters of these settings.
     pub(crate) fn uses_arbiters(&self, config: &ClientConfig) -> bool {
+        self.report().is_some() && !self.has_other_arbiters(config)
+    }
+
+    /// Whether any daemon runs that has started with other arbiters than those of these settings.
+    pub(super) fn has_other_arbiters(&self, config: &ClientConfig) -> bool {
         self.arbiters().is_some_and(|(hosts, port)| {
             let started: BTreeSet<&str> = hosts.iter().map(String::as_str).collect();
-            started == server_names(&config.host).collect() && port == config.port
+            started != server_names(&config.host).collect() || port != config.port
         })
     }
+}
+
+/// Finds the arbiter in the status of the C program. An IPv6 address has no brackets there.
+fn arbiter_in(status: &str) -> Option<(String, u16)> {
+    let address = status
+        .lines()
+        .find_map(|line| line.strip_prefix("QNetd host:"))?;
+    let (host, port) = address.trim().rsplit_once(':')?;
+    Some((host.to_owned(), port.parse().ok()?))
 }
 
 /// Returns the nodes on which a daemon that waits after `join` has not seen another daemon.
@@ -164,11 +191,15 @@ fn keeps_agreement(process: &Process, file: &Path, cluster: &ClusterName) -> boo
 
 /// Whether a daemon that starts in this cluster would take an agreement from the file.
 fn has_stored_agreement(file: &Path, cluster: &ClusterName) -> bool {
-    let text = std::fs::read(file).unwrap_or_default();
-    let stored = LastServers::from_text(&text, cluster).unwrap_or_default();
-    stored
+    stored(file, cluster)
         .agreement
         .is_some_and(|stored| !stored.agreement.sets.is_empty())
+}
+
+/// Returns what a daemon that starts in this cluster would read from the file.
+fn stored(file: &Path, cluster: &ClusterName) -> LastServers {
+    let text = std::fs::read(file).unwrap_or_default();
+    LastServers::from_text(&text, cluster).unwrap_or_default()
 }
 
 fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
@@ -208,5 +239,11 @@ mod tests {
         let process = Process::Running(Box::new(report));
         assert!(keeps_agreement(&process, file.path(), &"old".into()));
         assert!(!keeps_agreement(&process, Path::new(""), &"old".into()));
+    }
+
+    #[test]
+    fn finds_the_arbiter_in_the_status_of_c() {
+        let status = "Cluster name:\t\tc\nQNetd host:\t\t2001:db8::1:5403\nAlgorithm:\t\tLMS\n";
+        assert_eq!(arbiter_in(status), Some(("2001:db8::1".to_owned(), 5403)));
     }
 }

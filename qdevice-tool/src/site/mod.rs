@@ -187,8 +187,8 @@ impl<'a> Node<'a> {
         };
         // The daemon may report the same names in another order.
         match with(self.corosync.and_then(Corosync::arbiters))? {
-            loaded if daemon.report().is_none() || daemon.uses_arbiters(&loaded) => Ok(loaded),
-            _ => with(daemon.arbiters()),
+            loaded if daemon.has_other_arbiters(&loaded) => with(daemon.arbiters()),
+            loaded => Ok(loaded),
         }
     }
 

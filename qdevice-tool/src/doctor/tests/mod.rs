@@ -109,6 +109,8 @@ impl Node {
                 has_agreement: true,
                 is_interrupted: false,
                 has_certificates: true,
+                arbiter_in_text: None,
+                knows_arbiters: true,
             },
             sbd: Sbd::look(&SbdFiles {
                 conf: place("sbd"),

@@ -59,6 +59,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     edits.extend(end_two_node(node));
 
     plan.hold_vote_back(node);
+    // Without a record, the daemon would take the new arbiter for its first one, and vote at once.
+    if !keeps_list && node.has_used_device() && !site.daemon.knows_arbiters && !wish.take_over {
+        plan.steps.push(Step::HoldVoteBack);
+    }
     plan.notes.extend(danger_of_cold_start(node));
     if wish.take_over && waits_only_for_absent_nodes(node) {
         check_peers_agree(node)?;
@@ -88,11 +92,11 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         if !changes_ca(wish, answers) {
             plan.change_port(&present, config.port, answers)?;
         }
-        // An editor has named other arbiters, so this is the change of `arbiters set`.
-        let hosts = addresses(&config);
-        if wish.arbiter.is_none() && addresses(&present) != hosts {
-            let names: Vec<String> = hosts.into_iter().map(|one| one.host).collect();
-            plan.change_arbiters(node, &present, &names, answers)?;
+        // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
+        let is_unguarded = keeps_list || !site.daemon.knows_arbiters && !wish.take_over;
+        if is_unguarded && addresses(&present) != addresses(&config) {
+            plan.note_shorter_list(node, &arbiters_of(&new));
+            plan.change_arbiters(node, &present, &arbiters_of(&new), answers)?;
         }
     }
     match node.corosync {

@@ -330,7 +330,10 @@ impl Plan {
     }
 
     fn note_shorter_list(&mut self, node: Node<'_>, names: &[String]) {
-        let old_names = arbiters_of(&node.conf.text);
+        // An editor may have shortened the list in the file already.
+        let of_daemon = node.site.daemon.arbiters().map(|(hosts, _)| hosts);
+        let of_file = arbiters_of(&node.conf.text);
+        let old_names = std::cmp::max_by_key(of_file, of_daemon.unwrap_or_default(), Vec::len);
         if names.len() < old_names.len() {
             self.notes.push(format!(
                 "The list replaces all arbiters ({}), so the cluster survives fewer of their failures. To keep one, name it too.",

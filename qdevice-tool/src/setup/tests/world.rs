@@ -235,6 +235,8 @@ impl World {
                 has_agreement: false,
                 is_interrupted: false,
                 has_certificates: node.ca.is_some(),
+                arbiter_in_text: None,
+                knows_arbiters: node.has_voted,
             },
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),

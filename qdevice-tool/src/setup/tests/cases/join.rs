@@ -481,3 +481,39 @@ fn arbiters_set_enables_a_new_device() {
     whole(&mut world, 0, &set("copy")).unwrap();
     assert!(world.nodes[0].is_enabled);
 }
+
+/// The C program leaves no record, and our daemon writes one only when it reaches an arbiter.
+#[test]
+fn new_arbiter_without_a_record_waits_for_all_nodes() {
+    for knows_arbiters in [false, true] {
+        let world = joined(2, Algorithm::FfSplit);
+        let (mut site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
+        site.daemon.knows_arbiters = knows_arbiters;
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !knows_arbiters);
+        assert_eq!(
+            plan.questions.concat().contains("two quorate halves"),
+            !knows_arbiters
+        );
+    }
+}
+
+#[test]
+fn edited_arbiters_meet_the_guard_also_with_a_token() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
+    let run = whole(&mut world, 0, &join("copy", Algorithm::FfSplit)).unwrap();
+    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+}
+
+#[test]
+fn reload_does_not_hide_the_arbiter_of_a_c_daemon() {
+    for (started_with, asks) in [("a", false), ("copy", true)] {
+        let world = joined(2, Algorithm::FfSplit);
+        let (mut site, wish) = (world.site(0), Wish::Join(Join::default()));
+        site.daemon.process = Process::WithoutReport;
+        site.daemon.arbiter_in_text = Some((started_with.to_owned(), 5403));
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        assert_eq!(plan.questions.concat().contains("two quorate halves"), asks);
+    }
+}
