@@ -1,6 +1,6 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
-use crate::node::daemon_settings::server_name;
+use crate::node::daemon::server_name;
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::Joining;
 use crate::node::join::{accepted_cluster, has_other_ca};

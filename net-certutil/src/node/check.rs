@@ -1,6 +1,6 @@
 //! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the TLS handshake.
 
-use crate::node::daemon_settings::server_name;
+use crate::node::daemon::server_name;
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,

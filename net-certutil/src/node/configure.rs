@@ -3,7 +3,7 @@
 //! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command `join`.
 
 use crate::node::check::NodeConf;
-use crate::node::daemon_settings::{danger_of_other_database, server_name};
+use crate::node::daemon::{danger_of_other_database, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::command_line::NodeCall;
 use crate::shared::env::Env;

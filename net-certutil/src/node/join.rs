@@ -4,7 +4,7 @@
 
 use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, next_steps};
-use crate::node::daemon_settings::{danger_of_other_database, server_name};
+use crate::node::daemon::{danger_of_other_database, has_kept_vote, server_name};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, target};
 use crate::node::probe::{Outcome, probe};
@@ -53,6 +53,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     let gives_up_ca = has_other_ca(&env.database(Side::Node), joining.token());
     if gives_up_ca {
         check_replaceable(&env.database(Side::Node))?;
+        check_no_kept_vote()?;
     }
     let cluster = joining.run(env)?;
     if gives_up_ca {
@@ -95,6 +96,18 @@ fn check_same_name(loaded: &NodeConf, file: &NodeConf) -> Result<(), Failure> {
     Err(Failure::failed(
         "corosync still runs with another cluster_name than corosync.conf has, so this node would lose its vote with the new \
          certificate. Nothing was changed.\nStop the cluster on all nodes, including corosync. Then run this command again",
+    ))
+}
+
+/// Fails if a new CA would end a vote that the node cannot get back without the absent one.
+fn check_no_kept_vote() -> Result<(), Failure> {
+    if !has_kept_vote() {
+        return Ok(());
+    }
+    Err(Failure::failed(
+        "A node is down, and this one keeps its vote without the arbiter (wait_for_all). A server with another CA would end that \
+         vote, and the quorum with it. Nothing was changed.\nStart the other node first. To go on all the same, run: \
+         corosync-qdevice-tool join TOKEN",
     ))
 }
 

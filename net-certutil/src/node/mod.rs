@@ -4,7 +4,7 @@ pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod conf_file;
 pub(crate) mod configure;
-mod daemon_settings;
+mod daemon;
 pub(crate) mod database;
 mod enrolment;
 mod identity;

@@ -1,10 +1,12 @@
-//! Dangers of `join` on a node that cannot see the other nodes, because it is stopped or cut off.
+//! Dangers of a command on a node that cannot see the other nodes, because it is stopped or cut off.
 
+use super::addresses;
 use crate::setup::wish::Join;
 use crate::site::Node;
 use libqdevice::base::KeepActivePartition;
 use libqdevice::client::{ClientConfig, HeuristicsMode};
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
+use libqdevice::report::DeviceReport;
 
 /// Whether corosync does not run here, or only as the cluster of a new machine.
 fn is_outside_cluster(node: Node<'_>) -> bool {
@@ -78,6 +80,35 @@ pub(super) fn danger_of_moved_vote(
     (may_win && may_be_apart && node.has_used_device() && !takes_over).then(|| {
         "This command connects this node to the arbiter. If other nodes serve, and this one cannot reach them, heuristics or the \
          tie-breaker can give it their vote. Their services then stop. So repair the network between the nodes first."
+            .to_owned()
+    })
+}
+
+/// Warns that a node which has lost its arbiter can reach it under a new name, and waste the vote that others need.
+///
+/// The arbiter cannot know that the node does not count that name yet.
+pub(super) fn danger_of_wasted_vote(
+    node: Node<'_>,
+    config: &ClientConfig,
+    takes_over: bool,
+) -> Option<String> {
+    let is_connected = node
+        .site
+        .daemon
+        .report()
+        .is_some_and(DeviceReport::reaches_arbiters);
+    let others_may_serve = node.view().is_none_or(|view| {
+        !node.absent().is_empty() || node.peers().iter().any(|peer| view.has_vote(*peer))
+    });
+    let is_at_risk = node.has_used_device()
+        && node.conf.nodes.len() > 1
+        && addresses(&node.present_device().ok()?) != addresses(config)
+        && !is_connected
+        && others_may_serve;
+    (is_at_risk && !takes_over).then(|| {
+        "This node does not reach its present arbiter, but other nodes may. If a new name leads to the same server, that can choose \
+         this node in a split, although the name does not count yet. No half is then quorate, until every node has run this \
+         command. It is safer to repair the network first."
             .to_owned()
     })
 }

@@ -1,6 +1,6 @@
 //! Plans `arbiters set`: other arbiters for the device of this node.
 
-use super::apart::danger_of_moved_vote;
+use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
 use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
@@ -44,6 +44,8 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
             after.cluster_name
         ));
+        plan.doubts
+            .extend(danger_of_wasted_vote(node, &after, wish.take_over));
         plan.change_arbiters(node, &before, &wish.hosts, answers)?;
     }
     if node.corosync.is_some() {

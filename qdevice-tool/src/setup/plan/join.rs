@@ -2,6 +2,7 @@
 
 use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
+    danger_of_wasted_vote,
 };
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{addresses, check_cluster_name, check_edits, check_lost_device, config};
@@ -91,6 +92,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // Another CA separates the new server from the old one anyway.
         if !changes_ca(wish, answers) {
             plan.change_port(&present, config.port, answers)?;
+            plan.doubts
+                .extend(danger_of_wasted_vote(node, &config, wish.take_over));
         }
         // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
         let is_unguarded = keeps_list || !site.daemon.knows_arbiters && !wish.take_over;

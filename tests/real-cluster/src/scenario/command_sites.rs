@@ -45,7 +45,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "site-kept-vote",
-            "lms and wait_for_all; a node and the arbiter are down; join asks before it ends the quorum",
+            "lms and wait_for_all; a node and the arbiter are down; join asks before it ends the quorum, and --join refuses",
             kept_vote,
         ),
         scenario(
@@ -223,6 +223,9 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
             "systemctl stop corosync-qnetd",
         )?;
         let before = conf_of(cluster, 1)?;
+        let enrol = format!("! corosync-qdevice-net-certutil --{join} 2>&1");
+        let refusal = type_on(cluster, 1, &enrol)?;
+        ensure!(refusal.contains("keeps its vote without"), "{refusal}");
         let asked = expect_refusal(cluster, 1, &join, "no quorum until it has seen n2 again");
         ensure!(
             conf_of(cluster, 1)? == before,

@@ -1,7 +1,9 @@
-//! Settings of the daemon of this node that concern its certificates.
+//! What the daemon of this node needs of its certificates.
 
 use libqdevice::client::QdeviceSettings;
-use std::path::Path;
+use libqdevice::ipc::QdeviceJson;
+use libqdevice::report::DeviceReport;
+use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::doctor::{self, DaemonOptions};
 
@@ -27,10 +29,23 @@ pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
     })
 }
 
+/// Whether the daemon keeps its vote without an arbiter while a node is down. A server with another CA ends that vote.
+pub(crate) fn has_kept_vote() -> bool {
+    let report = Source::at(&socket()).read::<DeviceReport>(&QdeviceJson::Status.line());
+    report.is_ok_and(|report| {
+        report.keeps_vote == Some(true)
+            && report.quorate
+            && report.membership.len() < report.configured.len()
+    })
+}
+
 /// Returns the settings of the daemon as it runs, or as its unit would start it.
 fn settings() -> QdeviceSettings {
+    DaemonOptions::of(Source::at(&socket()), DAEMON).settings()
+}
+
+fn socket() -> PathBuf {
     let socket_of = |settings: QdeviceSettings| settings.local_socket_file;
     let usual = socket_of(QdeviceSettings::default());
-    let socket = doctor::socket(Path::new(&usual), DAEMON, socket_of);
-    DaemonOptions::of(Source::at(&socket), DAEMON).settings()
+    doctor::socket(Path::new(&usual), DAEMON, socket_of)
 }
