@@ -1,4 +1,4 @@
-//! What the daemon of this node needs of its certificates.
+//! Facts about the daemon of this node that matter for a change of its certificates.
 
 use libqdevice::client::QdeviceSettings;
 use libqdevice::ipc::QdeviceJson;

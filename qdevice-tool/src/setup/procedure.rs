@@ -67,7 +67,18 @@ impl Procedure<'_> {
         if plan.goal == Goal::Running {
             let (wait, takes_over) = (self.wait(&before), self.wish.takes_over());
             self.change.wait_for("For the vote, or for the other nodes");
-            let mut now = wait.until_steady()?;
+            let has_peers = before
+                .node()?
+                .is_some_and(|node| !node.peers().is_empty() && !node.absent().is_empty());
+            let mut now = match wait.until_steady() {
+                // The arbiter may wait because of an earlier one that only another node knows.
+                Err(error) if takes_over && has_peers => {
+                    bail!(
+                        "{error:#}. If the earlier arbiter is off, try this command on another node that is up"
+                    )
+                }
+                other => other?,
+            };
             // Only a daemon that runs has shown which nodes are missing.
             if takes_over && matches!(now, State::JoiningWithout(_)) {
                 plan.steps.extend(self.perform()?.1.steps);

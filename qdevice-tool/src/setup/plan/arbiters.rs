@@ -30,6 +30,14 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     let mut plan = Plan::new(Goal::Stopped);
     if node.corosync.is_some() {
         plan.hold_vote_back(node);
+        let present = addresses(&node.present_device()?);
+        if wish
+            .hosts
+            .iter()
+            .any(|host| present.iter().all(|one| one.host != *host))
+        {
+            plan.hold_new_arbiter_back(node);
+        }
     }
     let edits = Edits(vec![Edit::SetArbiters(wish.hosts.clone(), wish.port)]);
     let new = plan.change(node, edits)?;

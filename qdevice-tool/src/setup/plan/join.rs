@@ -60,9 +60,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     edits.extend(end_two_node(node));
 
     plan.hold_vote_back(node);
-    // Without a record, the daemon would take the new arbiter for its first one, and vote at once.
-    if !keeps_list && node.has_used_device() && !site.daemon.knows_arbiters && !wish.take_over {
-        plan.steps.push(Step::HoldVoteBack);
+    if !keeps_list {
+        plan.hold_new_arbiter_back(node);
     }
     plan.notes.extend(danger_of_cold_start(node));
     if wish.take_over && waits_only_for_absent_nodes(node) {
@@ -96,7 +95,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
                 .extend(danger_of_wasted_vote(node, &config, wish.take_over));
         }
         // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
-        let is_unguarded = keeps_list || !site.daemon.knows_arbiters && !wish.take_over;
+        let is_unguarded = keeps_list || !site.daemon.knows_arbiters;
         if is_unguarded && addresses(&present) != addresses(&config) {
             plan.note_shorter_list(node, &arbiters_of(&new));
             plan.change_arbiters(node, &present, &arbiters_of(&new), answers)?;

@@ -189,6 +189,13 @@ impl Plan {
         }
     }
 
+    /// Lets a daemon wait that has no record of its earlier arbiters. It would take a new one for its first, and vote at once.
+    fn hold_new_arbiter_back(&mut self, node: Node<'_>) {
+        if node.has_used_device() && !node.site.daemon.knows_arbiters {
+            self.steps.push(Step::HoldVoteBack);
+        }
+    }
+
     /// Lets the daemon start whenever corosync does.
     fn enable_daemon(&mut self, site: &Site) -> Result<()> {
         match site.daemon.start.clone()? {

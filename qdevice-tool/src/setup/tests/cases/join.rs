@@ -484,22 +484,29 @@ fn arbiters_set_enables_a_new_device() {
 
 /// The C program leaves no record, and our daemon writes one only when it reaches an arbiter.
 #[test]
-fn new_arbiter_without_a_record_waits_for_all_nodes() {
-    for knows_arbiters in [false, true] {
-        let world = joined(2, Algorithm::FfSplit);
-        let (mut site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
-        site.daemon.knows_arbiters = knows_arbiters;
-        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !knows_arbiters);
-        assert_eq!(
-            plan.questions.concat().contains("two quorate halves"),
-            !knows_arbiters
-        );
+fn daemon_without_a_record_waits() {
+    let take_over = Wish::Join(Join {
+        arbiter: Some(Address::new("other", 5403)),
+        take_over: true,
+        ..Join::default()
+    });
+    for wish in [join("other", Algorithm::FfSplit), take_over, set("copy")] {
+        for has_record in [false, true] {
+            let world = joined(2, Algorithm::FfSplit);
+            let mut site = world.site(0);
+            (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
+            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+            assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !has_record);
+            assert_eq!(
+                plan.questions.concat().contains("two quorate halves"),
+                !has_record
+            );
+        }
     }
 }
 
 #[test]
-fn edited_arbiters_meet_the_guard_also_with_a_token() {
+fn token_does_not_hide_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
     let run = whole(&mut world, 0, &join("copy", Algorithm::FfSplit)).unwrap();
@@ -507,7 +514,7 @@ fn edited_arbiters_meet_the_guard_also_with_a_token() {
 }
 
 #[test]
-fn reload_does_not_hide_the_arbiter_of_a_c_daemon() {
+fn c_daemon_keeps_its_arbiter() {
     for (started_with, asks) in [("a", false), ("copy", true)] {
         let world = joined(2, Algorithm::FfSplit);
         let (mut site, wish) = (world.site(0), Wish::Join(Join::default()));
