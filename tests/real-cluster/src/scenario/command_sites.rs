@@ -417,7 +417,7 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
             " transport: knet\n",
             " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
         );
-        refuses("remove --yes", transport, "Cannot configure new interface")?;
+        refuses("remove --yes", transport, "different knet transport")?;
         expect_state(&on_node(cluster, 2, join)?, "voting")?;
         cluster.wait_for_all_votes()?;
         split(cluster, &[1], &[2], &[1])
