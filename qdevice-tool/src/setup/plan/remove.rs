@@ -183,7 +183,9 @@ fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
     }
     if node.is_join_unfinished() {
         if let Some(before) = &conf.before_join {
-            return before.is_set(TWO_NODE).then_some(TwoNode::AsBefore);
+            // corosync ignores two_node beside auto_tie_breaker.
+            let had_it = before.is_set(TWO_NODE) && !before.is_set("quorum.auto_tie_breaker");
+            return had_it.then_some(TwoNode::AsBefore);
         }
     }
     let (one, other) = (

@@ -211,3 +211,18 @@ fn commands_refuse_a_missing_file() {
         assert!(refusal.to_string().contains("is missing"), "{refusal}");
     }
 }
+
+#[test]
+fn undo_wakes_no_ignored_two_node() {
+    for (keys, returns) in [
+        ("two_node: 1\n", true),
+        ("two_node: 1\nauto_tie_breaker: 1\n", false),
+    ] {
+        let mut world = cluster(2, "two_node: 1\n", None);
+        whole(&mut world, 0, &join("a", Algorithm::FfSplit)).unwrap();
+        let mut site = world.site(0);
+        site.conf.as_mut().unwrap().as_mut().unwrap().before_join = Some(conf(2, keys));
+        let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+        assert_eq!(plan.questions.concat().contains("two_node back"), returns);
+    }
+}
