@@ -96,8 +96,13 @@ impl LastServers {
 
     /// Whether the node has reached a server, or has agreed on some with the other nodes.
     pub fn knows_servers(&self) -> bool {
+        !self.ids.is_empty() || self.has_agreement()
+    }
+
+    /// Whether the nodes have agreed on their servers. A stored agreement can still be without any.
+    pub fn has_agreement(&self) -> bool {
         let is_agreed = |stored: &StoredAgreement| !stored.agreement.sets.is_empty();
-        !self.ids.is_empty() || self.agreement.as_ref().is_some_and(is_agreed)
+        self.agreement.as_ref().is_some_and(is_agreed)
     }
 
     /// Stores the id of the server at `host`. Removes servers that are no longer configured.

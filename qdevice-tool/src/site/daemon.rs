@@ -1,7 +1,7 @@
 //! corosync-qdevice on this node. It need not run.
 
 use super::corosync::COROSYNC;
-use super::outdated::old_settings;
+use super::outdated::{old_settings, started_hosts};
 use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::{ClusterName, NodeId};
@@ -80,15 +80,16 @@ impl Daemon {
         let text = matches!(process, Process::WithoutReport)
             .then(status)
             .flatten();
+        let stored = stored(Path::new(&settings.server_file), cluster);
         let daemon = Self {
             arbiter_in_text: text.as_deref().and_then(arbiter_in),
-            has_agreement: keeps_agreement(&process, Path::new(&settings.server_file), cluster),
+            has_agreement: keeps_agreement(&process, &stored),
             process,
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
             has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
-            knows_arbiters: stored(Path::new(&settings.server_file), cluster).knows_servers(),
+            knows_arbiters: stored.knows_servers(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,
@@ -123,15 +124,7 @@ impl Daemon {
             let (host, port) = self.arbiter_in_text.clone()?;
             return Some((server_names(&host).map(str::to_owned).collect(), port));
         };
-        let hosts = match &report.agreement {
-            Some(agreement) => agreement.configured.clone(),
-            None => report
-                .all_servers()
-                .into_iter()
-                .map(|server| server.host)
-                .collect(),
-        };
-        Some((hosts, report.server.port))
+        Some((started_hosts(report), report.server.port))
     }
 
     /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".
@@ -180,20 +173,13 @@ pub(crate) fn awaited_after_join(report: &DeviceReport, reasons: &[AwaitedFor]) 
 }
 
 /// Whether the next daemon will have an agreement. It gets one only from the file, whatever the present daemon reports.
-fn keeps_agreement(process: &Process, file: &Path, cluster: &ClusterName) -> bool {
+fn keeps_agreement(process: &Process, stored: &LastServers) -> bool {
     let may_have_one = match process {
         Process::Running(report) => report.agreement.is_some(),
         Process::Stopped | Process::Starting => true,
         Process::WithoutReport => false,
     };
-    may_have_one && has_stored_agreement(file, cluster)
-}
-
-/// Whether a daemon that starts in this cluster would take an agreement from the file.
-fn has_stored_agreement(file: &Path, cluster: &ClusterName) -> bool {
-    stored(file, cluster)
-        .agreement
-        .is_some_and(|stored| !stored.agreement.sets.is_empty())
+    may_have_one && stored.has_agreement()
 }
 
 /// Returns what a daemon that starts in this cluster would read from the file.
@@ -219,14 +205,14 @@ mod tests {
             host: "a".to_owned(),
             id: Some(5).into(),
         };
-        let mut stored = StoredAgreement::default();
-        stored.agreement.sets.push([arbiter].into());
+        let mut agreed = StoredAgreement::default();
+        agreed.agreement.sets.push([arbiter].into());
         let mut servers = LastServers::new(&"old".into());
-        servers.agreement = Some(stored);
+        servers.agreement = Some(agreed);
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, servers.to_text()).unwrap();
-        assert!(has_stored_agreement(file.path(), &"old".into()));
-        assert!(!has_stored_agreement(file.path(), &"new".into()));
+        assert!(stored(file.path(), &"old".into()).has_agreement());
+        assert!(!stored(file.path(), &"new".into()).has_agreement());
 
         // A running daemon may have an agreement that no file holds, as with an empty `server_file`.
         let mut report = crate::fixture::device();
@@ -237,8 +223,14 @@ mod tests {
             awaited: Vec::new(),
         });
         let process = Process::Running(Box::new(report));
-        assert!(keeps_agreement(&process, file.path(), &"old".into()));
-        assert!(!keeps_agreement(&process, Path::new(""), &"old".into()));
+        assert!(keeps_agreement(
+            &process,
+            &stored(file.path(), &"old".into())
+        ));
+        assert!(!keeps_agreement(
+            &process,
+            &stored(Path::new(""), &"old".into())
+        ));
     }
 
     #[test]

@@ -84,8 +84,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.doubts.extend(danger_of_other_votes(node, &new, wish));
     plan.doubts
         .extend(danger_of_moved_vote(node, &config, wish.take_over));
+    let names = arbiters_of(&new);
     if keeps_list && (!node.has_used_device() || !node.runs_with(&config)) {
-        plan.check_written_list(node, &arbiters_of(&new), answers)?;
+        plan.check_written_list(node, &names, answers)?;
     }
     if let Ok(present) = node.present_device() {
         // Another CA separates the new server from the old one anyway.
@@ -97,8 +98,8 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
         let is_unguarded = keeps_list || !site.daemon.knows_arbiters;
         if is_unguarded && addresses(&present) != addresses(&config) {
-            plan.note_shorter_list(node, &arbiters_of(&new));
-            plan.change_arbiters(node, &present, &arbiters_of(&new), answers)?;
+            plan.note_shorter_list(node, &names);
+            plan.change_arbiters(node, &present, &names, answers)?;
         }
     }
     match node.corosync {
