@@ -50,12 +50,14 @@ async fn starts_beside_a_new_ring() {
     votes(&mut earlier, ring).await;
     let mut next = Library::open(0).await.unwrap();
     let pid = corosync.id().to_string();
-    assert!(run(
-        "sh",
-        &["-c", "kill -STOP $0; sleep 2; kill -CONT $0", &pid]
-    ));
-    while !matches!(earlier.next_event().await, Event::Membership { ring: new, .. } if new != ring)
-    {
+    let stall = ["-c", "kill -STOP $0; sleep 2; kill -CONT $0", &pid];
+    // The ring survives a stall if corosync reads the token before it looks at its timers.
+    loop {
+        assert!(run("sh", &stall));
+        let formed = tokio::time::timeout(Duration::from_secs(5), next_ring(&mut earlier, ring));
+        if formed.await.is_ok() {
+            break;
+        }
     }
     let start = async {
         next.snapshot().await.unwrap();
@@ -66,6 +68,10 @@ async fn starts_beside_a_new_ring() {
     corosync.kill().unwrap();
     corosync.wait().unwrap();
     started.unwrap();
+}
+
+async fn next_ring(library: &mut Library, old: RingId) {
+    while !matches!(library.next_event().await, Event::Membership { ring, .. } if ring != old) {}
 }
 
 fn complete(test: impl Future<Output = ()>) {
