@@ -144,8 +144,9 @@ impl Authority {
                 "its key is too weak; make a new request",
             ));
         }
-        let replaced = Description::of(certificate)?.begin;
-        let lifetime = lifetime(now, self.days, Some(replaced));
+        let begin = Description::of(certificate)?.begin;
+        let past = self.replaced.filter(|replaced| *replaced < now);
+        let lifetime = lifetime(now, self.days, past.max(Some(begin)));
         let name = certificate.subject_name();
         let issuer = Some(&*self.certificate);
         issue(profile, name, &public, lifetime, issuer, &self.key)

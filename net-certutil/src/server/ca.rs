@@ -2,7 +2,7 @@ use crate::shared::command_line::{ServerCall, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::shared::inventory::{REPLACED, must_not_be_revoked};
+use crate::shared::inventory::{REPLACED, from_files, must_not_be_revoked};
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::certs::{
@@ -96,10 +96,8 @@ pub(crate) fn sign(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
     let locked = lock(&dir)?;
     must_not_be_revoked(&dir, &*request.key()?, Utc::now())?;
     let file = SignedFile::of(&locked, name, Owner::of(&env.server_dir()));
-    let mut authority = existing_authority(&dir)?.valid_for(call.days);
-    if let Ok(before) = file.read() {
-        authority = authority.replacing(&before)?;
-    }
+    let authority = existing_authority(&dir)?.valid_for(call.days);
+    let authority = after_certificates_of(request.name(), &dir, authority)?;
     let certificate = authority.certify_cluster(&request, Utc::now())?;
     file.write(&certificate)?;
     let stored = file.path();
@@ -119,6 +117,22 @@ pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
         dir: dir.to_owned(),
         nickname: AUTHORITY_NICKNAME.to_owned(),
     })
+}
+
+/// Lets a new certificate start later than all that the cluster and its nodes have got.
+///
+/// A node may have any of those. It uses the certificate that starts last.
+pub(super) fn after_certificates_of(
+    cluster: &CertifiedName,
+    dir: &Path,
+    authority: Authority,
+) -> Result<Authority, CertError> {
+    let issued = from_files(dir, Utc::now())?.into_iter();
+    let of_cluster = issued.filter(|entry| entry.clusters == [cluster.as_str()]);
+    match of_cluster.max_by_key(|entry| entry.description.begin) {
+        Some(newest) => authority.replacing(&newest.certificate),
+        None => Ok(authority),
+    }
 }
 
 /// File with the latest certificate of a cluster, in the server's directory.

@@ -2,9 +2,10 @@
 //!
 //! They are files in the directory `joined` beside the server's database. Each starts with the name of its node.
 
+use crate::server::ca::after_certificates_of;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, open_unlinked};
-use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE, from_files};
+use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{
@@ -62,15 +63,8 @@ impl JoinedDir {
         request: &Request,
         node: &str,
     ) -> Result<X509, Failure> {
-        let now = Utc::now();
-        // A node may have an older certificate of the cluster. It uses the one that starts last.
-        let issued = from_files(&self.database, now)?.into_iter();
-        let of_cluster = issued.filter(|entry| entry.clusters == [request.name().as_str()]);
-        let authority = match of_cluster.max_by_key(|entry| entry.description.begin) {
-            Some(newest) => authority.replacing(&newest.certificate)?,
-            None => authority,
-        };
-        let certificate = authority.certify_cluster(request, now)?;
+        let authority = after_certificates_of(request.name(), &self.database, authority)?;
+        let certificate = authority.certify_cluster(request, Utc::now())?;
         self.store(&certificate, node)?;
         Ok(certificate)
     }

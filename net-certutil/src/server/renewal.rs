@@ -1,6 +1,6 @@
 //! `--renew`: replaces a certificate. The old one is used until the new one is imported.
 
-use crate::server::ca::{SignedFile, existing_authority};
+use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
 use crate::server::long_options;
 use crate::shared::command_line::{ServerCall, cluster_name};
 use crate::shared::env::Env;
@@ -49,6 +49,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
         .map_err(|_| CertError::Unsupported("the key of the certificate"))?;
     must_not_be_revoked(&dir, &public, Utc::now())?;
     let authority = existing_authority(&dir)?.valid_for(call.days);
+    let authority = after_certificates_of(&name, &dir, authority)?;
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
     env.print(format_args!(

@@ -1,6 +1,10 @@
 //! Tests `--renew`: the old certificate stays until the new one is imported.
 
 use crate::host::{BUNDLE, Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, enrolled, signed};
+use chrono::{TimeDelta, Utc};
+use libqdevice::certs::{
+    AUTHORITY_NICKNAME, Access, Authority, Database, Profile, parse_certificate,
+};
 use std::fs;
 
 /// Returns how many certificates and keys NSS finds on the node.
@@ -53,6 +57,33 @@ fn new_key_keeps_old_certificate_in_use() {
     let listed = host.run_ok(OURS.node, &["--list"]);
     let used = listed.split("\n\n").find(|block| block.contains("used by"));
     assert!(used.unwrap().contains("RSA, 2048 bits"), "{listed}");
+}
+
+/// A node uses the certificate that starts last. Each one that a token gives starts at least a second after the one before.
+#[test]
+fn new_certificate_starts_after_joined_ones() {
+    let Some(enrolled) = enrolled() else {
+        return;
+    };
+    let sign = ["-s", "-c", REQUEST, "-n", "c"];
+    for args in [&sign[..], &["--renew", "-n", "c"]] {
+        let host = enrolled.clone_host();
+        let dir = host.path("qnetd/nssdb");
+        let latest = || parse_certificate(&fs::read(dir.join("cluster-c.crt")).unwrap()).unwrap();
+        let database = Database::open(&dir, Access::Read).unwrap();
+        let root = database.named(AUTHORITY_NICKNAME).unwrap().remove(0);
+        let key = database.private_key_of(&root).unwrap().unwrap();
+        drop(database);
+        let later = Utc::now() + TimeDelta::hours(1);
+        let joined = Authority::of(root, key)
+            .and_then(|authority| authority.renew(&latest(), Profile::Cluster, later))
+            .unwrap();
+        fs::create_dir_all(dir.join("joined")).unwrap();
+        let text = [b"Node: n1\n".to_vec(), joined.to_pem().unwrap()].concat();
+        fs::write(dir.join("joined/node-1.crt"), text).unwrap();
+        host.run_ok(OURS.server, args);
+        assert!(latest().not_before() > joined.not_before(), "{args:?}");
+    }
 }
 
 /// After a downgrade, a node uses the shell scripts again. They must import the renewed certificate too.
