@@ -65,7 +65,21 @@ UNIT
     check "an administrator stops the device and restarts corosync" sh_inside 'systemctl stop corosync-qdevice && systemctl restart corosync'
     sleep 1
     check "the device stays stopped" fails device_runs
+    [ $maker = theirs ] || slow_resume
     sh_inside "rm -r $settings; systemctl daemon-reload"
+}
+
+# The unit that brings the device back takes longer than corosync waits for its restart, as on a busy machine.
+slow_resume() {
+    local resume=/etc/systemd/system/corosync-qdevice-resume.service.d
+    sh_inside "mkdir -p $resume; printf '[Service]\nExecStartPost=/bin/sleep 4\n' >$resume/slow.conf
+        echo RestartSec=3 >>$settings/restart.conf
+        systemctl daemon-reload; systemctl reset-failed; systemctl start corosync-qdevice"
+    soon "the device has the vote again" is_quorate
+    check "corosync crashes on a slow machine" inside systemctl kill -s KILL corosync
+    sleep 1
+    soon "the device returns there too" is_quorate
+    sh_inside "systemctl stop corosync-qdevice-resume corosync-qdevice; systemctl reset-failed; rm -r $resume"
 }
 
 # in_container COMMAND: runs it as a container would, which has no systemd and whose root lacks CAP_SYS_PTRACE.
