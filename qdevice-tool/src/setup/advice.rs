@@ -1,7 +1,7 @@
 //! Tries the commands and steps that the doctor wants to propose, on the site alone.
 
 use super::judge::{Harm, judge, new_harms};
-use super::plan::{arbiters_to_ask, plan};
+use super::plan::{arbiters_to_ask, lacks_majority, plan};
 use super::step::{Edit, Edits, Step};
 use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
 use crate::site::Site;
@@ -69,7 +69,7 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
 pub(crate) fn join_needs_arbiters(site: &Site, lost: usize) -> bool {
     let (node, wish) = (site.node().ok().flatten(), Wish::Join(Join::default()));
     let asked = node.map_or(0, |node| arbiters_to_ask(node, &wish, None).len());
-    (1..=lost * 2).contains(&asked)
+    lacks_majority(lost, asked)
 }
 
 /// Why the administrator should not take a step now.

@@ -27,10 +27,11 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
         "{} has two_node beside the quorum device. Fix: run corosync-qdevice-tool join, then this command again",
         node.conf.file.path()
     );
+    let before = node.present_device()?;
     let mut plan = Plan::new(Goal::Stopped);
     if node.corosync.is_some() {
         plan.hold_vote_back(node);
-        let present = addresses(&node.present_device()?);
+        let present = addresses(&before);
         if wish
             .hosts
             .iter()
@@ -41,7 +42,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     }
     let edits = Edits(vec![Edit::SetArbiters(wish.hosts.clone(), wish.port)]);
     let new = plan.change(node, edits)?;
-    let (before, after) = (node.present_device()?, config(node, &new)?);
+    let after = config(node, &new)?;
     check_new_arbiters(&before, &after, answers)?;
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;

@@ -5,7 +5,10 @@ use super::apart::{
     danger_of_wasted_vote,
 };
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
-use super::{addresses, check_cluster_name, check_edits, check_lost_device, config};
+use super::{
+    addresses, check_cluster_name, check_edits, check_lost_device, config, lacks_majority,
+    weaknesses_of_list,
+};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
 use crate::site::{
@@ -238,7 +241,8 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     let listed = addresses(&config);
     let with_fault = |one| Some((one, answers.of(one).fault()?.to_owned()));
     let faults: Vec<_> = listed.iter().filter_map(with_fault).collect();
-    if let (Some((arbiter, fault)), true) = (faults.first(), faults.len() * 2 >= listed.len()) {
+    let has_no_vote = lacks_majority(faults.len(), listed.len());
+    if let (Some((arbiter, fault)), true) = (faults.first(), has_no_vote) {
         bail!(
             "{arbiter} cannot be an arbiter of this node, because {fault}. Fix: run corosync-qnetd-tool doctor there, or \
              correct the arbiters in corosync.conf"
@@ -350,12 +354,9 @@ impl Plan {
         names: &[String],
         answers: &Answers,
     ) -> Result<()> {
-        for name in names {
-            self.check_addresses(name, answers)?;
-        }
-        let asked = self.questions.len();
-        self.check_list(node, names, answers)?;
-        self.doubts.extend(self.questions.drain(asked..));
+        self.check_addresses(names, answers)?;
+        self.doubts
+            .extend(weaknesses_of_list(node, names, answers)?);
         Ok(())
     }
 

@@ -315,24 +315,9 @@ impl Plan {
 
     /// Guards a new list of arbiters: each must be a server of its own, outside the cluster.
     fn check_list(&mut self, node: Node<'_>, names: &[String], answers: &Answers) -> Result<()> {
-        let known = |name| Some((name, answers.hosts.get(name)?));
-        let hosts: Vec<_> = names.iter().filter_map(known).collect();
-        for (count, (name, host)) in hosts.iter().enumerate() {
-            self.check_addresses(name, answers)?;
-            // One server counts once, so the vote would need more of the other arbiters.
-            if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
-                bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
-            }
-            if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
-                self.questions.push(on_node(name, place));
-            }
-        }
-        if names.len() == 2 {
-            self.questions.push(
-                "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
-                    .to_owned(),
-            );
-        }
+        self.check_addresses(names, answers)?;
+        self.questions
+            .extend(weaknesses_of_list(node, names, answers)?);
         Ok(())
     }
 
@@ -349,23 +334,22 @@ impl Plan {
         }
     }
 
-    /// Guards a name with several addresses. A node connects to any of them, so they must lead to one server.
-    fn check_addresses(&mut self, name: &str, answers: &Answers) -> Result<()> {
-        let Some(host) = answers.hosts.get(name) else {
-            return Ok(());
-        };
-        ensure!(
-            host.processes.len() < 2,
-            "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
-             server a name of its own"
-        );
-        if let Some(address) = host.unchecked_address() {
-            let question = format!(
-                "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to one \
-                 machine. With a second server there, both halves of a split could get a vote."
+    /// Guards names with several addresses. A node connects to any of them, so they must lead to one server.
+    fn check_addresses(&mut self, names: &[String], answers: &Answers) -> Result<()> {
+        for name in names {
+            let Some(host) = answers.hosts.get(name) else {
+                continue;
+            };
+            ensure!(
+                host.processes.len() < 2,
+                "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
+                 server a name of its own"
             );
-            if !self.questions.contains(&question) {
-                self.questions.push(question);
+            if let Some(address) = host.unchecked_address() {
+                self.questions.push(format!(
+                    "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to \
+                     one machine. With a second server there, both halves of a split could get a vote."
+                ));
             }
         }
         Ok(())
@@ -394,6 +378,34 @@ impl Plan {
         ));
         Ok(())
     }
+}
+
+/// Returns the reasons why a list of arbiters survives fewer failures than it seems to. Fails if it has a server twice.
+fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Result<Vec<String>> {
+    let known = |name| Some((name, answers.hosts.get(name)?));
+    let hosts: Vec<_> = names.iter().filter_map(known).collect();
+    let mut weaknesses = Vec::new();
+    for (count, (name, host)) in hosts.iter().enumerate() {
+        // One server counts once, so the vote would need more of the other arbiters.
+        if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
+            bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
+        }
+        if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
+            weaknesses.push(on_node(name, place));
+        }
+    }
+    if names.len() == 2 {
+        weaknesses.push(
+            "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
+                .to_owned(),
+        );
+    }
+    Ok(weaknesses)
+}
+
+/// Whether the vote is lost without this number of the listed arbiters.
+pub(super) const fn lacks_majority(lost: usize, listed: usize) -> bool {
+    listed > 0 && lost * 2 >= listed
 }
 
 /// Whether this partition is quorate only with the vote.
