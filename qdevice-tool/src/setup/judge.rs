@@ -464,7 +464,9 @@ impl<'a> State<'a> {
             {
                 harms.push(Harm::ResetOfSurvivor);
             }
-        } else if let (Some(loaded), None) = (&self.loaded, self.node.corosync) {
+        }
+        let starts_corosync = self.node.corosync.is_none() || self.node.is_new_machine();
+        if let (Some(loaded), true) = (&self.loaded, starts_corosync) {
             // sbd starts with corosync.
             harms.extend(shortfall(loaded, &sbd.configured).map(Harm::Distrust));
         }

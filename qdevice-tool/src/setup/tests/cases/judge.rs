@@ -4,7 +4,7 @@ use super::{joined, judge};
 use crate::setup::step::Step;
 use crate::setup::tests::conf;
 use crate::setup::tests::world::World;
-use crate::site::{Sbd, Watchdog};
+use crate::site::{Sbd, Site, Watchdog};
 use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 
@@ -13,6 +13,10 @@ fn start_of_corosync_checks_sbd() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].switch_off();
     let mut site = world.site(0);
+    assert_short_watchdog_is_refused(&mut site, Step::StartCorosync);
+}
+
+fn assert_short_watchdog_is_refused(site: &mut Site, step: Step) {
     site.sbd = Some(Sbd {
         file: "/etc/default/sbd".into(),
         running: None,
@@ -22,9 +26,7 @@ fn start_of_corosync_checks_sbd() {
             may_be_newer: false,
         }),
     });
-    let refusal = judge(&site, &[Step::StartCorosync])
-        .unwrap_err()
-        .to_string();
+    let refusal = judge(site, &[step]).unwrap_err().to_string();
     assert!(refusal.contains("SBD resets this node"), "{refusal}");
 }
 
@@ -41,6 +43,7 @@ fn new_machine_has_no_quorum_to_lose() {
     site.corosync = world.site(0).corosync;
     assert!(site.node().unwrap().unwrap().view().unwrap().quorate);
     assert_eq!(judge(&site, &[Step::RestartCorosync]).unwrap(), [""; 0]);
+    assert_short_watchdog_is_refused(&mut site, Step::RestartCorosync);
 }
 
 #[test]
