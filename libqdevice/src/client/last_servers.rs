@@ -54,7 +54,11 @@ impl LastServers {
         // Such as "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it has no names.
         let text = cmap.text(&format!("runtime.members.{node}.ip"));
         let words = text.as_deref().unwrap_or_default().split_whitespace();
-        let addresses = words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'));
+        self.bind_to(words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')')))
+    }
+
+    /// Like [`Self::bind`], for the addresses with which corosync runs or will start.
+    pub fn bind_to<'a>(&mut self, addresses: impl Iterator<Item = &'a str>) -> bool {
         // corosync uses the loopback address while its interface is down.
         let addresses: BTreeSet<String> = addresses
             .filter(|address| !["127.0.0.1", "::1"].contains(address))

@@ -4,7 +4,7 @@ use super::corosync::COROSYNC;
 use super::outdated::{old_settings, started_hosts};
 use super::{Known, Unknown};
 use corosync_net_certutil::NodeCertificates;
-use libqdevice::base::{ClusterName, NodeId};
+use libqdevice::base::NodeId;
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
 use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{AwaitedFor, DeviceReport};
@@ -64,8 +64,11 @@ impl Process {
 }
 
 impl Daemon {
-    /// Also returns why the daemon has sent no report. `cluster` is the name in corosync.conf.
-    pub(super) fn look(socket: &Path, cluster: &ClusterName) -> (Self, Option<Failed>) {
+    /// Also returns why the daemon has sent no report. `read_record` reads its `server_file`.
+    pub(super) fn look(
+        socket: &Path,
+        read_record: impl FnOnce(&Path) -> LastServers,
+    ) -> (Self, Option<Failed>) {
         let source = Source::at(socket);
         let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
         let reply: Result<Box<DeviceReport>, Failed> = source.read(&QdeviceJson::Status.line());
@@ -80,7 +83,7 @@ impl Daemon {
         let text = matches!(process, Process::WithoutReport)
             .then(status)
             .flatten();
-        let stored = stored(Path::new(&settings.server_file), cluster);
+        let stored = read_record(Path::new(&settings.server_file));
         let daemon = Self {
             arbiter_in_text: text.as_deref().and_then(arbiter_in),
             has_agreement: keeps_agreement(&process, &stored),
@@ -182,12 +185,6 @@ fn keeps_agreement(process: &Process, stored: &LastServers) -> bool {
     may_have_one && stored.has_agreement()
 }
 
-/// Returns what a daemon that starts in this cluster would read from the file.
-fn stored(file: &Path, cluster: &ClusterName) -> LastServers {
-    let text = std::fs::read(file).unwrap_or_default();
-    LastServers::from_text(&text, cluster).unwrap_or_default()
-}
-
 fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
     NodeCertificates::at(PathBuf::from(&settings.net_nss_db_dir))
 }
@@ -195,9 +192,14 @@ fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use libqdevice::base::ClusterName;
     use libqdevice::client::StoredAgreement;
     use libqdevice::report::AgreementReport;
     use libqdevice::wire::Arbiter;
+
+    fn stored(file: &Path, cluster: &ClusterName) -> LastServers {
+        crate::site::record::read(file, cluster, None, None)
+    }
 
     #[test]
     fn only_own_stored_agreement_counts() {

@@ -10,6 +10,7 @@
 //! unloaded   the keys in which the file differs from those
 //! key_file   whether corosync has read its present authkey
 //! daemon     corosync-qdevice: its report, its files, and when it starts
+//! record     the arbiters that the next daemon will remember
 //! outdated   the settings in which the file differs from that daemon
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
@@ -25,6 +26,7 @@ mod key_file;
 mod names;
 mod other_file;
 mod outdated;
+mod record;
 mod sbd;
 mod unloaded;
 mod votequorum;
@@ -107,7 +109,15 @@ impl Site {
             .flatten()
             .find_map(|conf| conf.text.text("totem.cluster_name"))
             .unwrap_or_default();
-        let (daemon, silence) = Daemon::look(socket, &cluster.as_str().into());
+        let running = corosync.iter().flatten().next();
+        let (daemon, silence) = Daemon::look(socket, |file| {
+            record::read(
+                file,
+                &cluster.as_str().into(),
+                conf.iter().flatten().next(),
+                running,
+            )
+        });
         let site = Self {
             conf,
             corosync,
