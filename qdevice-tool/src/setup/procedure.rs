@@ -125,12 +125,11 @@ impl Procedure<'_> {
     fn perform(&mut self) -> Result<(Site, Plan)> {
         let (mut site, mut plan) = self.decide()?;
         // Only the new certificate shows which arbiters accept the node.
-        if let (Some(enrol @ Step::Enrol { is_other_ca, .. }), false) =
-            (plan.steps.first(), self.change.is_dry_run())
+        if let (Some((steps, is_other_ca)), false) =
+            (plan.up_to_enrolment(), self.change.is_dry_run())
         {
-            self.machine(&site)
-                .apply(std::slice::from_ref(enrol), self.change)?;
-            self.wish.note_certificate(*is_other_ca);
+            self.machine(&site).apply(steps, self.change)?;
+            self.wish.note_certificate(is_other_ca);
             self.token = None;
             (site, plan) = self.decide()?;
         }
@@ -242,13 +241,11 @@ impl Procedure<'_> {
         // A corosync that does not answer shows nothing about the steps.
         site.node()
             .context("All steps are done, but their result is unknown")?;
-        for step in steps {
-            if !step.has_worked(&site) {
-                bail!(
-                    "{} Another program may have interfered. Fix: run this command again, or corosync-qdevice-tool doctor",
-                    step.failure()
-                );
-            }
+        if let Some(step) = Step::first_without_effect(steps, &site) {
+            bail!(
+                "{} Another program may have interfered. Fix: run this command again, or corosync-qdevice-tool doctor",
+                step.failure()
+            );
         }
         Ok(site)
     }

@@ -98,6 +98,16 @@ impl Plan {
             goal,
         }
     }
+
+    /// Returns the steps up to the enrolment, and whether that brings another CA. `None` without an enrolment.
+    pub(super) fn up_to_enrolment(&self) -> Option<(&[Step], bool)> {
+        self.steps.iter().enumerate().find_map(|(at, step)| {
+            let Step::Enrol { is_other_ca, .. } = step else {
+                return None;
+            };
+            Some((&self.steps[..=at], *is_other_ca))
+        })
+    }
 }
 
 impl Step {
@@ -119,8 +129,16 @@ impl Step {
         }
     }
 
+    /// Returns the first of these steps whose effect a site does not show. A start ends the effect of a stop.
+    pub(super) fn first_without_effect<'a>(steps: &'a [Self], site: &Site) -> Option<&'a Self> {
+        let is_undone = |step| step == &Self::StopDaemon && steps.contains(&Self::StartDaemon);
+        steps
+            .iter()
+            .find(|step| !is_undone(*step) && !step.has_worked(site))
+    }
+
     /// Whether a site shows the effect that this step has, together with the later ones of its plan.
-    pub(super) fn has_worked(&self, site: &Site) -> bool {
+    fn has_worked(&self, site: &Site) -> bool {
         let daemon = &site.daemon;
         let node = site.node().ok().flatten();
         match self {

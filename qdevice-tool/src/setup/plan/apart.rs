@@ -6,7 +6,6 @@ use crate::site::Node;
 use libqdevice::base::KeepActivePartition;
 use libqdevice::client::{ClientConfig, HeuristicsMode};
 use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
-use libqdevice::report::DeviceReport;
 
 /// Whether corosync does not run here, or only as the cluster of a new machine.
 fn is_outside_cluster(node: Node<'_>) -> bool {
@@ -92,11 +91,14 @@ pub(super) fn danger_of_wasted_vote(
     config: &ClientConfig,
     takes_over: bool,
 ) -> Option<String> {
-    let is_connected = node
-        .site
-        .daemon
-        .report()
-        .is_some_and(DeviceReport::reaches_arbiters);
+    let is_connected = match node.site.daemon.report() {
+        Some(report) => report.reaches_arbiters(),
+        // The C program sends no report.
+        None => {
+            node.site.daemon.process.answers()
+                && node.view().is_some_and(|view| view.has_vote(view.node))
+        }
+    };
     let others_may_serve = node.view().is_none_or(|view| {
         !node.absent().is_empty() || node.peers().iter().any(|peer| view.has_vote(*peer))
     });

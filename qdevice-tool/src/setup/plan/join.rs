@@ -4,6 +4,7 @@ use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
     danger_of_wasted_vote,
 };
+use super::first_vote::may_have_new_ca;
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, config, lacks_majority,
@@ -47,11 +48,12 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             plan.enrol(arbiter, wish, answers);
             // The daemon may still work with a device that an editor has removed.
             if answers.enrolment == Some(Enrolment::OtherAuthority) {
-                plan.give_up_ca(node, arbiter, &[], &[])?;
+                plan.give_up_ca(node, arbiter, &[], answers)?;
             }
             edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
         }
         (Some(arbiter), true) => {
+            plan.hold_new_ca_back(node, arbiter, answers)?;
             plan.enrol(arbiter, wish, answers);
             edits.extend(plan.replace_arbiters(node, arbiter, wish, answers)?);
         }
@@ -112,7 +114,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     plan.enable_daemon(site)?;
     if changes_ca(wish, answers) && site.daemon.process.answers() {
-        plan.steps.push(Step::RestartDaemon);
+        plan.restart_daemon(&site.daemon);
     } else {
         plan.run_daemon(node, &config, answers);
     }
@@ -375,7 +377,7 @@ impl Plan {
         let replies: Vec<Answer> = present.iter().map(|one| answers.of(one)).collect();
         let gives_up_ca = answers.enrolment == Some(Enrolment::OtherAuthority);
         if gives_up_ca {
-            self.give_up_ca(node, arbiter, &present, &replies)?;
+            self.give_up_ca(node, arbiter, &present, answers)?;
         }
         if present.contains(arbiter) || !gives_up_ca && replies.contains(&Answer::Accepts) {
             return Ok(None);
@@ -416,12 +418,10 @@ impl Plan {
         node: Node<'_>,
         arbiter: &Address,
         present: &[Address],
-        replies: &[Answer],
+        answers: &Answers,
     ) -> Result<()> {
-        let has_new_ca = present.contains(arbiter)
-            || replies
-                .iter()
-                .any(|reply| matches!(reply, Answer::Rejects(_)));
+        let replies: Vec<Answer> = present.iter().map(|one| answers.of(one)).collect();
+        let has_new_ca = may_have_new_ca(present, arbiter, answers);
         let working = replies.iter().position(|reply| *reply == Answer::Accepts);
         if let (true, Some(working)) = (has_new_ca, working) {
             let working = &present[working];
@@ -441,7 +441,7 @@ impl Plan {
                 "This node has an arbiter that works, and {arbiter} has another CA. With the new certificate, the node has no \
                  vote until all nodes have joined {arbiter}."
             ));
-        } else if let Some((old, _)) = present.iter().zip(replies).find(may_work) {
+        } else if let Some((old, _)) = present.iter().zip(&replies).find(may_work) {
             self.doubts.push(format!(
                 "{arbiter} has another CA than the arbiter {old}. With the new certificate, this node can no longer use \
                  {old}, and has no vote until all nodes have joined {arbiter}."

@@ -5,11 +5,12 @@
 mod apart;
 mod arbiters;
 mod configure;
+mod first_vote;
 mod join;
 mod remove;
 mod terms;
 
-use super::step::{Edits, Plan, Step, Stored};
+use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};
 use crate::site::{
     CLUSTER_SECTIONS, CONF, ConfFile, Corosync, Node, RESTORE_DEVICE, SHARED_CONF, Site,
@@ -180,22 +181,6 @@ pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
 }
 
 impl Plan {
-    /// Lets the daemon wait with its first vote, unless it has worked with this device before.
-    ///
-    /// This comes before the change of the file, so that it also holds after a crash between the two steps.
-    fn hold_vote_back(&mut self, node: Node<'_>) {
-        if node.lacks_first_wait() {
-            self.steps.push(Step::HoldVoteBack);
-        }
-    }
-
-    /// Lets a daemon wait that has no record of its earlier arbiters. It would take a new one for its first, and vote at once.
-    fn hold_new_arbiter_back(&mut self, node: Node<'_>) {
-        if node.has_used_device() && !node.site.daemon.knows_arbiters {
-            self.steps.push(Step::HoldVoteBack);
-        }
-    }
-
     /// Lets the daemon start whenever corosync does.
     fn enable_daemon(&mut self, site: &Site) -> Result<()> {
         match site.daemon.start.clone()? {
@@ -218,21 +203,6 @@ impl Plan {
                     misfit.text, misfit.edit
                 )
             }));
-        }
-    }
-
-    /// Leaves no wait behind if a daemon works with these arbiters, and keeps running.
-    ///
-    /// That daemon would never end the wait. It would begin only at the next boot, when the other nodes may be down.
-    fn drop_idle_wait(&mut self, node: Node<'_>, config: &ClientConfig) {
-        let daemon = &node.site.daemon;
-        if daemon.works()
-            && daemon.uses_arbiters(config)
-            && !self.steps.contains(&Step::RestartDaemon)
-        {
-            self.steps.retain(|step| *step != Step::HoldVoteBack);
-            let delete = Step::Delete(Stored::Joining);
-            self.steps.extend(daemon.has_joining_file.then_some(delete));
         }
     }
 
@@ -295,7 +265,7 @@ impl Plan {
         if !daemon.process.answers() && !is_outdated {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
-            self.steps.push(Step::RestartDaemon);
+            self.restart_daemon(daemon);
             self.doubts.extend(danger_of_restart(node));
             // The judge asks if the quorum depends on the vote.
             if let (Some(settings), false) = (daemon.other_settings(config), needs_vote(node)) {

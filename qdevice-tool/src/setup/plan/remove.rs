@@ -8,6 +8,7 @@ use crate::site::{
 };
 use anyhow::{Result, ensure};
 use libqdevice::client::QdeviceSettings;
+use libqdevice::corosync_conf::CorosyncConf;
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site) -> Result<Plan> {
@@ -182,7 +183,10 @@ fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
         return None;
     }
     if node.is_join_unfinished() {
-        if let Some(before) = &conf.before_join {
+        // A new arbiter can have a wait too. The other node then judges by its fence devices.
+        let is_first_join =
+            |before: &&CorosyncConf| !before.has_device() || before.is_set(TWO_NODE);
+        if let Some(before) = conf.before_join.as_ref().filter(is_first_join) {
             // corosync ignores two_node beside auto_tie_breaker.
             let had_it = before.is_set(TWO_NODE) && !before.is_set("quorum.auto_tie_breaker");
             return had_it.then_some(TwoNode::AsBefore);

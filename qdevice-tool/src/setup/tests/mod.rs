@@ -33,6 +33,7 @@ fn cluster(nodes: usize, quorum: &str, sbd: Option<SbdModel>) -> World {
         nodes: vec![Machine::new(&conf(nodes, quorum), sbd); nodes],
         arbiters: [("a", 1), ("copy", 1), ("other", 2)].into(),
         has_fence_devices: false,
+        has_records: true,
     }
 }
 
@@ -92,9 +93,8 @@ fn run(
             }
         }
         let site = world.site(node);
-        for step in &plan.steps {
-            assert!(step.has_worked(&site), "{step:?} of {:?}", plan.steps);
-        }
+        let failed = Step::first_without_effect(&plan.steps, &site);
+        assert_eq!(failed, None, "{:?}", plan.steps);
         run.is_finished = !matches!(plan.goal, Goal::DaemonOff(_));
         return Ok(run);
     }

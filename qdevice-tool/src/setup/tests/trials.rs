@@ -38,6 +38,7 @@ impl Dice {
         };
         let mut world = cluster(nodes, &quorum, self.pick(&[None, Some(sbd)]));
         world.has_fence_devices = self.below(2) == 0;
+        world.has_records = self.below(4) > 0;
         world
     }
 

@@ -24,6 +24,8 @@ pub(super) struct World {
     pub(super) nodes: Vec<Machine>,
     pub(super) arbiters: Arbiters,
     pub(super) has_fence_devices: bool,
+    /// False with an empty `server_file`.
+    pub(super) has_records: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -231,12 +233,12 @@ impl World {
                     Start::ByHand
                 }),
                 has_joining_file: node.is_joining || node.has_unread_wait,
-                has_voted: node.has_voted,
+                has_voted: node.has_voted && self.has_records,
                 has_agreement: false,
                 is_interrupted: false,
                 has_certificates: node.ca.is_some(),
                 arbiter_in_text: None,
-                knows_arbiters: node.has_voted,
+                knows_arbiters: node.has_voted && self.has_records,
             },
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),

@@ -482,29 +482,6 @@ fn arbiters_set_enables_a_new_device() {
     assert!(world.nodes[0].is_enabled);
 }
 
-/// The C program leaves no record, and our daemon writes one only when it reaches an arbiter.
-#[test]
-fn daemon_without_a_record_waits() {
-    let take_over = Wish::Join(Join {
-        arbiter: Some(Address::new("other", 5403)),
-        take_over: true,
-        ..Join::default()
-    });
-    for wish in [join("other", Algorithm::FfSplit), take_over, set("copy")] {
-        for has_record in [false, true] {
-            let world = joined(2, Algorithm::FfSplit);
-            let mut site = world.site(0);
-            (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
-            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-            assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !has_record);
-            assert_eq!(
-                plan.questions.concat().contains("two quorate halves"),
-                !has_record
-            );
-        }
-    }
-}
-
 #[test]
 fn token_does_not_hide_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);

@@ -4,6 +4,7 @@ mod arbiters;
 mod configure;
 mod join;
 mod judge;
+mod no_record;
 mod remove;
 
 use super::world::World;

@@ -1,0 +1,114 @@
+//! Nodes whose daemon has no record of its arbiters.
+
+use super::{joined, set, whole};
+use crate::setup::plan::plan;
+use crate::setup::step::Step;
+use crate::setup::tests::world::World;
+use crate::setup::tests::{join, run};
+use crate::setup::wish::{Address, Join, Wish};
+use crate::site::{Process, TWO_NODE};
+use libqdevice::base::Algorithm;
+
+fn without_records() -> World {
+    World {
+        has_records: false,
+        ..joined(2, Algorithm::FfSplit)
+    }
+}
+
+/// The C program leaves no record, and our daemon writes one only when it reaches an arbiter.
+#[test]
+fn daemon_without_a_record_waits() {
+    let take_over = Wish::Join(Join {
+        arbiter: Some(Address::new("other", 5403)),
+        take_over: true,
+        ..Join::default()
+    });
+    for wish in [join("other", Algorithm::FfSplit), take_over, set("copy")] {
+        for has_record in [false, true] {
+            let world = joined(2, Algorithm::FfSplit);
+            let mut site = world.site(0);
+            (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
+            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+            assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !has_record);
+            assert_eq!(
+                plan.questions.concat().contains("two quorate halves"),
+                !has_record
+            );
+        }
+    }
+}
+
+/// A daemon ends its wait at once if it finds the vote of the one before.
+#[test]
+fn waiting_daemon_inherits_no_vote() {
+    for wish in [set("copy"), join("other", Algorithm::FfSplit)] {
+        for interrupted_after in 0..=3 {
+            let mut world = without_records();
+            let first = run(&mut world, 0, &wish, interrupted_after, &mut |_, _| {}).unwrap();
+            let steps = [first.steps, whole(&mut world, 0, &wish).unwrap().steps].concat();
+            assert!(
+                steps.ends_with(&[Step::StopDaemon, Step::StartDaemon]),
+                "{steps:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn wait_comes_before_new_ca() {
+    let mut world = without_records();
+    world.arbiters.insert("a", 2);
+    world.nodes[1].switch_off();
+    let mut has_voted = false;
+    let mut observe = |world: &World, _: &str| has_voted |= world.can_vote(0);
+    let wish = join("a", Algorithm::FfSplit);
+    run(&mut world, 0, &wish, usize::MAX, &mut observe).unwrap();
+    assert!(!has_voted);
+    assert_eq!(world.nodes[0].ca, Some(2));
+    assert!(world.nodes[0].daemon.is_some());
+}
+
+#[test]
+fn way_back_leaves_no_wait() {
+    let mut world = without_records();
+    run(&mut world, 0, &set("copy"), 2, &mut |_, _| {}).unwrap();
+    assert!(world.nodes[0].has_unread_wait);
+    whole(&mut world, 0, &set("a")).unwrap();
+    world.nodes[1].switch_off();
+    world.nodes[0].boot();
+    assert!(world.can_vote(0));
+}
+
+#[test]
+fn remove_gives_both_nodes_two_node() {
+    let mut world = without_records();
+    world.has_fence_devices = true;
+    world.arbiters.remove("a");
+    // The first step is the enrolment.
+    let wish = join("other", Algorithm::FfSplit);
+    run(&mut world, 0, &wish, 2, &mut |_, _| {}).unwrap();
+    let node = &mut world.nodes[0];
+    node.before_join = Some(node.file.clone());
+    node.boot();
+    for node in 0..2 {
+        whole(&mut world, node, &Wish::Remove).unwrap();
+        assert!(world.nodes[node].file.is_set(TWO_NODE), "node {node}");
+    }
+}
+
+#[test]
+fn vote_shows_that_c_daemon_is_connected() {
+    for has_arbiter in [true, false] {
+        let mut world = without_records();
+        if !has_arbiter {
+            world.nodes[0].ca = None;
+        }
+        let (mut site, wish) = (world.site(0), set("copy"));
+        site.daemon.process = Process::WithoutReport;
+        world.nodes[0].ca = Some(1);
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        let warns = plan.doubts.concat().contains("does not reach its present");
+        assert_eq!(warns, !has_arbiter);
+    }
+}
