@@ -54,8 +54,9 @@ pub(crate) fn shortfall(
     };
     let needed = sync.div_ceil(1000) + MARGIN;
     let stop = "stop the cluster on all nodes, including corosync";
-    let fix = match &sbd.configured {
-        Ok(configured) if fits(configured) => {
+    // If a disk cannot be read, the running sbd still shows that it has disks.
+    let fix = match sbd.configured.as_ref().or(watchdog.as_ref()) {
+        Ok(configured) if sbd.configured.is_ok() && fits(configured) => {
             format!("{stop}, and start it again, so that sbd reads its settings")
         }
         Ok(Watchdog {
@@ -81,3 +82,25 @@ pub(crate) fn shortfall(
 
 /// Safety margin that the SBD and Pacemaker documentation recommends, in seconds.
 const MARGIN: u64 = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::Unknown;
+
+    #[test]
+    fn fix_names_the_disk_beside_a_broken_one() {
+        let running = Ok(Watchdog {
+            seconds: 5,
+            disk: Some("/dev/second".to_owned()),
+            may_be_newer: false,
+        });
+        let sbd = Sbd {
+            file: "/etc/default/sbd".into(),
+            running: Some(running.clone()),
+            configured: Err(Unknown("/dev/first does not answer".to_owned())),
+        };
+        let fix = shortfall(&sbd, &running, Millis(30_000)).unwrap().fix;
+        assert!(fix.contains("sbd -d /dev/second -1 35"), "{fix}");
+    }
+}

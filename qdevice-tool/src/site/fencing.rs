@@ -27,8 +27,15 @@ struct Device {
     id: String,
     /// Names of the nodes that the device fences. Empty if its agent finds them itself.
     targets: Vec<String>,
-    /// Nodes that must not use the device.
-    banned_from: Vec<String>,
+    bans: Vec<Ban>,
+}
+
+/// Nodes that must not use a device.
+#[derive(Debug, Clone)]
+enum Ban {
+    Node(String),
+    /// A rule selects the nodes, so it may be any of them.
+    Any,
 }
 
 impl Fencing {
@@ -77,10 +84,14 @@ impl Fencing {
     pub(crate) fn can_fence(&self, by: &str, target: &str) -> bool {
         let names =
             |list: &[String], node: &str| list.iter().any(|one| one.eq_ignore_ascii_case(node));
+        let is_banned = |ban: &Ban| match ban {
+            Ban::Node(node) => node.eq_ignore_ascii_case(by),
+            Ban::Any => true,
+        };
         let levels = self.levels_of(target);
         self.devices.iter().any(|device| {
             (device.targets.is_empty() || names(&device.targets, target))
-                && !names(&device.banned_from, by)
+                && !device.bans.iter().any(is_banned)
                 && (levels.is_empty() || levels.iter().any(|it| it.devices.contains(&device.id)))
         })
     }
@@ -134,15 +145,57 @@ fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<
             targets.extend(nodes.map(str::to_owned));
         }
     }
-    let bans = elements(configuration, "rsc_location").filter(|(location, _)| {
-        location.get("rsc") == resource.get("id") && location.get("score") == Some(&"-INFINITY")
+    let needs_list = elements(body, "nvpair").any(|(pair, _)| {
+        pair.get("name") == Some(&"pcmk_host_check") && pair.get("value") == Some(&"static-list")
     });
-    let banned_from = bans.filter_map(|(ban, _)| Some((*ban.get("node")?).to_owned()));
+    if needs_list && targets.is_empty() {
+        return None;
+    }
+    let id = resource.get("id")?;
     Some(Device {
-        id: (*resource.get("id")?).to_owned(),
+        id: (*id).to_owned(),
         targets,
-        banned_from: banned_from.collect(),
+        bans: bans(configuration, id),
     })
+}
+
+/// Returns the bans that may apply to a resource. A pattern of resources may match it.
+fn bans(configuration: &str, id: &str) -> Vec<Ban> {
+    let member = format!(" id=\"{id}\"");
+    let parents = elements(configuration, "group").chain(elements(configuration, "clone"));
+    let parents = parents.filter(|(_, members)| members.contains(&member));
+    let mut ids = vec![id];
+    ids.extend(parents.filter_map(|(parent, _)| parent.get("id").copied()));
+    let is_ours = |id: Option<&&str>| id.is_some_and(|id| ids.contains(id));
+    let forbids = |element: &Attributes<'_>| element.get("score") == Some(&"-INFINITY");
+    let mut bans = Vec::new();
+    for (location, body) in elements(configuration, "rsc_location") {
+        let applies = is_ours(location.get("rsc"))
+            || location.contains_key("rsc-pattern")
+            || elements(body, "resource_ref").any(|(one, _)| is_ours(one.get("id")));
+        if !applies {
+            continue;
+        }
+        if let (Some(node), true) = (location.get("node"), forbids(&location)) {
+            bans.push(Ban::Node((*node).to_owned()));
+        }
+        if elements(body, "rule").any(|(rule, _)| forbids(&rule)) {
+            bans.push(ban_of_rules(body));
+        }
+    }
+    bans
+}
+
+/// Understands only a rule that names one node.
+fn ban_of_rules(rules: &str) -> Ban {
+    let expressions: Vec<_> = elements(rules, "expression").map(|(one, _)| one).collect();
+    let [only] = &expressions[..] else {
+        return Ban::Any;
+    };
+    match ["attribute", "operation", "value"].map(|name| only.get(name).copied()) {
+        [Some("#uname"), Some("eq"), Some(node)] => Ban::Node(node.to_owned()),
+        _ => Ban::Any,
+    }
 }
 
 /// Whether a resource has the role `Stopped`. Without a role of its own, it inherits that of its group or clone, or the default.
@@ -236,6 +289,7 @@ mod tests {
             ("pcmk_host_list", "n1 n22", false),
             ("pcmk_host_map", "n1:1;N2:2,3", true),
             ("hostname", "n1", false),
+            ("pcmk_host_check", "static-list", false),
             ("target-role", "Stopped", false),
         ] {
             let found = can_fence("fence_ipmilan", &pair(name, value), "");
@@ -295,5 +349,41 @@ mod tests {
                 format!(r#"<rsc_location id="b" rsc="bmc" node="{node}" score="-INFINITY"/>"#);
             assert_eq!(can_fence("fence_ipmilan", "", &ban), counts, "{node}");
         }
+    }
+
+    #[test]
+    fn every_kind_of_ban_counts() {
+        let rule = |expression: &str| {
+            format!(
+                r#"rsc="bmc"><rule id="r" score="-INFINITY"><expression id="e" {expression}/></rule>"#
+            )
+        };
+        let set = |id: &str| {
+            format!(
+                r#"node="n1" score="-INFINITY"><resource_set id="s"><resource_ref id="{id}"/></resource_set>"#
+            )
+        };
+        let pattern = |node: &str| format!(r#"rsc-pattern="b.*" node="{node}" score="-INFINITY">"#);
+        for (location, counts) in [
+            (
+                rule(r##"attribute="#uname" operation="eq" value="n2""##),
+                true,
+            ),
+            (
+                rule(r##"attribute="#uname" operation="eq" value="n1""##),
+                false,
+            ),
+            (rule(r##"attribute="#uname" operation="defined""##), false),
+            (set("address"), true),
+            (set("bmc"), false),
+            (pattern("n2"), true),
+            (pattern("n1"), false),
+        ] {
+            let ban = format!(r#"<rsc_location id="b" {location}</rsc_location>"#);
+            assert_eq!(can_fence("fence_ipmilan", "", &ban), counts, "{ban}");
+        }
+        let group = r#"<group id="all"><primitive id="bmc" class="stonith" type="fence_ipmilan"></primitive></group>
+            <rsc_location id="b" rsc="all" node="n1" score="-INFINITY"/>"#;
+        assert!(!Fencing::parse(group).can_fence("n1", "n2"));
     }
 }

@@ -54,7 +54,7 @@ pub(crate) struct Sbd {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Watchdog {
     pub(crate) seconds: u64,
-    /// The first disk. sbd needs no quorum while its disks answer.
+    /// The disk that has this timeout. sbd needs no quorum while its disks answer.
     pub(crate) disk: Option<String>,
     /// Whether the header of the disk may be newer than sbd, which then runs with another timeout.
     pub(crate) may_be_newer: bool,
@@ -86,10 +86,10 @@ impl Sbd {
         }
         let configured = text.and_then(|text| configured(&text));
         let running = watchers.map(|watchers| {
-            let of_disks = watchers
+            let disk_watchers = watchers
                 .iter()
                 .filter(|watcher| watcher.title.starts_with('/'));
-            if let Some(oldest) = of_disks.min_by_key(|watcher| watcher.delay) {
+            if let Some(oldest) = disk_watchers.min_by_key(|watcher| watcher.delay) {
                 return of_watched_disk(oldest);
             }
             if has_changed_since(file, &files.pid) {
@@ -219,15 +219,23 @@ fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
     }
 }
 
+/// Returns the shortest watchdog of the disks in this file, or `None` without a disk. sbd takes that of the first disk that answers.
+fn of_disks(text: &str, read: impl Fn(&str) -> Known<Watchdog>) -> Option<Known<Watchdog>> {
+    let mut lists = options(text, 'd');
+    if lists.is_empty() {
+        lists.extend(variable(text, "SBD_DEVICE"));
+    }
+    let disks = lists.iter().flat_map(|list| list.split(';')).map(str::trim);
+    let mut watchdogs = disks.filter(|disk| !disk.is_empty()).map(read);
+    let shorter = |one, other| std::cmp::min_by_key(one, other, |it: &Watchdog| it.seconds);
+    let first = watchdogs.next()?;
+    Some(first.map(|first| watchdogs.flatten().fold(first, shorter)))
+}
+
 /// Returns the watchdog with which sbd starts from this file. Options in `SBD_OPTS` replace the variables.
 fn configured(text: &str) -> Known<Watchdog> {
-    let disks = options(text, 'd')
-        .first()
-        .copied()
-        .or_else(|| variable(text, "SBD_DEVICE"));
-    let mut disks = disks.unwrap_or_default().split(';').map(str::trim);
-    if let Some(disk) = disks.find(|disk| !disk.is_empty()) {
-        return of_header(disk, &header(disk)?);
+    if let Some(watchdog) = of_disks(text, |disk| of_header(disk, &header(disk)?)) {
+        return watchdog;
     }
     let seconds = match options(text, '1')
         .pop()
@@ -337,6 +345,17 @@ mod tests {
             let found = configured(text).ok().map(|watchdog| watchdog.seconds);
             assert_eq!(found, seconds, "{text}");
         }
+    }
+
+    #[test]
+    fn shortest_timeout_of_the_disks_counts() {
+        let read = |disk: &str| of_header(disk, &format!("Timeout (watchdog) : {disk}"));
+        let seconds = |text| of_disks(text, read).map(|it| it.map(|it| it.seconds).ok());
+        assert_eq!(seconds("SBD_DEVICE=\"35;5;40\""), Some(Some(5)));
+        assert_eq!(seconds("SBD_OPTS=\"-d 35 -d 5\""), Some(Some(5)));
+        assert_eq!(seconds("SBD_DEVICE=\"35;broken\""), Some(Some(35)));
+        assert_eq!(seconds("SBD_DEVICE=\"broken;35\""), Some(None));
+        assert_eq!(seconds("SBD_DEVICE="), None);
     }
 
     #[test]
