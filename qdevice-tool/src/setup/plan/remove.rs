@@ -17,6 +17,10 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.stop_daemon(&site.daemon)?;
         if let Some(node) = site.node()?.filter(|node| has_stale_votes(*node)) {
             check_edits(node, CLUSTER_SECTIONS)?;
+            // The stale votes have kept two_node from taking effect.
+            if let Some(reason @ TwoNode::InEffect) = two_node_reason(node) {
+                plan.questions.push(consequence(node, Some(reason)));
+            }
             plan.questions.push(RELOADS.to_owned());
             plan.steps.push(Step::Reload);
         }

@@ -226,3 +226,15 @@ fn undo_wakes_no_ignored_two_node() {
         assert_eq!(plan.questions.concat().contains("two_node back"), returns);
     }
 }
+
+#[test]
+fn last_reload_names_two_node() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.has_fence_devices = true;
+    whole(&mut world, 1, &Wish::Remove).unwrap();
+    // The command ends between the change of the file and the reload.
+    run(&mut world, 0, &Wish::Remove, 4, &mut |_, _| {}).unwrap();
+    let last = whole(&mut world, 1, &Wish::Remove).unwrap();
+    assert_eq!(last.steps, [Step::Reload]);
+    assert!(last.questions.contains("both nodes are quorate"));
+}
