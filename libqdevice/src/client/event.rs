@@ -113,6 +113,8 @@ pub enum Corosync {
     Announced { node: NodeId, text: Vec<u8> },
     /// The answer to [`Action::ReadDevices`]: the nodes whose device votequorum calls alive.
     DevicesAlive(BTreeSet<NodeId>),
+    /// The nodes whose device casts its vote. A node that is joining needs this before each [`Self::DevicesAlive`].
+    DevicesCasting(BTreeSet<NodeId>),
     /// votequorum did not accept an [`Action::Cast`].
     CastFailed(CastFault),
     /// The connection to votequorum or cmap was lost; the text says which.

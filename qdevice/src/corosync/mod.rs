@@ -44,11 +44,8 @@ pub trait Corosync {
     /// Returns the votes of these nodes and of their devices.
     fn vote_facts(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = VoteFacts>;
 
-    /// Returns those of the nodes whose device votequorum calls alive. Leaves out nodes about which it does not answer.
-    fn alive_devices(
-        &mut self,
-        nodes: Vec<NodeId>,
-    ) -> impl Future<Output = Result<BTreeSet<NodeId>, CsError>>;
+    /// Returns the state of the devices of these nodes. Leaves out nodes about which votequorum does not answer.
+    fn devices(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = Result<Devices, CsError>>;
 
     /// Casts or withholds the vote, which also shows that the device is alive.
     ///
@@ -94,6 +91,13 @@ pub struct Registration {
     pub expected_votes: u32,
     /// Whether votequorum still counts a vote of the last process.
     pub has_vote: bool,
+}
+
+/// The nodes of a cluster, by the state of their devices in votequorum.
+#[derive(Debug, Default)]
+pub struct Devices {
+    pub alive: BTreeSet<NodeId>,
+    pub casting: BTreeSet<NodeId>,
 }
 
 /// Arguments of `votequorum_qdevice_poll`.

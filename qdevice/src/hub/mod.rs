@@ -31,7 +31,7 @@ use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::{Incoming, Requests};
 use libqdevice::tls::Connector;
 use libqdevice::wire::Message;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -331,7 +331,9 @@ impl<C: Corosync> Hub<'_, C> {
                 failures.extend(failure.map(|event| (server, event)));
             }
             Action::CancelWaitForAll => self.corosync.cancel_wait_for_all(),
-            Action::ReadDevices => failures.push_back((0, self.read_devices().await)),
+            Action::ReadDevices => {
+                failures.extend(self.read_devices().await.map(|event| (0, event)));
+            }
             Action::RunHeuristics { run, timeout } => self.run_heuristics(run, timeout, failures),
             Action::Ready => report_ready(self.readiness),
             Action::RememberServer(id) => {
@@ -353,14 +355,18 @@ impl<C: Corosync> Hub<'_, C> {
         None
     }
 
-    async fn read_devices(&mut self) -> Event {
+    async fn read_devices(&mut self) -> [Event; 2] {
         let nodes = self.node.config().nodes.ids().collect();
-        let alive = wait_for(&mut self.signals, self.corosync.alive_devices(nodes)).await;
-        Event::Corosync(FromCorosync::DevicesAlive(alive.unwrap_or_else(|error| {
-            // The node draws conclusions only from devices that are alive.
-            tracing::debug!("votequorum_getinfo: {error}");
-            BTreeSet::new()
-        })))
+        let devices = wait_for(&mut self.signals, self.corosync.devices(nodes)).await;
+        // The node draws conclusions only from devices that are alive.
+        let devices = devices
+            .inspect_err(|error| tracing::debug!("votequorum_getinfo: {error}"))
+            .unwrap_or_default();
+        [
+            FromCorosync::DevicesCasting(devices.casting),
+            FromCorosync::DevicesAlive(devices.alive),
+        ]
+        .map(Event::Corosync)
     }
 
     /// Runs the heuristics. If they cannot be started, their result is "fail".

@@ -10,16 +10,27 @@ use votequorum::{Info, Notification, Refusal, Votequorum};
 #[must_use]
 pub fn alive_devices(votequorum: &Votequorum) -> BTreeSet<NodeId> {
     const DEVICE_ALIVE: u32 = 128;
-    let is_alive = |id: &u32| {
+    members_with(DEVICE_ALIVE, votequorum)
+}
+
+/// Returns the nodes for `Corosync::DevicesCasting`.
+#[must_use]
+pub fn casting_devices(votequorum: &Votequorum) -> BTreeSet<NodeId> {
+    const DEVICE_CASTS_VOTE: u32 = 256;
+    members_with(DEVICE_CASTS_VOTE, votequorum)
+}
+
+fn members_with(flag: u32, votequorum: &Votequorum) -> BTreeSet<NodeId> {
+    let has_flag = |id: &u32| {
         votequorum
             .info(*id)
-            .is_some_and(|info| info.flags & DEVICE_ALIVE != 0)
+            .is_some_and(|info| info.flags & flag != 0)
     };
     votequorum
         .members()
         .iter()
         .copied()
-        .filter(is_alive)
+        .filter(has_flag)
         .map(NodeId)
         .collect()
 }

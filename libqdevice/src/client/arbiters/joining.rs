@@ -29,6 +29,8 @@ use std::collections::BTreeSet;
 pub(in crate::client) struct Joining {
     /// The nodes whose device was alive at the last reading.
     alive: BTreeSet<NodeId>,
+    /// The nodes whose device cast its vote at that time.
+    casting: BTreeSet<NodeId>,
     /// The C servers from which this node stays away.
     avoided: BTreeSet<usize>,
 }
@@ -37,6 +39,10 @@ impl Joining {
     /// Handles the answer to [`Action::ReadDevices`].
     pub(in crate::client) fn on_devices_alive(&mut self, alive: BTreeSet<NodeId>) {
         self.alive = alive;
+    }
+
+    pub(in crate::client) fn on_devices_casting(&mut self, casting: BTreeSet<NodeId>) {
+        self.casting = casting;
     }
 
     /// Reads the devices of the other nodes if that is due.
@@ -84,6 +90,7 @@ impl Joining {
 
     pub(in crate::client) fn end(&mut self, turn: &mut Turn<'_>) {
         self.alive.clear();
+        self.casting.clear();
         turn.timers.stop(Timer::Joining);
         turn.act(Action::EndJoining);
         turn.tell(Notice::JoiningEnded);
@@ -97,8 +104,12 @@ impl Joining {
                 .any(|node| self.has_working_device(node, peers))
     }
 
+    /// A device without the vote may itself wait for an absent node that still uses an earlier arbiter. Only an agreement passes
+    /// that wait on to this node.
     fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
+        let has_agreement = !peers.own().agreement.sets.is_empty();
         self.alive.contains(&node)
+            && (has_agreement || self.casting.contains(&node))
             && peers.local.membership.nodes.contains(node)
             && peers.counts_own_arbiters(node)
     }

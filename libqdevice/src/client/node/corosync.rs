@@ -81,6 +81,10 @@ impl Node {
                     agreeing.on_group_text(node, &text, &mut self.shared.turn(now, output));
                 }
             }
+            Corosync::DevicesCasting(nodes) if local.is_joining => {
+                parts.joining.on_devices_casting(nodes);
+            }
+            Corosync::DevicesCasting(_) => {}
             Corosync::DevicesAlive(nodes) if local.is_joining => {
                 parts.joining.on_devices_alive(nodes);
             }

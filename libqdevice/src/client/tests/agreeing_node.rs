@@ -33,6 +33,8 @@ pub(super) struct Node {
     pub(super) has_reported_vote: bool,
     /// Nodes whose device votequorum calls alive.
     pub(super) alive: BTreeSet<NodeId>,
+    /// Those of them whose device has no vote.
+    pub(super) without_vote: BTreeSet<NodeId>,
     /// Sequence number of the last message.
     seq: u32,
 }
@@ -58,6 +60,7 @@ impl Node {
             remembered: Vec::new(),
             has_reported_vote: false,
             alive: BTreeSet::new(),
+            without_vote: BTreeSet::new(),
             seq: 0,
         };
         let nodes = NodeList::of_ids([1]);
@@ -120,6 +123,8 @@ impl Node {
             }
         }
         if is_reading {
+            let casting = &self.alive - &self.without_vote;
+            self.handle(Event::Corosync(Corosync::DevicesCasting(casting)));
             self.handle(Event::Corosync(Corosync::DevicesAlive(self.alive.clone())));
         }
         if let Some(state) = storing {

@@ -174,6 +174,27 @@ fn working_c_node_counts_beside_c_server() {
     assert!(!ends(&[], &[1, 2]), "the group is unknown");
 }
 
+/// Node 3 is absent, and may still have the vote of an earlier arbiter. Node 2 knows that, and gets no vote.
+#[test]
+fn device_without_vote_needs_an_agreement() {
+    for (stored, ends) in [(StoredAgreement::default(), false), (agreed(), true)] {
+        let mut config = config_with_servers(&["a"]);
+        config.nodes = NodeList::of_ids([1, 2, 3]);
+        let mut node = Node::with(config, stored);
+        node.servers = node.servers.joining();
+        join(&mut node, &[1, 2]);
+        form_ring(&mut node, &[1, 2]);
+        node.connect(0, 5);
+        hear(&mut node, |_| {});
+        (node.alive, node.without_vote) = ([NodeId(2)].into(), [NodeId(2)].into());
+        node.wait(500);
+        assert_eq!(node.servers.view().local.is_joining, !ends);
+        node.without_vote.clear();
+        node.wait(500);
+        assert!(!node.servers.view().local.is_joining);
+    }
+}
+
 #[test]
 fn node_that_leaves_the_group_is_no_c_node() {
     let mut node = joining(StoredAgreement::default(), &[1, 2]);

@@ -11,14 +11,13 @@ mod votequorum;
 
 use super::ffi::ConnectFault;
 use super::{
-    Corosync, CsError, Event, FollowFault, LeaveFault, MasterWins, OpenFault, Poll, RegisterFault,
-    Registration, Service,
+    Corosync, CsError, Devices, Event, FollowFault, LeaveFault, MasterWins, OpenFault, Poll,
+    RegisterFault, Registration, Service,
 };
 use cmap_thread::CmapThread;
 use group::GroupClient;
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, VoteFacts};
-use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::time::Duration;
 use thread::{ConnectionThread, JobResult};
@@ -128,9 +127,9 @@ impl Corosync for Library {
         }
     }
 
-    async fn alive_devices(&mut self, nodes: Vec<NodeId>) -> Result<BTreeSet<NodeId>, CsError> {
+    async fn devices(&mut self, nodes: Vec<NodeId>) -> Result<Devices, CsError> {
         self.votequorum
-            .run(move |client| client.alive_devices(&nodes))
+            .run(move |client| client.devices(&nodes))
             .await?
     }
 

@@ -1,12 +1,11 @@
 use super::thread::Connection;
 use crate::corosync::ffi::{ConnectFault, Info, NamelessDevice, Votequorum};
 use crate::corosync::{
-    CsError, Event, LeaveFault, MasterWins, Poll, RegisterFault, Registration, Service,
+    CsError, Devices, Event, LeaveFault, MasterWins, Poll, RegisterFault, Registration, Service,
 };
 use libqdevice::base::NodeId;
 use libqdevice::client::{NodeVotes, RunningVotes, VoteFacts};
 use libqdevice::vote::WaitForAll;
-use std::collections::BTreeSet;
 use std::ffi::{CStr, CString};
 use std::os::fd::BorrowedFd;
 use tokio::sync::mpsc::UnboundedSender;
@@ -134,23 +133,24 @@ impl VotequorumClient {
             .collect()
     }
 
-    /// Returns the nodes whose device is alive. Also restores a lost registration, because a joining node does not [poll](Self::poll).
-    pub(super) fn alive_devices(&mut self, nodes: &[NodeId]) -> Result<BTreeSet<NodeId>, CsError> {
+    /// Reads the devices of these nodes. Also restores a lost registration, because a joining node does not [poll](Self::poll).
+    pub(super) fn devices(&mut self, nodes: &[NodeId]) -> Result<Devices, CsError> {
         let name = self.name.clone();
         let connection = self.connected()?;
         if connection.info(NodeId(0))?.flags & Info::DEVICE_REGISTERED == 0 {
             register(connection, &name)?;
         }
-        let mut is_alive = |node| {
-            connection
-                .info(node)
-                .is_ok_and(|info| info.flags & Info::DEVICE_ALIVE != 0)
-        };
-        Ok(nodes
-            .iter()
-            .copied()
-            .filter(|node| is_alive(*node))
-            .collect())
+        let mut devices = Devices::default();
+        for node in nodes {
+            let flags = connection.info(*node).map_or(0, |info| info.flags);
+            if flags & Info::DEVICE_ALIVE != 0 {
+                devices.alive.insert(*node);
+            }
+            if flags & Info::DEVICE_CASTS_VOTE != 0 {
+                devices.casting.insert(*node);
+            }
+        }
+        Ok(devices)
     }
 
     /// Casts the vote. An old message of votequorum can cancel "master wins", so that flag is set before each vote.

@@ -8,13 +8,13 @@ pub use order::ClusterEvent;
 use crate::report::{Report, ReportKind};
 use cluster::{Cluster, Outcome};
 use corosync_qdevice::corosync::{
-    Corosync, CsError, Event, FollowFault, LeaveFault, MasterWins, Poll, RegisterFault,
+    Corosync, CsError, Devices, Event, FollowFault, LeaveFault, MasterWins, Poll, RegisterFault,
     Registration, Service,
 };
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, CmapValue, NodeVotes, VoteFacts};
 use rustix::time::{ClockId, clock_gettime};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -133,8 +133,8 @@ impl Corosync for FakeCorosync {
     }
 
     /// Each fake stands alone.
-    async fn alive_devices(&mut self, _: Vec<NodeId>) -> Result<BTreeSet<NodeId>, CsError> {
-        Ok(BTreeSet::new())
+    async fn devices(&mut self, _: Vec<NodeId>) -> Result<Devices, CsError> {
+        Ok(Devices::default())
     }
 
     async fn cast(&mut self, poll: Poll) -> Result<(), CsError> {
