@@ -39,6 +39,8 @@ pub(crate) struct Daemon {
     pub(crate) has_voted: bool,
     /// Whether that file names an arbiter. The daemon also writes it if it has only met the other nodes.
     pub(crate) knows_arbiters: bool,
+    /// Whether that file also has an id, by which the daemon would notice another server under the same name.
+    pub(crate) identifies_arbiters: bool,
     /// Whether the nodes have agreed on their arbiters, so that they change them together.
     pub(crate) has_agreement: bool,
     /// See [`INTERRUPTED_FILE`].
@@ -93,6 +95,7 @@ impl Daemon {
             has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
             knows_arbiters: stored.knows_servers(),
+            identifies_arbiters: stored.identifies_servers(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,

@@ -111,6 +111,7 @@ impl Node {
                 has_certificates: true,
                 arbiter_in_text: None,
                 knows_arbiters: true,
+                identifies_arbiters: true,
             },
             sbd: Sbd::look(&SbdFiles {
                 conf: place("sbd"),

@@ -7,6 +7,7 @@ use crate::site::{Daemon, Node};
 use anyhow::Result;
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
+use libqdevice::report::DeviceReport;
 
 impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.
@@ -37,11 +38,23 @@ impl Plan {
     ) -> Result<()> {
         let daemon = &node.site.daemon;
         let present = addresses(&config(node, &node.conf.text)?);
-        if answers.enrolment == Some(Enrolment::OtherAuthority)
+        let is_connected = daemon.report().is_some_and(DeviceReport::reaches_arbiters);
+        let may_change_ca = match answers.enrolment {
+            Some(Enrolment::OtherAuthority) => true,
+            // The administrator may have deleted the earlier certificates.
+            Some(Enrolment::Missing) => {
+                !daemon.has_certificates && node.has_used_device() && !is_connected
+            }
+            Some(Enrolment::Accepted) | None => false,
+        };
+        if may_change_ca
             && may_have_new_ca(&present, arbiter, answers)
+            && !daemon.identifies_arbiters
         {
-            self.hold_new_arbiter_back(node);
-            if daemon.works() && !daemon.knows_arbiters {
+            if !daemon.is_joining() {
+                self.begin_wait();
+            }
+            if daemon.works() {
                 self.steps.push(Step::StopDaemon);
             }
         }
@@ -63,7 +76,7 @@ impl Plan {
         let has_wait = daemon.has_joining_file || self.steps.contains(&Step::HoldVoteBack);
         if self.steps.contains(&Step::StopDaemon) {
             self.steps.push(Step::StartDaemon);
-        } else if has_wait && !is_released && !daemon.knows_arbiters {
+        } else if has_wait && !is_released && !daemon.identifies_arbiters {
             self.steps.extend([Step::StopDaemon, Step::StartDaemon]);
         } else {
             self.steps.push(Step::RestartDaemon);

@@ -262,7 +262,7 @@ impl Plan {
     fn run_daemon(&mut self, node: Node<'_>, config: &ClientConfig, answers: &Answers) {
         let daemon = &node.site.daemon;
         let is_outdated = self.steps.contains(&Step::ReleaseVote);
-        if !daemon.process.answers() && !is_outdated {
+        if !daemon.process.answers() && !is_outdated || self.steps.contains(&Step::StopDaemon) {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.restart_daemon(daemon);

@@ -239,6 +239,7 @@ impl World {
                 has_certificates: node.ca.is_some(),
                 arbiter_in_text: None,
                 knows_arbiters: node.has_voted && self.has_records,
+                identifies_arbiters: node.has_voted && self.has_records,
             },
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),

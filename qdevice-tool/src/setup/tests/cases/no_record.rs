@@ -69,6 +69,29 @@ fn wait_comes_before_new_ca() {
     assert!(world.nodes[0].daemon.is_some());
 }
 
+/// A C arbiter has no id. So the daemon would take the new server for the same one after an update.
+#[test]
+fn record_without_id_guards_no_new_ca() {
+    for (has_id, has_certificates) in [(true, true), (false, true), (false, false)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.arbiters.insert("a", 2);
+        world.nodes[0].ca = has_certificates.then_some(1);
+        let (mut site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
+        site.daemon.identifies_arbiters = has_id;
+        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+        let waits = plan
+            .steps
+            .starts_with(&[Step::HoldVoteBack, Step::StopDaemon]);
+        assert_eq!(waits, !has_id, "{:?}", plan.steps);
+        assert_eq!(
+            plan.steps.ends_with(&[Step::StartDaemon]),
+            !has_id,
+            "{:?}",
+            plan.steps
+        );
+    }
+}
+
 #[test]
 fn way_back_leaves_no_wait() {
     let mut world = without_records();
