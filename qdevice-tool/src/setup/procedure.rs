@@ -121,9 +121,9 @@ impl Procedure<'_> {
         Wait::new(before, self.socket.clone(), self.votequorum)
     }
 
-    /// Performs the missing steps. Returns them, and the site that they were planned for.
+    /// Performs the missing steps. Returns the site before the first one, and the last plan.
     fn perform(&mut self) -> Result<(Site, Plan)> {
-        let (mut site, mut plan) = self.decide()?;
+        let (site, plan) = self.decide()?;
         // Only the new certificate shows which arbiters accept the node.
         if let (Some((steps, is_other_ca)), false) =
             (plan.up_to_enrolment(), self.change.is_dry_run())
@@ -131,7 +131,9 @@ impl Procedure<'_> {
             self.machine(&site).apply(steps, self.change)?;
             self.wish.note_certificate(is_other_ca);
             self.token = None;
-            (site, plan) = self.decide()?;
+            let (enrolled, rest) = self.decide()?;
+            self.machine(&enrolled).apply(&rest.steps, self.change)?;
+            return Ok((site, rest));
         }
         self.machine(&site).apply(&plan.steps, self.change)?;
         Ok((site, plan))

@@ -117,6 +117,10 @@ impl<'a> Wait<'a> {
                 | State::OtherNodeList(_)) => Ok(other),
             })
         })?;
+        // A node that has waited for the vote of this one follows in a moment.
+        if matches!(state, Some(State::Behind(_))) {
+            return self.until_steady();
+        }
         state.context("A dry run has no result")
     }
 
@@ -278,9 +282,11 @@ pub(super) fn state_of_daemon(
     let is_deciding = servers
         .iter()
         .any(|server| server.counts && server.is_connected() && server.vote == Vote::WaitForReply);
+    // Nor does one without a record of the earlier arbiter, until this node has the vote. The new arbiter shows it instead.
+    let may_wait = is_deciding || replaces_server;
     let mut behind = peers.clone();
     behind.retain(|peer| {
-        !(view.is_device_alive(*peer) || is_deciding && view.is_device_registered(*peer))
+        !(view.is_device_alive(*peer) || may_wait && view.is_device_registered(*peer))
             || awaited.contains(peer)
             || votes_on_new_port && !view.has_vote(*peer)
             || replaces_server && report.apart.iter().any(|apart| apart.node == *peer)

@@ -151,19 +151,21 @@ fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
 
 /// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
 fn check_peers_agree(node: Node<'_>) -> Result<()> {
-    let (peers, report) = (node.peers(), node.site.daemon.report());
+    let report = node.site.daemon.report();
     let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
     let differing = report.map_or(Vec::new(), |report| awaited_after_join(report, &reasons));
-    // Beside a device that works with the same arbiters, the daemon ends its wait by itself.
     ensure!(
-        differing.is_empty() && !node.has_working_peer(),
+        differing.is_empty(),
         "This node and {} may use different arbiters, so a split could give two quorate halves. Fix: run \
          corosync-qdevice-tool doctor here",
-        node.conf.phrase(if differing.is_empty() {
-            &peers
-        } else {
-            &differing
-        })
+        node.conf.phrase(&differing)
+    );
+    // Beside a device that has the vote of the same arbiters, the daemon ends its wait by itself.
+    ensure!(
+        !node.has_working_peer(),
+        "A device on {} already works, and may use different arbiters. Fix: run this command on a node whose device does not \
+         wait. If that has the vote, run corosync-qdevice-tool doctor here",
+        node.conf.phrase(&node.peers())
     );
     Ok(())
 }

@@ -5,9 +5,11 @@ use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::tests::world::World;
 use crate::setup::tests::{join, run};
+use crate::setup::wait::{State, state_of_daemon};
 use crate::setup::wish::{Address, Join, Wish};
 use crate::site::{Process, TWO_NODE};
-use libqdevice::base::Algorithm;
+use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::report::{ApartNode, Moment};
 
 fn without_records() -> World {
     World {
@@ -133,5 +135,31 @@ fn vote_shows_that_c_daemon_is_connected() {
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         let warns = plan.doubts.concat().contains("does not reach its present");
         assert_eq!(warns, !has_arbiter);
+    }
+}
+
+/// The take-over on the node with a record must not wait for the other one, which waits for its vote.
+#[test]
+fn waiting_peer_is_not_behind() {
+    for is_apart in [false, true] {
+        let mut world = joined(3, Algorithm::Lms);
+        world.nodes[1].is_joining = true;
+        world.nodes[2].switch_off();
+        let site = world.site(0);
+        let node = site.node().unwrap().unwrap();
+        let mut view = node.view().unwrap().clone();
+        view.nodes[0].device = vec!["registered".to_owned(), "alive".to_owned()];
+        let mut report = site.daemon.report().unwrap().clone();
+        report.link.replaces_server = true;
+        report.apart.extend(is_apart.then_some(ApartNode {
+            node: NodeId(2),
+            since_ms: Moment(0),
+        }));
+        let expected = if is_apart {
+            State::Behind(vec![NodeId(2)])
+        } else {
+            State::NeedsTakeOver(vec![NodeId(3)])
+        };
+        assert_eq!(state_of_daemon(node, &view, &report), Some(expected));
     }
 }
