@@ -14,6 +14,7 @@ use crate::keys::NODE_DB;
 use crate::pacemaker::service::{Resource, Service};
 use crate::program::Side;
 use anyhow::{Result, ensure};
+use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).by_name_only();
@@ -58,6 +59,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "site-c-arbiter-take-over",
             "a C arbiter and node 2 are lost; node 1 takes over",
             |stage| after_c_arbiter(stage, one_takes_over),
+        )
+        .against_c(),
+        scenario(
+            "site-c-arbiter-reinstalled",
+            "a C arbiter is installed anew at its address; node 1 casts no vote before node 2 has joined too",
+            reinstalled_c_arbiter,
         )
         .against_c(),
         scenario(
@@ -247,6 +254,34 @@ fn after_c_arbiter(stage: &Stage<'_>, play: fn(&Cluster, &str) -> Result<()>) ->
         let (_second, join) = second_server(cluster)?;
         arbiter.kill()?;
         play(cluster, &format!("{join} --yes"))
+    })
+}
+
+fn reinstalled_c_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let host = cluster.qnetd_host();
+        run_tool(cluster, host, "systemctl stop corosync-qnetd")?;
+        let arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &["-s", "req"])?;
+        // The nodes have only ever known the C arbiter.
+        let forget = "systemctl stop corosync-qdevice; rm /var/lib/corosync/qdevice-servers.json";
+        for command in [forget, "systemctl start corosync-qdevice"] {
+            for id in cluster.ids() {
+                type_on(cluster, id, command)?;
+            }
+        }
+        cluster.wait_for_all_votes()?;
+        arbiter.kill()?;
+        run_tool(cluster, host, "rm -r qnetd/nssdb /var/lib/corosync/state.*")?;
+        let token = quick_token(cluster, host, CLUSTER, &QNETD.to_string())?;
+        let join = format!("join {token} --yes");
+        expect_waiting(&on_node(cluster, 1, &join)?, &[2])?;
+        split(cluster, &[1], &[2], &[])?;
+        // A new arbiter gives its first vote only after some time.
+        interrupt::pause(Duration::from_secs(20))?;
+        expect_partitions(cluster, &[1], &[2], &[])?;
+        heal(cluster)?;
+        expect_state(&on_node(cluster, 2, &join)?, "voting")
     })
 }
 
