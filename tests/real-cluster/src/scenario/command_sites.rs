@@ -2,8 +2,8 @@
 
 use super::administrator::{edit, run_tool, shell};
 use super::commands::{
-    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node,
-    quick_token, reboot, split, start_without_device, token,
+    STOP, expect_any_refusal, expect_partitions, expect_refusal, expect_state, expect_waiting,
+    heal, on_node, quick_token, reboot, split, start_without_device, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -431,11 +431,11 @@ fn host_names(stage: &Stage<'_>) -> Result<Outcome> {
 
 fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
-        let refuses = |arguments: &str, (old, new): (&str, &str), reason| -> Result<()> {
+        let refuses = |arguments: &str, (old, new): (&str, &str), reasons: &[&str]| -> Result<()> {
             let original = conf_of(cluster, 1)?;
             let edited = original.replace(old, new);
             cluster.node(1)?.host().write(PLACE, &edited)?;
-            let refused = expect_refusal(cluster, 1, arguments, reason);
+            let refused = expect_any_refusal(cluster, 1, arguments, reasons);
             ensure!(
                 conf_of(cluster, 1)? == edited,
                 "{arguments} has changed the file"
@@ -443,7 +443,11 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
             cluster.node(1)?.host().write(PLACE, &original)?;
             refused
         };
-        refuses(join, ("10.77.0.2\n", "10.77.0.22\n"), "put 10.77.0.2 back")?;
+        refuses(
+            join,
+            ("10.77.0.2\n", "10.77.0.22\n"),
+            &["put 10.77.0.2 back"],
+        )?;
         ensure!(!cluster.node(1)?.host().outside(NODE_DB)?.exists());
         both_join(cluster, join)?;
         on_node(cluster, 2, "remove --yes")?;
@@ -452,7 +456,9 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
             " transport: knet\n",
             " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
         );
-        refuses("remove --yes", transport, "different knet transport")?;
+        // corosync logs both lines, but loses one now and then.
+        let lines = ["different knet transport", "Cannot configure new interface"];
+        refuses("remove --yes", transport, &lines)?;
         expect_state(&on_node(cluster, 2, join)?, "voting")?;
         cluster.wait_for_all_votes()?;
         split(cluster, &[1], &[2], &[1])

@@ -325,11 +325,21 @@ pub(super) fn expect_refusal(
     arguments: &str,
     reason: &str,
 ) -> Result<()> {
+    expect_any_refusal(cluster, id, arguments, &[reason])
+}
+
+/// Like [`expect_refusal`], but one of several reasons is enough.
+pub(super) fn expect_any_refusal(
+    cluster: &Cluster,
+    id: u32,
+    arguments: &str,
+    reasons: &[&str],
+) -> Result<()> {
     let command = script(cluster, &format!("corosync-qdevice-tool {arguments}"));
     let ended = cluster.node(id)?.host().run("sh", &["-c", &command])?;
     ensure!(
-        ended.code != Some(0) && ended.stderr.contains(reason),
-        "{arguments} does not fail with \"{reason}\": {ended:?}"
+        ended.code != Some(0) && reasons.iter().any(|reason| ended.stderr.contains(reason)),
+        "{arguments} does not fail with {reasons:?}: {ended:?}"
     );
     Ok(())
 }
