@@ -12,15 +12,18 @@ use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
 
 /// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if the daemon has said it.
+///
+/// `has_device` says whether cmap has the device. votequorum also shows the votes of one that only another node has loaded.
 pub(super) fn check(
     conf: &CorosyncConf,
     view: &QuorumView,
     loaded_nodes: Option<usize>,
+    has_device: bool,
 ) -> Vec<Finding> {
     let findings = [
         check_excluding_keys(conf, view),
         check_wait_for_all(conf, view),
-        check_votes(conf, view, loaded_nodes),
+        check_votes(conf, view, loaded_nodes, has_device),
     ];
     findings.into_iter().flatten().collect()
 }
@@ -198,9 +201,10 @@ fn check_votes(
     conf: &CorosyncConf,
     view: &QuorumView,
     loaded_nodes: Option<usize>,
+    has_device: bool,
 ) -> Option<Finding> {
     let votes = conf.votes();
-    if view.device_votes == 0 && votes.device_votes() != 0 {
+    if (view.device_votes == 0 || !has_device) && votes.device_votes() != 0 {
         return Some(Finding::error(
             Code::ConfNotLoaded,
             "corosync has not loaded section quorum.device of corosync.conf",
@@ -267,7 +271,19 @@ pub(super) mod tests {
     fn findings(setting: &str, view: &QuorumView, nodes: usize) -> Vec<Finding> {
         let text =
             include_str!("example.conf").replace("device {", &format!("{setting}\ndevice {{"));
-        check(&CorosyncConf::parse(text.as_bytes()), view, Some(nodes))
+        check(
+            &CorosyncConf::parse(text.as_bytes()),
+            view,
+            Some(nodes),
+            true,
+        )
+    }
+
+    #[test]
+    fn device_of_another_node_is_not_loaded() {
+        let conf = CorosyncConf::parse(include_bytes!("example.conf"));
+        let findings = check(&conf, &running_with(&[]), None, false);
+        assert_eq!(findings[0].remedy.as_deref(), Some(JOIN));
     }
 
     #[test]

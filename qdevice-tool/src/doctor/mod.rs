@@ -49,7 +49,7 @@ mod verdict;
 pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, forecast, is_risk};
 
-use crate::site::{CONF, RESTORE_DEVICE, Unknown, Votequorum};
+use crate::site::{CONF, Corosync, RESTORE_DEVICE, Unknown, Votequorum};
 use crate::timeouts;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
@@ -329,7 +329,8 @@ fn check_values(situation: &Situation, conf: &CorosyncConf, config: &ClientConfi
     if let Some(view) = situation.view() {
         let loaded_nodes = situation.report().map(|report| report.configured.len());
         findings.extend(quorum::check_state(view, conf, edit));
-        findings.extend(loaded::check(conf, view, loaded_nodes));
+        let has_device = situation.corosync().is_none_or(Corosync::has_device);
+        findings.extend(loaded::check(conf, view, loaded_nodes, has_device));
         // Another number of nodes also moves their keys.
         if !findings.iter().any(|one| one.code == Code::ConfNotLoaded) {
             let corosync = situation.corosync();
