@@ -128,7 +128,15 @@ impl Procedure<'_> {
         if let (Some((steps, is_other_ca)), false) =
             (plan.up_to_enrolment(), self.change.is_dry_run())
         {
-            self.machine(&site).apply(steps, self.change)?;
+            if let Err(error) = self.machine(&site).apply(steps, self.change) {
+                if steps.contains(&Step::HoldVoteBack) {
+                    self.change.note(
+                        "This node may stay without its vote until this command has succeeded. To keep the earlier arbiter \
+                         instead, run corosync-qdevice-tool join without a token when that works again.",
+                    );
+                }
+                return Err(error);
+            }
             self.wish.note_certificate(is_other_ca);
             self.token = None;
             let (enrolled, rest) = self.decide()?;

@@ -8,7 +8,8 @@ use libqdevice::base::{NodeId, Vote};
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
 use libqdevice::report::{
-    AwaitedFor, BackingServer, DeviceReport, FailureCause, QuorumView, check_take_over, judge,
+    AwaitedFor, BackingServer, DeviceReport, FailureCause, Health, QuorumView, check_take_over,
+    judge,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -134,11 +135,7 @@ impl<'a> Wait<'a> {
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
         }
-        let mut missing = not_joined(&report);
-        // After a change of the arbiter, the daemons of the other nodes still have the earlier one.
-        if node.has_used_device() {
-            missing.extend(awaited_after_join(&report, &[AwaitedFor::Configuration]));
-        }
+        let missing = nodes_to_join(node, &view, &report);
         if missing.iter().any(|other| view.is_member(*other)) {
             return Ok(State::Joining(missing));
         }
@@ -161,7 +158,7 @@ impl<'a> Wait<'a> {
             Some(state) => Ok(state),
             None => bail!(
                 "The node is set up, but the cluster does not get the vote. {}",
-                match judge(&report, Some(&view)) {
+                match own_health(report, &view) {
                     health if health.is_ok() =>
                         "Fix: run corosync-qdevice-tool doctor on the other nodes".to_owned(),
                     health => health.to_string(),
@@ -169,6 +166,33 @@ impl<'a> Wait<'a> {
             ),
         }
     }
+}
+
+/// Returns the nodes that must run the command too, before the daemon ends its wait.
+pub(super) fn nodes_to_join(
+    before: Node<'_>,
+    view: &QuorumView,
+    report: &DeviceReport,
+) -> Vec<NodeId> {
+    let mut missing = not_joined(report);
+    // The daemon recognizes a working C node only at an arbiter. So it first has to reach one itself.
+    let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
+    if !is_connected && missing.iter().any(|other| view.has_vote(*other)) {
+        return Vec::new();
+    }
+    // After a change of the arbiter, the daemons of the other nodes still have the earlier one.
+    if before.has_used_device() {
+        missing.extend(awaited_after_join(report, &[AwaitedFor::Configuration]));
+    }
+    missing
+}
+
+/// Judges the daemon. Without a connection, its wait for other nodes is only a consequence.
+pub(super) fn own_health(mut report: DeviceReport, view: &QuorumView) -> Health {
+    if !report.all_servers().iter().any(BackingServer::is_connected) {
+        report.joining = None;
+    }
+    judge(&report, Some(view))
 }
 
 pub(super) fn node_of(site: &Site) -> Result<Node<'_>> {

@@ -5,11 +5,11 @@ use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::tests::world::World;
 use crate::setup::tests::{join, run};
-use crate::setup::wait::{State, state_of_daemon};
+use crate::setup::wait::{State, nodes_to_join, own_health, state_of_daemon};
 use crate::setup::wish::{Address, Join, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId};
-use libqdevice::report::{ApartNode, Moment};
+use libqdevice::report::{ApartNode, AwaitedFor, AwaitedNode, Moment};
 
 fn without_records() -> World {
     World {
@@ -162,4 +162,41 @@ fn waiting_peer_is_not_behind() {
         };
         assert_eq!(state_of_daemon(node, &view, &report), Some(expected));
     }
+}
+
+#[test]
+fn working_c_node_hides_no_own_fault() {
+    for is_connected in [true, false] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.nodes[0].ca = is_connected.then_some(1);
+        let site = world.site(0);
+        let node = site.node().unwrap().unwrap();
+        let mut report = site.daemon.report().unwrap().clone();
+        report.joining = Some(vec![AwaitedNode {
+            node: NodeId(2),
+            reason: AwaitedFor::Connection,
+        }]);
+        let named = nodes_to_join(node, node.view().unwrap(), &report);
+        assert_eq!(named.is_empty(), !is_connected);
+        let health = own_health(report, node.view().unwrap()).to_string();
+        assert_eq!(health.contains("not connected"), !is_connected, "{health}");
+    }
+}
+
+#[test]
+fn join_undoes_a_failed_enrolment() {
+    let mut world = without_records();
+    world.arbiters.insert("a", 2);
+    let first = run(
+        &mut world,
+        0,
+        &join("a", Algorithm::FfSplit),
+        2,
+        &mut |_, _| {},
+    )
+    .unwrap();
+    assert_eq!(first.steps, [Step::HoldVoteBack, Step::StopDaemon]);
+    world.arbiters.insert("a", 1);
+    whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+    assert!(world.can_vote(0));
 }
