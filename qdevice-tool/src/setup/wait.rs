@@ -118,7 +118,7 @@ impl<'a> Wait<'a> {
                 | State::OtherNodeList(_)) => Ok(other),
             })
         })?;
-        // A node that has waited for the vote of this one follows in a moment.
+        // A node whose wait ends with the vote of this one follows in a moment.
         if matches!(state, Some(State::Behind(_))) {
             return self.until_steady();
         }

@@ -33,7 +33,7 @@ pub(super) struct Node {
     pub(super) has_reported_vote: bool,
     /// Nodes whose device votequorum calls alive.
     pub(super) alive: BTreeSet<NodeId>,
-    /// Those of them whose device has no vote.
+    /// Nodes whose device is alive, but has no vote.
     pub(super) without_vote: BTreeSet<NodeId>,
     /// Sequence number of the last message.
     seq: u32,
