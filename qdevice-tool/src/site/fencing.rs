@@ -34,6 +34,8 @@ struct Device {
 #[derive(Debug, Clone)]
 enum Ban {
     Node(String),
+    /// Only these nodes may use the device, as in an opt-in cluster.
+    AllBut(Vec<String>),
     /// A rule selects the nodes, so it may be any of them.
     Any,
 }
@@ -51,14 +53,7 @@ impl Fencing {
     }
 
     pub(crate) fn parse(configuration: &str) -> Self {
-        let is_off = elements(configuration, "nvpair").any(|(pair, _)| {
-            let value = pair.get("value").map(|value| value.to_lowercase());
-            matches!(
-                pair.get("name"),
-                Some(&("stonith-enabled" | "fencing-enabled"))
-            ) && !matches!(value.as_deref(), Some("true" | "yes" | "y" | "on" | "1"))
-        });
-        if is_off {
+        if is_off(configuration, &["stonith-enabled", "fencing-enabled"]) {
             return Self::default();
         }
         let resources = elements(configuration, "primitive");
@@ -86,6 +81,7 @@ impl Fencing {
             |list: &[String], node: &str| list.iter().any(|one| one.eq_ignore_ascii_case(node));
         let is_banned = |ban: &Ban| match ban {
             Ban::Node(node) => node.eq_ignore_ascii_case(by),
+            Ban::AllBut(nodes) => !names(nodes, by),
             Ban::Any => true,
         };
         let levels = self.levels_of(target);
@@ -123,6 +119,15 @@ pub(crate) fn is_pacemaker_stopped() -> bool {
 }
 
 const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
+
+/// Whether one of these options has another value than true, which is their default.
+fn is_off(configuration: &str, options: &[&str]) -> bool {
+    elements(configuration, "nvpair").any(|(pair, _)| {
+        let value = pair.get("value").map(|value| value.to_lowercase());
+        pair.get("name").is_some_and(|name| options.contains(name))
+            && !matches!(value.as_deref(), Some("true" | "yes" | "y" | "on" | "1"))
+    })
+}
 
 /// Returns `None` unless a resource is a fence device that is enabled.
 fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<Device> {
@@ -167,8 +172,10 @@ fn bans(configuration: &str, id: &str) -> Vec<Ban> {
     let mut ids = vec![id];
     ids.extend(parents.filter_map(|(parent, _)| parent.get("id").copied()));
     let is_ours = |id: Option<&&str>| id.is_some_and(|id| ids.contains(id));
-    let forbids = |element: &Attributes<'_>| element.get("score") == Some(&"-INFINITY");
-    let mut bans = Vec::new();
+    // Any negative score disables a device. Without a score, an attribute of the node has it.
+    let forbids =
+        |element: &Attributes<'_>| element.get("score").is_none_or(|it| it.starts_with('-'));
+    let (mut bans, mut allowed, mut exclusive) = (Vec::new(), Vec::new(), None);
     for (location, body) in elements(configuration, "rsc_location") {
         let applies = is_ours(location.get("rsc"))
             || location.contains_key("rsc-pattern")
@@ -176,12 +183,22 @@ fn bans(configuration: &str, id: &str) -> Vec<Ban> {
         if !applies {
             continue;
         }
-        if let (Some(node), true) = (location.get("node"), forbids(&location)) {
-            bans.push(Ban::Node((*node).to_owned()));
+        let node = location.get("node").map(|node| (*node).to_owned());
+        if location.get("resource-discovery") == Some(&"exclusive") {
+            exclusive.get_or_insert_with(Vec::new).extend(node.clone());
+        }
+        if forbids(&location) {
+            bans.extend(node.map(Ban::Node));
+        } else if !location.contains_key("rsc-pattern") {
+            allowed.extend(node);
         }
         if elements(body, "rule").any(|(rule, _)| forbids(&rule)) {
             bans.push(ban_of_rules(body));
         }
+    }
+    bans.extend(exclusive.map(Ban::AllBut));
+    if is_off(configuration, &["symmetric-cluster"]) {
+        bans.push(Ban::AllBut(allowed));
     }
     bans
 }
@@ -348,6 +365,27 @@ mod tests {
             let ban =
                 format!(r#"<rsc_location id="b" rsc="bmc" node="{node}" score="-INFINITY"/>"#);
             assert_eq!(can_fence("fence_ipmilan", "", &ban), counts, "{node}");
+        }
+    }
+
+    #[test]
+    fn scores_and_opt_in_can_disable_a_device() {
+        let on = |node: &str, rest: &str| {
+            format!(r#"<rsc_location id="l" rsc="bmc" node="{node}" {rest}/>"#)
+        };
+        let opt_in = pair("symmetric-cluster", "false");
+        let exclusive = r#"score="0" resource-discovery="exclusive""#;
+        for (others, counts) in [
+            (on("n1", r#"score="-1""#), false),
+            (on("n2", r#"score="-1""#), true),
+            (on("n2", r#"score="INFINITY""#), true),
+            (on("n1", exclusive), true),
+            (on("n2", exclusive), false),
+            (opt_in.clone(), false),
+            (on("n2", r#"score="10""#) + &opt_in, false),
+            (on("n1", r#"score="10""#) + &opt_in, true),
+        ] {
+            assert_eq!(can_fence("fence_ipmilan", "", &others), counts, "{others}");
         }
     }
 

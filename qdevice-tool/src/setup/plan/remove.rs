@@ -225,7 +225,8 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
             "This node keeps two_node: both nodes are quorate after a split.".to_owned()
         }
         (_, Some(TwoNode::FenceDevices), _) => "Without the arbiter, this cluster gets two_node: both nodes are quorate after a \
-             split, and their fence devices decide which one goes on."
+             split, and their fence devices decide which one goes on. Go on only if you have tested that each node can fence the \
+             other."
             .to_owned(),
         (1, ..) => "Without the arbiter, this node is quorate alone. No removed node may start again with its old \
              corosync.conf."
