@@ -124,7 +124,8 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
         if stage.pairing.qdevice == Side::Ours {
             // Our daemon may have loaded the wrong certificates meanwhile, and would connect with them.
             cluster.restart_qdevice(1, Duration::ZERO)?;
-            cluster.wait_for_all_votes()?;
+            // The vote outlasts a restart, so only the doctor shows the new connection.
+            ends_with(cluster, 0)?;
         }
         // The database of the server is created again while the node is connected.
         serve(cluster, &other_authority, &other_authority.server)?;
