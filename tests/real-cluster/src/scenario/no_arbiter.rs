@@ -69,8 +69,11 @@ fn fake_qnetd(stage: &Stage<'_>) -> Result<Outcome> {
         ] {
             // The daemon logs its health only after this time. Lines about the last step must not count for the next.
             interrupt::pause(cluster.conf().device.timeout + AT_ONCE)?;
-            cluster.take_qnetd()?.kill()?;
-            cluster.start_fake_server(fake_server)?;
+            // The first one runs already. The gap of a restart would add errors of other kinds to the log.
+            if !matches!(fake_server, FakeServer::Closed) {
+                cluster.take_qnetd()?.kill()?;
+                cluster.start_fake_server(fake_server)?;
+            }
             split_and_join(cluster, &fake_server.to_string(), max_lines, outcome)?;
         }
         cluster.take_qnetd()?.kill()?;
