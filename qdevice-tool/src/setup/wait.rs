@@ -176,8 +176,7 @@ pub(super) fn nodes_to_join(
 ) -> Vec<NodeId> {
     let mut missing = not_joined(report);
     // The daemon recognizes a working C node only at an arbiter. So it first has to reach one itself.
-    let is_connected = report.all_servers().iter().any(BackingServer::is_connected);
-    if !is_connected && missing.iter().any(|other| view.has_vote(*other)) {
+    if !has_connection(report) && missing.iter().any(|other| view.has_vote(*other)) {
         return Vec::new();
     }
     // After a change of the arbiter, the daemons of the other nodes still have the earlier one.
@@ -189,10 +188,15 @@ pub(super) fn nodes_to_join(
 
 /// Judges the daemon. Without a connection, its wait for other nodes is only a consequence.
 pub(super) fn own_health(mut report: DeviceReport, view: &QuorumView) -> Health {
-    if !report.all_servers().iter().any(BackingServer::is_connected) {
+    if !has_connection(&report) {
         report.joining = None;
     }
     judge(&report, Some(view))
+}
+
+/// Whether the daemon is connected to any server, also to one that does not count.
+fn has_connection(report: &DeviceReport) -> bool {
+    report.all_servers().iter().any(BackingServer::is_connected)
 }
 
 pub(super) fn node_of(site: &Site) -> Result<Node<'_>> {
@@ -289,7 +293,7 @@ pub(super) fn state_of_daemon(
         .collect();
     // This node is awaited while it does not reach the new arbiters.
     let servers = report.all_servers();
-    if !servers.iter().any(BackingServer::is_connected)
+    if !has_connection(report)
         || report.joining.is_some()
         || awaited.contains(&view.node) && check_take_over(report).is_err()
     {

@@ -166,11 +166,8 @@ fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<
 
 /// Returns the bans that may apply to a resource. A pattern of resources may match it.
 fn bans(configuration: &str, id: &str) -> Vec<Ban> {
-    let member = format!(" id=\"{id}\"");
-    let parents = elements(configuration, "group").chain(elements(configuration, "clone"));
-    let parents = parents.filter(|(_, members)| members.contains(&member));
     let mut ids = vec![id];
-    ids.extend(parents.filter_map(|(parent, _)| parent.get("id").copied()));
+    ids.extend(parents(configuration, id).filter_map(|(parent, _)| parent.get("id").copied()));
     let is_ours = |id: Option<&&str>| id.is_some_and(|id| ids.contains(id));
     // Any negative score disables a device. Without a score, an attribute of the node has it.
     let forbids =
@@ -217,10 +214,7 @@ fn ban_of_rules(rules: &str) -> Ban {
 
 /// Whether a resource has the role `Stopped`. Without a role of its own, it inherits that of its group or clone, or the default.
 fn is_stopped(configuration: &str, id: &str, body: &str) -> bool {
-    let id = format!(" id=\"{id}\"");
-    let parents = elements(configuration, "group").chain(elements(configuration, "clone"));
-    let of_parents = parents
-        .filter(|(_, members)| members.contains(&id))
+    let of_parents = parents(configuration, id)
         .flat_map(|(_, members)| members.split("</primitive>"))
         .filter_map(|part| part.split("<primitive ").next());
     let defaults = configuration.split("<rsc_defaults>").skip(1);
@@ -232,6 +226,17 @@ fn is_stopped(configuration: &str, id: &str, body: &str) -> bool {
         .find(|(pair, _)| pair.get("name") == Some(&"target-role"));
     role.and_then(|(pair, _)| pair.get("value").copied())
         .is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
+}
+
+/// Returns the groups and clones that contain a resource, as [`elements`] does.
+fn parents<'a>(
+    configuration: &'a str,
+    id: &str,
+) -> impl Iterator<Item = (Attributes<'a>, &'a str)> {
+    let member = format!(" id=\"{id}\"");
+    elements(configuration, "group")
+        .chain(elements(configuration, "clone"))
+        .filter(move |(_, members)| members.contains(&member))
 }
 
 type Attributes<'a> = BTreeMap<&'a str, &'a str>;
