@@ -182,8 +182,8 @@ const TEST_THREADS: usize = 4;
 
 /// Runs everything that must pass before a change is merged. A failed check does not stop the others.
 ///
-/// Real nodes, the trial of the packages and most tests wait. So they run at the same time, and
-/// [`computing_checks`] use the processors meanwhile.
+/// The tests and the real clusters both check reaction times, so they run one after the other. [`computing_checks`] use the
+/// processors while those wait.
 ///
 /// With `words`, runs only the tests that these arguments of `cargo test` select.
 fn test(root: &Path, words: &[String]) -> Result<Results, String> {
@@ -211,31 +211,33 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
         return Ok(results);
     }
     let xtask = beside_xtask("xtask")?;
-    let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
-    scenarios.args(["run", "--suite", "quick"]);
-    scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
     let mut trial = package_script(root, "quick")?;
     trial.args(xtask.parent());
-    let commands = vec![
-        ("real corosync nodes", scenarios),
-        ("installed packages", trial),
-    ];
-    let waiting: Vec<_> = commands
-        .into_iter()
-        .map(|(name, command)| {
-            let output = xtask.with_file_name(format!("{}.log", name.replace(' ', "-")));
-            (name, Background::start(name, command, output))
-        })
-        .collect();
     std::thread::scope(|scope| {
         let computing = scope.spawn(|| computing_checks(root, &xtask));
         results.check_many("tests", tests, TestReader::default());
+        run_clusters(&xtask, trial, &mut results);
         results.merge(computing.join().expect("the thread does not panic"));
+    });
+    Ok(results)
+}
+
+/// Runs the scenarios with real nodes beside the `trial` of the packages. Both wait most of the time.
+fn run_clusters(xtask: &Path, trial: Command, results: &mut Results) {
+    let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
+    scenarios.args(["run", "--suite", "quick"]);
+    scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
+    let commands = [
+        ("real corosync nodes", scenarios),
+        ("installed packages", trial),
+    ];
+    let waiting = commands.map(|(name, command)| {
+        let output = xtask.with_file_name(format!("{}.log", name.replace(' ', "-")));
+        (name, Background::start(name, command, output))
     });
     for (name, started) in waiting {
         results.finish(name, started, ScenarioReader::default());
     }
-    Ok(results)
 }
 
 /// Makes `cargo test` run all targets, and print the plain text that [`TestReader`] needs.
