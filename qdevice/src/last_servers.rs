@@ -93,6 +93,11 @@ impl LastServers {
         self.list.id(host)
     }
 
+    /// Whether the node has reached a server, or has agreed on some with the other nodes.
+    pub(crate) fn knows_servers(&self) -> bool {
+        self.list.knows_servers()
+    }
+
     /// Returns the agreement of the nodes. `None` if this node cannot store one, and so must take no part.
     pub(crate) fn agreement(&self) -> Option<StoredAgreement> {
         let stored = self.list.agreement.clone().unwrap_or_default();

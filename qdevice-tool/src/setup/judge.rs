@@ -287,6 +287,8 @@ struct State<'a> {
     /// The file, once a step has made corosync load it.
     loaded: Option<CorosyncConf>,
     is_held_back: bool,
+    /// Whether the next daemon finds the marker of `join`. A daemon that works ignores it.
+    has_joining_file: bool,
     daemon_runs: bool,
     daemon_starts: bool,
     /// Whether the device casts a vote that will not expire by itself.
@@ -307,6 +309,7 @@ impl<'a> State<'a> {
             file: node.conf.text.clone(),
             loaded: None,
             is_held_back: daemon.is_joining(),
+            has_joining_file: daemon.has_joining_file,
             daemon_runs: !matches!(daemon.process, Process::Stopped),
             daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
             has_vote: is_lasting && node.view().is_some_and(|view| view.has_vote(view.node)),
@@ -318,8 +321,10 @@ impl<'a> State<'a> {
     fn take(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Enrol { is_other_ca, .. } => self.has_changed_ca = *is_other_ca,
-            Step::HoldVoteBack => self.is_held_back = true,
-            Step::ReleaseVote | Step::Delete(Stored::Joining) => self.is_held_back = false,
+            Step::HoldVoteBack => (self.is_held_back, self.has_joining_file) = (true, true),
+            Step::ReleaseVote | Step::Delete(Stored::Joining) => {
+                (self.is_held_back, self.has_joining_file) = (false, false);
+            }
             Step::Change(_, edits) => self.file = edits.apply(&self.file)?,
             Step::Reload => {
                 check_reload(self.node)?;
@@ -350,7 +355,10 @@ impl<'a> State<'a> {
         };
         let has_agreement = daemon.has_agreement && report.server.port == config.port;
         let counts_the_same = has_agreement || daemon.uses_arbiters(&config);
+        // Without a record of the arbiters, the next daemon ends the old vote before it waits.
+        let begins_wait = self.has_joining_file && !daemon.knows_arbiters;
         counts_the_same
+            && !begins_wait
             && report.reaches_arbiters()
             && self.reaches_arbiters_again(report)
             && report.forced.is_none()

@@ -35,6 +35,9 @@ pub trait Corosync {
     fn register(&mut self, name: &str)
     -> impl Future<Output = Result<Registration, RegisterFault>>;
 
+    /// Ends the vote of the last process without a poll, by registering the device anew.
+    fn end_old_vote(&mut self) -> impl Future<Output = Result<(), RegisterFault>>;
+
     /// Sets whether a partition with the device's vote is quorate without a majority: only with [`MasterWins::On`].
     fn set_master_wins(
         &mut self,

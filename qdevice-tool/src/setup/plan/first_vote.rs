@@ -3,7 +3,7 @@
 use super::{addresses, config};
 use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::{Address, Answer, Answers};
-use crate::site::{Daemon, Node};
+use crate::site::Node;
 use anyhow::Result;
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
@@ -64,22 +64,6 @@ impl Plan {
     fn begin_wait(&mut self) {
         if !self.steps.contains(&Step::HoldVoteBack) {
             self.steps.push(Step::HoldVoteBack);
-        }
-    }
-
-    /// Replaces the running daemon.
-    ///
-    /// A restart leaves the vote to the next daemon, which then takes its wait for finished. Without a record of the arbiters,
-    /// nothing else guards that vote.
-    pub(super) fn restart_daemon(&mut self, daemon: &Daemon) {
-        let is_released = self.steps.contains(&Step::ReleaseVote);
-        let has_wait = daemon.has_joining_file || self.steps.contains(&Step::HoldVoteBack);
-        if self.steps.contains(&Step::StopDaemon) {
-            self.steps.push(Step::StartDaemon);
-        } else if has_wait && !is_released && !daemon.identifies_arbiters {
-            self.steps.extend([Step::StopDaemon, Step::StartDaemon]);
-        } else {
-            self.steps.push(Step::RestartDaemon);
         }
     }
 

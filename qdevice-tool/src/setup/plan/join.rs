@@ -113,8 +113,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         Some(_) => plan.load(node, &new)?,
     }
     plan.enable_daemon(site)?;
-    if changes_ca(wish, answers) && site.daemon.process.answers() {
-        plan.restart_daemon(&site.daemon);
+    let is_running = site.daemon.process.answers() && !plan.steps.contains(&Step::StopDaemon);
+    if changes_ca(wish, answers) && is_running {
+        plan.steps.push(Step::RestartDaemon);
     } else {
         plan.run_daemon(node, &config, answers);
     }

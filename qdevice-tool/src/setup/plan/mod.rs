@@ -265,7 +265,7 @@ impl Plan {
         if !daemon.process.answers() && !is_outdated || self.steps.contains(&Step::StopDaemon) {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
-            self.restart_daemon(daemon);
+            self.steps.push(Step::RestartDaemon);
             self.doubts.extend(danger_of_restart(node));
             // The judge asks if the quorum depends on the vote.
             if let (Some(settings), false) = (daemon.other_settings(config), needs_vote(node)) {

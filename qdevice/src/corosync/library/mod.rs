@@ -102,6 +102,13 @@ impl Corosync for Library {
             .map_err(RegisterFault::Info)?
     }
 
+    async fn end_old_vote(&mut self) -> Result<(), RegisterFault> {
+        let renew = async || self.votequorum.run(VotequorumClient::register_anew).await?;
+        retry(self.retries, renew, |error| *error == CsError::TRY_AGAIN)
+            .await
+            .map_err(RegisterFault::Register)
+    }
+
     async fn set_master_wins(&mut self, master_wins: MasterWins) -> Result<(), CsError> {
         let set = async || {
             self.votequorum

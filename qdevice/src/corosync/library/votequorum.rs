@@ -90,6 +90,16 @@ impl VotequorumClient {
         Ok(())
     }
 
+    /// Replaces the registration. The new one has no vote, and is not alive.
+    pub(super) fn register_anew(&mut self) -> Result<(), CsError> {
+        let name = self.name.clone();
+        let connection = self.connected()?;
+        match connection.unregister(&name) {
+            Ok(()) | Err(CsError::NOT_EXIST) => register(connection, &name),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Starts to report memberships and quorum.
     pub(super) fn track(&mut self) -> Result<Registration, RegisterFault> {
         let connection = self.connected().map_err(RegisterFault::Info)?;

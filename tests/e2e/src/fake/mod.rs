@@ -120,6 +120,11 @@ impl Corosync for FakeCorosync {
         })
     }
 
+    /// The fake never has the vote of an earlier process.
+    async fn end_old_vote(&mut self) -> Result<(), RegisterFault> {
+        Ok(())
+    }
+
     async fn set_master_wins(&mut self, _: MasterWins) -> Result<(), CsError> {
         Ok(())
     }

@@ -30,6 +30,7 @@ mod isolation;
 mod last_man;
 mod lease;
 mod long_waits;
+mod marker;
 mod moved_arbiter;
 mod no_arbiter;
 mod one_fault;
@@ -39,7 +40,6 @@ mod partitions;
 mod qnetd_loss;
 mod random_changes;
 mod random_faults;
-mod released_marker;
 mod reload;
 mod removed_device;
 mod replayed;
@@ -179,7 +179,7 @@ pub fn all() -> Vec<Scenario> {
         failure::scenarios(),
         device_section::scenarios(),
         reload::scenarios(),
-        released_marker::scenarios(),
+        marker::scenarios(),
         start_stop::scenarios(),
         two_failures::scenarios(),
         claims::scenarios(),

@@ -1,6 +1,6 @@
 //! Nodes whose daemon has no record of its arbiters.
 
-use super::{joined, set, whole};
+use super::{joined, judge, set, whole};
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::tests::world::World;
@@ -41,19 +41,17 @@ fn daemon_without_a_record_waits() {
     }
 }
 
-/// A daemon ends its wait at once if it finds the vote of the one before.
+/// An interrupted command may have left the marker beside a daemon that works.
 #[test]
 fn waiting_daemon_inherits_no_vote() {
-    for wish in [set("copy"), join("other", Algorithm::FfSplit)] {
-        for interrupted_after in 0..=3 {
-            let mut world = without_records();
-            let first = run(&mut world, 0, &wish, interrupted_after, &mut |_, _| {}).unwrap();
-            let steps = [first.steps, whole(&mut world, 0, &wish).unwrap().steps].concat();
-            assert!(
-                steps.ends_with(&[Step::StopDaemon, Step::StartDaemon]),
-                "{steps:?}"
-            );
-        }
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    for (has_record, has_marker) in [(true, true), (false, false), (false, true)] {
+        let mut site = world.site(0);
+        (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
+        site.daemon.has_joining_file = has_marker;
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("no quorum"), has_marker && !has_record);
     }
 }
 

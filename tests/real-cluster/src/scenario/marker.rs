@@ -1,0 +1,81 @@
+//! Starts a node with the marker that `join` leaves.
+
+use super::two_networks::wait_until_quorate_alone;
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::conf::{Conf, Device};
+use crate::interrupt;
+use crate::quorum_status::Flag;
+use anyhow::{Result, ensure};
+use std::time::Duration;
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    vec![
+        Scenario::new(
+            "released-marker",
+            "a node that has joined with 4.0.0-rc.3 casts no vote until the other node has the device",
+            only_ours(wait_for_other_node),
+        ),
+        Scenario::new(
+            "marker-old-vote",
+            "the vote of the last daemon ends the wait after join only on a node that has a record of its arbiter",
+            only_ours(restart_with_marker),
+        ),
+    ]
+}
+
+const MARKER: &str = include_str!("../../../released/files/ad34e399/qdevice-joining");
+const PLACE: &str = "/var/lib/corosync/qdevice-joining";
+const RECORD: &str = "/var/lib/corosync/qdevice-servers.json";
+
+fn wait_for_other_node(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        cluster.node(1)?.host().write(PLACE, MARKER)?;
+        cluster.start_qnetd(&[])?;
+        cluster.start_corosync()?;
+        cluster.start_qdevice(1)?;
+        cluster.votes().settle("a device", EVENT_TIMEOUT, |now| {
+            now.node(1).has(Flag::Registered)
+        })?;
+        interrupt::pause(Duration::from_secs(3))?;
+        let cast_at = cluster.votes().last(1, |status| status.has(Flag::Cast));
+        ensure!(cast_at.is_none(), "node 1 has not waited for node 2");
+        cluster.start_qdevice(2)?;
+        cluster.wait_for_all_votes()?;
+        wait_for_removal(cluster)
+    })
+}
+
+/// An interrupted command leaves the marker beside a daemon that works, and the administrator then restarts that.
+fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        cluster.boot()?;
+        cluster.stop_node(2)?;
+        wait_until_quorate_alone(cluster)?;
+        cluster.node(1)?.host().write(PLACE, MARKER)?;
+        cluster.restart_qdevice(1, Duration::ZERO)?;
+        wait_for_removal(cluster)?;
+        wait_until_quorate_alone(cluster)?;
+
+        let daemon = cluster.node_mut(1)?.take_qdevice()?;
+        daemon.end_for_restart()?;
+        daemon.wait(EVENT_TIMEOUT)?;
+        let host = cluster.node(1)?.host();
+        host.write(PLACE, MARKER)?;
+        host.succeed("rm", &[RECORD])?;
+        cluster.start_qdevice(1)?;
+        cluster.votes().settle("the wait", EVENT_TIMEOUT, |now| {
+            now.node(1).has(Flag::Registered) && !now.node(1).has(Flag::Cast)
+        })?;
+        cluster.start_node(2)?;
+        cluster.wait_for_all_votes()?;
+        wait_for_removal(cluster)
+    })
+}
+
+fn wait_for_removal(cluster: &Cluster) -> Result<()> {
+    let marker = cluster.node(1)?.host().outside(PLACE)?;
+    interrupt::until("removal of the marker", EVENT_TIMEOUT, || {
+        Ok((!marker.exists()).then_some(()))
+    })
+}
