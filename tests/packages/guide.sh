@@ -53,6 +53,7 @@ lan_down() {
 }
 
 # A cluster without a quorum device, as pcs and crmsh configure it.
+# With real-time priority, its corosync could stop the whole test machine for a second at a split.
 two_nodes() {
     cat <<'CONF'
 totem {
@@ -82,6 +83,11 @@ quorum {
 
 logging {
     to_syslog: yes
+}
+
+system {
+    sched_rr: no
+    priority: -5
 }
 CONF
 }

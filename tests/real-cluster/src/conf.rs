@@ -5,7 +5,7 @@ use libqdevice::vote::WaitForAll;
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-use test_support::corosync::ENCRYPTION;
+use test_support::corosync::{ENCRYPTION, PRIORITY};
 
 /// Returns the address of a node; it is the same in every cluster.
 ///
@@ -185,7 +185,7 @@ impl fmt::Display for Conf {
             f,
             "totem {{\n version: 2\n cluster_name: {}\n transport: knet\n\
              {version}{ENCRYPTION} token: {token}\n token_coefficient: 0\n}}\n\
-             logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n \
+             {PRIORITY}logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n \
              logfile: {LOG}\n timestamp: hires\n debug: {debug}\n}}\n\
              quorum {{\n provider: corosync_votequorum\n{wait_for_all}{expected}{}}}\nnodelist {{\n",
             self.name, self.device

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use test_support::corosync::PRIORITY;
 use votequorum::{Comparison, Conf, Observation, Step, TieBreaker};
 
 /// `totem.token`, in milliseconds.
@@ -263,13 +264,10 @@ fn observation(replies: &Replies) -> Observation {
 }
 
 /// Returns the text of corosync.conf. votequorum does not depend on the transport, and udpu is the cheapest.
-///
-/// Without real-time priority, a corosync that loops cannot stop the whole machine.
 fn file_of(conf: &Conf) -> Result<String, fmt::Error> {
     let mut text = format!(
         "totem {{\n version: 2\n cluster_name: test\n transport: udpu\n token: {TOKEN}\n token_coefficient: 0\n}}\n\
-         system {{\n sched_rr: no\n}}\n\
-         logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n logfile: {LOG}\n}}\n\
+         {PRIORITY}logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n logfile: {LOG}\n}}\n\
          quorum {{\n provider: corosync_votequorum\n"
     );
     if let Some(votes) = conf.expected_votes {

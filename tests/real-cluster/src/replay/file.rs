@@ -6,7 +6,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use sim::{Plan, RENAMED};
 use std::fmt::{self, Display, Formatter};
-use test_support::corosync::ENCRYPTION;
+use test_support::corosync::{ENCRYPTION, PRIORITY};
 use votequorum::Conf;
 
 /// File whose existence lets the heuristics of a node fail.
@@ -49,7 +49,7 @@ impl Display for File<'_> {
         write_keys(f, &keys, "runtime.config.totem.")?;
         write!(
             f,
-            "}}\nlogging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n logfile: {LOG}\n timestamp: hires\n}}\n\
+            "}}\n{PRIORITY}logging {{\n to_stderr: no\n to_syslog: no\n to_logfile: yes\n logfile: {LOG}\n timestamp: hires\n}}\n\
              quorum {{\n provider: corosync_votequorum\n"
         )?;
         write_keys(f, &keys, "quorum.")?;
