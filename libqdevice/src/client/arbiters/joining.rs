@@ -106,9 +106,13 @@ impl Joining {
 
     /// A device without the vote may itself wait for an absent node that still uses an earlier arbiter. Only an agreement passes
     /// that wait on to this node.
+    ///
+    /// The last reading may be from before a restart of that daemon, so its own word that it waits comes first.
     fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
         let has_agreement = !peers.own().agreement.sets.is_empty();
+        let is_waiting = peers.announcement(node).is_some_and(|it| it.is_joining);
         self.alive.contains(&node)
+            && !is_waiting
             && (has_agreement || self.casting.contains(&node))
             && peers.local.membership.nodes.contains(node)
             && peers.counts_own_arbiters(node)

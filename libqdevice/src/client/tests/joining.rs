@@ -185,13 +185,34 @@ fn device_without_vote_needs_an_agreement() {
         join(&mut node, &[1, 2]);
         form_ring(&mut node, &[1, 2]);
         node.connect(0, 5);
-        hear(&mut node, |_| {});
+        hear(&mut node, |two| two.is_joining = false);
         (node.alive, node.without_vote) = ([NodeId(2)].into(), [NodeId(2)].into());
         node.wait(500);
         assert_eq!(node.servers.view().local.is_joining, !ends);
         node.without_vote.clear();
         node.wait(500);
         assert!(!node.servers.view().local.is_joining);
+    }
+}
+
+/// Node 2 has had the vote of an earlier arbiter at the last reading, and has restarted with the new one since.
+#[test]
+fn old_reading_does_not_end_the_wait() {
+    for is_joining in [true, false] {
+        let mut config = config_with_servers(&["a"]);
+        config.nodes = NodeList::of_ids([1, 2, 3]);
+        let mut node = Node::with(config, StoredAgreement::default());
+        node.servers = node.servers.joining();
+        node.votes.clear();
+        join(&mut node, &[1, 2]);
+        form_ring(&mut node, &[1, 2]);
+        node.connect(0, 5);
+        hear(&mut node, |two| two.wanted = set(&[("old", 4)]));
+        node.alive = [NodeId(2)].into();
+        node.wait(500);
+        assert!(waits(&node));
+        hear(&mut node, |two| two.is_joining = is_joining);
+        assert_eq!(waits(&node), is_joining);
     }
 }
 
