@@ -93,9 +93,9 @@ impl LastServers {
         self.list.id(host)
     }
 
-    /// Whether the node has reached a server, or has agreed on some with the other nodes.
-    pub(crate) fn knows_servers(&self) -> bool {
-        self.list.knows_servers()
+    /// Whether the node would notice another server under the same name.
+    pub(crate) fn identifies_servers(&self) -> bool {
+        self.list.identifies_servers()
     }
 
     /// Returns the agreement of the nodes. `None` if this node cannot store one, and so must take no part.

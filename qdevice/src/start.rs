@@ -141,7 +141,7 @@ impl Start<'_> {
             left_vote,
         };
         let is_joining = joining::is_joining();
-        if is_joining && !last_servers.knows_servers() {
+        if is_joining && !last_servers.identifies_servers() {
             end_old_vote(corosync, &mut start).await?;
         }
         let mut node =
@@ -202,7 +202,7 @@ impl Start<'_> {
 
 /// Keeps a node from taking the vote of the last process for the end of its wait after `join`.
 ///
-/// That vote may be from an earlier arbiter, which only a record of the arbiters would show.
+/// That vote may be from an earlier arbiter, which only a record with its id would show.
 async fn end_old_vote(
     corosync: &mut impl Corosync,
     start: &mut StartFacts,

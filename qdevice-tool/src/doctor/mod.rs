@@ -302,6 +302,7 @@ fn check_device(
     }
     findings.extend(tests);
     findings.extend(outdated);
+    findings.extend(state::unread_wait(situation));
     findings.extend(machines::check(situation, config));
     if let Some(report) = report {
         let view = situation.view();

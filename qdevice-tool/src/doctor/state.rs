@@ -193,6 +193,17 @@ fn joining(situation: &Situation) -> Option<Finding> {
     ))
 }
 
+/// Finds the marker of a wait beside a daemon that works, as an interrupted command leaves it.
+pub(super) fn unread_wait(situation: &Situation) -> Option<Finding> {
+    situation.site.daemon.has_unread_wait().then(|| {
+        Finding::warning(
+            Code::Joining,
+            format!("A command has not finished, so {DAEMON} would wait for the other nodes at its next start"),
+            JOIN,
+        )
+    })
+}
+
 /// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a device.
 fn first_start(situation: &Situation) -> Option<Finding> {
     let node = situation.site.node().ok()??;

@@ -286,6 +286,9 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::RestartCorosync if is_error => OTHER_SETTINGS,
         Code::ProxmoxCopy if has_device_only_in_copy(situation) => NO_DEVICE,
         Code::ProxmoxCopy => Effect::Doubt("a reboot changes corosync.conf on this node"),
+        Code::Joining if situation.site.daemon.has_unread_wait() => {
+            Effect::Doubt("this node would wait for the other nodes after a reboot")
+        }
         Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
         Code::NameShared if !is_error => {
             Effect::Doubt("the arbiter also serves nodes with another nodelist")

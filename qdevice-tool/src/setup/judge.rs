@@ -335,7 +335,10 @@ impl<'a> State<'a> {
             }
             Step::Enable => self.daemon_starts = true,
             Step::Disable => self.daemon_starts = false,
-            Step::StartDaemon => self.daemon_runs = true,
+            Step::StartDaemon => {
+                self.has_vote &= self.daemon_runs || !self.ends_old_vote();
+                self.daemon_runs = true;
+            }
             Step::RestartDaemon => {
                 self.daemon_runs = true;
                 self.has_restarted_daemon = true;
@@ -355,14 +358,17 @@ impl<'a> State<'a> {
         };
         let has_agreement = daemon.has_agreement && report.server.port == config.port;
         let counts_the_same = has_agreement || daemon.uses_arbiters(&config);
-        // Without a record of the arbiters, the next daemon ends the old vote before it waits.
-        let begins_wait = self.has_joining_file && !daemon.knows_arbiters;
         counts_the_same
-            && !begins_wait
+            && !self.ends_old_vote()
             && report.reaches_arbiters()
             && self.reaches_arbiters_again(report)
             && report.forced.is_none()
             && !self.has_changed_ca
+    }
+
+    /// Whether the next daemon waits for the other nodes even if it finds a vote.
+    const fn ends_old_vote(&self) -> bool {
+        self.has_joining_file && !self.node.site.daemon.identifies_arbiters
     }
 
     /// Whether more than half of the arbiters that count would accept a new connection.

@@ -247,7 +247,12 @@ impl Procedure<'_> {
 
     /// Fails unless the site shows the effect of every step.
     fn look_again(&self, steps: &[Step]) -> Result<Site> {
-        let site = self.look();
+        // A daemon deletes the marker a moment after the end of its wait.
+        let look = || match self.look() {
+            site if site.daemon.has_unread_wait() => Err(Box::new(site)),
+            site => Ok(site),
+        };
+        let site = retry(DELETION_TIME, look).unwrap_or_else(|site| *site);
         // A corosync that does not answer shows nothing about the steps.
         site.node()
             .context("All steps are done, but their result is unknown")?;
@@ -287,3 +292,5 @@ impl Procedure<'_> {
 
 /// Time in which a new daemon gets the vote of arbiters that work.
 const RECONNECT_TIME: Duration = Duration::from_secs(15);
+
+const DELETION_TIME: Duration = Duration::from_secs(2);

@@ -115,9 +115,8 @@ impl Step {
     pub(super) const fn failure(&self) -> &'static str {
         match self {
             Self::Enrol { .. } => "This node has no certificate.",
-            Self::HoldVoteBack | Self::ReleaseVote | Self::Delete(_) => {
-                "A deleted file exists again."
-            }
+            Self::HoldVoteBack => "corosync-qdevice has started before its vote was held back.",
+            Self::ReleaseVote | Self::Delete(_) => "A deleted file exists again.",
             Self::Change(..) => "corosync.conf has lost the change.",
             Self::StartCorosync | Self::RestartCorosync | Self::Load | Self::Reload => {
                 "corosync does not run with corosync.conf."
@@ -144,7 +143,7 @@ impl Step {
         match self {
             Self::Enrol { .. } => daemon.has_certificates,
             // The daemon ends the wait by itself.
-            Self::HoldVoteBack => true,
+            Self::HoldVoteBack => !daemon.has_unread_wait(),
             Self::ReleaseVote | Self::Delete(Stored::Joining) => !daemon.has_joining_file,
             Self::Change(_, edits) => node.is_some_and(|node| {
                 edits.are_in(&node.conf.text) && edits.are_in(&node.conf.local)

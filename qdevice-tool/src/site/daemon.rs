@@ -120,6 +120,11 @@ impl Daemon {
         self.has_joining_file && !self.works()
     }
 
+    /// Whether the daemon works, but the next one would wait for the other nodes.
+    pub(crate) fn has_unread_wait(&self) -> bool {
+        self.has_joining_file && self.works()
+    }
+
     pub(crate) fn certificates(&self) -> NodeCertificates {
         certificates(&self.settings)
     }

@@ -103,7 +103,8 @@ impl Node {
     /// Lets the node cast no vote until the nodes count the same arbiters. Use it while [`JOINING_FILE`](crate::client::JOINING_FILE)
     /// exists, and together with [`agreeing`](Self::agreeing): without that, the wait never ends.
     ///
-    /// [`StartFacts::has_old_vote`] ends the wait at once. So a driver without a record of its servers must end that vote first.
+    /// [`StartFacts::has_old_vote`] ends the wait at once. So the driver must first end that vote, unless it
+    /// [identifies its servers](super::LastServers::identifies_servers).
     #[must_use]
     pub const fn joining(mut self) -> Self {
         self.shared.local.is_joining = true;

@@ -3,11 +3,12 @@
 use super::{addresses, config};
 use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::{Address, Answer, Answers};
-use crate::site::Node;
+use crate::site::{Node, Process};
 use anyhow::Result;
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::DeviceReport;
+use libqdevice::wire::is_same_host;
 
 impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.
@@ -16,6 +17,13 @@ impl Plan {
     pub(super) fn hold_vote_back(&mut self, node: Node<'_>) {
         if node.lacks_first_wait() {
             self.begin_wait();
+        }
+    }
+
+    /// Begins the first wait before the enrolment if the service manager keeps starting the daemon. A certificate lets it run.
+    pub(super) fn hold_starting_daemon_back(&mut self, node: Node<'_>) {
+        if matches!(node.site.daemon.process, Process::Starting) {
+            self.hold_vote_back(node);
         }
     }
 
@@ -82,6 +90,14 @@ impl Plan {
             self.steps.extend(daemon.has_joining_file.then_some(delete));
         }
     }
+}
+
+/// Whether one of these hosts is not among the arbiters of the `present` device.
+pub(super) fn has_new_name(present: &ClientConfig, hosts: &[String]) -> bool {
+    let present = addresses(present);
+    hosts
+        .iter()
+        .any(|host| present.iter().all(|one| !is_same_host(&one.host, host)))
 }
 
 /// Whether one of these arbiters may have the CA of the token, which this node does not have.

@@ -18,7 +18,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         Scenario::new(
             "marker-old-vote",
-            "the vote of the last daemon ends the wait after join only on a node that has a record of its arbiter",
+            "the vote of the last daemon ends the wait after join only on a node that has recorded the id of its arbiter",
             only_ours(restart_with_marker),
         ),
     ]
@@ -27,6 +27,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 const MARKER: &str = include_str!("../../../released/files/ad34e399/qdevice-joining");
 const PLACE: &str = "/var/lib/corosync/qdevice-joining";
 const RECORD: &str = "/var/lib/corosync/qdevice-servers.json";
+/// The record of a node whose arbiter is the C program.
+const RECORD_WITHOUT_ID: &str = r#"{"cluster":"test","ids":{"10.77.0.100":18446744073709551615}}"#;
 
 fn wait_for_other_node(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
@@ -62,7 +64,7 @@ fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
         daemon.wait(EVENT_TIMEOUT)?;
         let host = cluster.node(1)?.host();
         host.write(PLACE, MARKER)?;
-        host.succeed("rm", &[RECORD])?;
+        host.write(RECORD, RECORD_WITHOUT_ID)?;
         cluster.start_qdevice(1)?;
         cluster.votes().settle("the wait", EVENT_TIMEOUT, |now| {
             now.node(1).has(Flag::Registered) && !now.node(1).has(Flag::Cast)

@@ -7,7 +7,7 @@ use crate::setup::tests::world::World;
 use crate::setup::tests::{join, run};
 use crate::setup::wait::{State, nodes_to_join, own_health, state_of_daemon};
 use crate::setup::wish::{Address, Join, Wish};
-use crate::site::{Process, TWO_NODE};
+use crate::site::{Process, Site, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::{ApartNode, AwaitedFor, AwaitedNode, Moment};
 
@@ -46,13 +46,62 @@ fn daemon_without_a_record_waits() {
 fn waiting_daemon_inherits_no_vote() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[1].switch_off();
-    for (has_record, has_marker) in [(true, true), (false, false), (false, true)] {
+    for (has_id, has_marker) in [(true, true), (false, false), (false, true)] {
         let mut site = world.site(0);
-        (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
+        (site.daemon.identifies_arbiters, site.daemon.has_agreement) = (has_id, has_id);
         site.daemon.has_joining_file = has_marker;
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        assert_eq!(questions.contains("no quorum"), has_marker && !has_record);
+        let asks = |site: &Site, step| judge(site, &[step]).unwrap().concat().contains("no quorum");
+        assert_eq!(asks(&site, Step::RestartDaemon), has_marker && !has_id);
+        // votequorum still counts the vote of a killed daemon.
+        site.daemon.process = Process::Stopped;
+        assert_eq!(asks(&site, Step::StartDaemon), has_marker && !has_id);
     }
+}
+
+#[test]
+fn second_look_finds_an_unread_wait() {
+    for (has_marker, has_worked) in [(true, false), (false, true)] {
+        let mut site = joined(2, Algorithm::FfSplit).site(0);
+        site.daemon.has_joining_file = has_marker;
+        let failed = Step::first_without_effect(&[Step::HoldVoteBack], &site);
+        assert_eq!(failed.is_none(), has_worked);
+    }
+}
+
+#[test]
+fn new_arbiter_waits_without_corosync() {
+    for (host, waits) in [("copy", true), ("a", false)] {
+        let mut world = without_records();
+        world.nodes[0].switch_off();
+        let run = whole(&mut world, 0, &set(host)).unwrap();
+        assert_eq!(run.steps.contains(&Step::HoldVoteBack), waits, "{host}");
+    }
+}
+
+#[test]
+fn arbiter_of_an_editor_waits() {
+    for wish in [
+        Wish::Join(Join::default()),
+        join("copy", Algorithm::FfSplit),
+    ] {
+        let mut world = without_records();
+        world.nodes[1].switch_off();
+        world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
+        whole(&mut world, 0, &wish).unwrap();
+        assert!(!world.can_vote(0));
+    }
+}
+
+#[test]
+fn starting_daemon_waits_before_enrolment() {
+    let mut world = without_records();
+    (world.nodes[0].ca, world.nodes[0].daemon) = (None, None);
+    world.nodes[0].has_voted = false;
+    let (mut site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
+    site.daemon.process = Process::Starting;
+    let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
+    let is_first = matches!(plan.steps[..], [Step::HoldVoteBack, Step::Enrol { .. }, ..]);
+    assert!(is_first, "{:?}", plan.steps);
 }
 
 #[test]
