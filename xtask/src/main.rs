@@ -213,17 +213,21 @@ fn test(root: &Path, words: &[String]) -> Result<Results, String> {
     let xtask = beside_xtask("xtask")?;
     let mut trial = package_script(root, "quick")?;
     trial.args(xtask.parent());
-    std::thread::scope(|scope| {
+    let waiting = std::thread::scope(|scope| {
         let computing = scope.spawn(|| computing_checks(root, &xtask));
         results.check_many("tests", tests, TestReader::default());
-        run_clusters(&xtask, trial, &mut results);
+        let waiting = start_clusters(&xtask, trial);
         results.merge(computing.join().expect("the thread does not panic"));
+        waiting
     });
+    for (name, started) in waiting {
+        results.finish(name, started, ScenarioReader::default());
+    }
     Ok(results)
 }
 
-/// Runs the scenarios with real nodes beside the `trial` of the packages. Both wait most of the time.
-fn run_clusters(xtask: &Path, trial: Command, results: &mut Results) {
+/// Starts the scenarios with real nodes beside the `trial` of the packages. Both wait most of the time.
+fn start_clusters(xtask: &Path, trial: Command) -> [(&'static str, Result<Background, String>); 2] {
     let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
     scenarios.args(["run", "--suite", "quick"]);
     scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
@@ -231,13 +235,10 @@ fn run_clusters(xtask: &Path, trial: Command, results: &mut Results) {
         ("real corosync nodes", scenarios),
         ("installed packages", trial),
     ];
-    let waiting = commands.map(|(name, command)| {
+    commands.map(|(name, command)| {
         let output = xtask.with_file_name(format!("{}.log", name.replace(' ', "-")));
         (name, Background::start(name, command, output))
-    });
-    for (name, started) in waiting {
-        results.finish(name, started, ScenarioReader::default());
-    }
+    })
 }
 
 /// Makes `cargo test` run all targets, and print the plain text that [`TestReader`] needs.
