@@ -33,6 +33,8 @@ impl LastServer {
     }
 
     /// Remembers the server that has sent a vote. It puts its id into the vote once it arbitrates the cluster.
+    ///
+    /// A node that waits after `join` has not used the server. Its word would end that server's wait for the other nodes.
     pub(super) fn on_vote(
         &mut self,
         vote: Vote,
@@ -48,7 +50,7 @@ impl LastServer {
             None if is_anonymous => ServerIdentity::Anonymous,
             None => return,
         };
-        if self.0 != id {
+        if self.0 != id && !turn.local.is_joining {
             self.remember(id, turn);
         }
     }

@@ -3,7 +3,7 @@
 use super::agreeing_node::{Node, agreed_on, set};
 use super::group::{hear, join};
 use super::harness::{OTHER_RING, config_with_servers};
-use crate::base::{NodeId, NodeList, Time};
+use crate::base::{NodeId, NodeList, Time, Vote};
 use crate::client::{Corosync, Event, StoredAgreement};
 use crate::report::{AwaitedFor, ConnectionState};
 use crate::wire::{Agreement, Announcement, Message, Relay};
@@ -214,6 +214,19 @@ fn old_reading_does_not_end_the_wait() {
         hear(&mut node, |two| two.is_joining = is_joining);
         assert_eq!(waits(&node), is_joining);
     }
+}
+
+/// The next daemon would tell the server that the cluster has used it, which ends its wait for the other nodes.
+#[test]
+fn waiting_node_remembers_no_server() {
+    let mut node = joining(agreed(), &[1, 2]);
+    node.server_id = Some(5);
+    node.connect(0, 5);
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.remembered, []);
+    hear(&mut node, |_| {});
+    node.vote(0, Vote::Ack);
+    assert_eq!(node.remembered, [(0, 5)]);
 }
 
 #[test]
