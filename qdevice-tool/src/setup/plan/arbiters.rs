@@ -1,7 +1,7 @@
 //! Plans `arbiters set`: other arbiters for the device of this node.
 
 use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
-use super::first_vote::has_new_name;
+use super::first_vote::may_have_new_name;
 use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
@@ -33,7 +33,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if node.corosync.is_some() {
         plan.hold_vote_back(node);
     }
-    if has_new_name(&before, &wish.hosts) {
+    if may_have_new_name(node, &wish.hosts) {
         plan.hold_new_arbiter_back(node);
     }
     let edits = Edits(vec![Edit::SetArbiters(wish.hosts.clone(), wish.port)]);

@@ -92,9 +92,12 @@ impl Plan {
     }
 }
 
-/// Whether one of these hosts is not among the arbiters of the `present` device.
-pub(super) fn has_new_name(present: &ClientConfig, hosts: &[String]) -> bool {
-    let present = addresses(present);
+/// Whether one of these hosts may be new to the node. Only a running daemon shows that no editor has changed the list.
+pub(super) fn may_have_new_name(node: Node<'_>, hosts: &[String]) -> bool {
+    let (Ok(present), true) = (node.present_device(), node.site.daemon.process.answers()) else {
+        return true;
+    };
+    let present = addresses(&present);
     hosts
         .iter()
         .any(|host| present.iter().all(|one| !is_same_host(&one.host, host)))

@@ -4,7 +4,7 @@ use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
     danger_of_wasted_vote,
 };
-use super::first_vote::{has_new_name, may_have_new_ca};
+use super::first_vote::{may_have_new_ca, may_have_new_name};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, config, lacks_majority,
@@ -66,9 +66,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     edits.extend(end_two_node(node));
 
     plan.hold_vote_back(node);
-    // An editor may have changed the list.
-    let is_edited = |present| has_new_name(&present, &arbiters_of(&node.conf.text));
-    if !keeps_list || node.present_device().is_ok_and(is_edited) {
+    if !keeps_list || may_have_new_name(node, &arbiters_of(&node.conf.text)) {
         plan.hold_new_arbiter_back(node);
     }
     plan.notes.extend(danger_of_cold_start(node));

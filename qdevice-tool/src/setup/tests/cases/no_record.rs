@@ -70,11 +70,24 @@ fn second_look_finds_an_unread_wait() {
 
 #[test]
 fn new_arbiter_waits_without_corosync() {
-    for (host, waits) in [("copy", true), ("a", false)] {
-        let mut world = without_records();
+    // An editor may have written "a".
+    for (host, has_records) in [("copy", false), ("a", false), ("copy", true)] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        world.has_records = has_records;
         world.nodes[0].switch_off();
         let run = whole(&mut world, 0, &set(host)).unwrap();
-        assert_eq!(run.steps.contains(&Step::HoldVoteBack), waits, "{host}");
+        assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_records);
+    }
+}
+
+/// The daemon writes the file of its record even if it reaches no arbiter.
+#[test]
+fn stopped_daemon_needs_a_record() {
+    for has_records in [false, true] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        (world.has_records, world.nodes[0].daemon) = (has_records, None);
+        let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
+        assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_records);
     }
 }
 
