@@ -53,7 +53,6 @@ lan_down() {
 }
 
 # A cluster without a quorum device, as pcs and crmsh configure it.
-# With real-time priority, its corosync could stop the whole test machine for a second at a split.
 two_nodes() {
     cat <<'CONF'
 totem {
@@ -83,11 +82,6 @@ quorum {
 
 logging {
     to_syslog: yes
-}
-
-system {
-    sched_rr: no
-    priority: -5
 }
 CONF
 }
