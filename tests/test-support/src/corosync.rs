@@ -9,4 +9,4 @@ pub const ENCRYPTION: &str = " crypto_cipher: aes256\n crypto_hash: sha256\n \
 ///
 /// corosync can loop for more than a second when the network splits. With real-time priority, two nodes then stop a machine
 /// with two processors, and the daemons of all other tests miss their deadlines.
-pub const PRIORITY: &str = "system {\n sched_rr: no\n priority: -5\n}\n";
+pub const PRIORITY: &str = "system {\n sched_rr: no\n priority: -10\n}\n";
