@@ -14,6 +14,9 @@ use tool_common::service::output_of;
 /// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the device.
 pub(super) const BUSY: Duration = Duration::from_secs(40);
 
+/// Time in which a message of corosync reaches its log. A thread writes it.
+const LOG_DELAY: Duration = Duration::from_secs(2);
+
 /// corosync has read the file, and has kept its old settings.
 #[derive(Debug, thiserror::Error)]
 #[error("corosync refuses to load corosync.conf: {0}")]
@@ -66,7 +69,7 @@ pub(super) fn everywhere(votequorum: Votequorum) -> Result<()> {
     if corosync.has_loaded(&conf) && !corosync.has_refused_reload() {
         return Ok(());
     }
-    let reason = Corosync::reason_of_refusal(&conf);
+    let reason = retry(LOG_DELAY, || Corosync::reason_of_refusal(&conf).ok_or(()));
     Err(ReloadRefused(format!(
         "{}. Fix: take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes and \
          start it again. Then run this command again",

@@ -431,18 +431,19 @@ fn host_names(stage: &Stage<'_>) -> Result<Outcome> {
 
 fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
-        let refuses = |arguments: &str, (old, new): (&str, &str), reasons: &[&str]| -> Result<()> {
-            let original = conf_of(cluster, 1)?;
-            let edited = original.replace(old, new);
-            cluster.node(1)?.host().write(PLACE, &edited)?;
-            let refused = expect_any_refusal(cluster, 1, arguments, reasons);
-            ensure!(
-                conf_of(cluster, 1)? == edited,
-                "{arguments} has changed the file"
-            );
-            cluster.node(1)?.host().write(PLACE, &original)?;
-            refused
-        };
+        let refuses =
+            |arguments: &str, (old, new): (&str, &str), reasons: &[&str]| -> Result<String> {
+                let original = conf_of(cluster, 1)?;
+                let edited = original.replace(old, new);
+                cluster.node(1)?.host().write(PLACE, &edited)?;
+                let refused = expect_any_refusal(cluster, 1, arguments, reasons);
+                ensure!(
+                    conf_of(cluster, 1)? == edited,
+                    "{arguments} has changed the file"
+                );
+                cluster.node(1)?.host().write(PLACE, &original)?;
+                refused
+            };
         refuses(
             join,
             ("10.77.0.2\n", "10.77.0.22\n"),
@@ -456,9 +457,16 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
             " transport: knet\n",
             " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
         );
-        // corosync logs both lines, but loses one now and then.
+        // corosync loses lines of its log during a reload. The command must quote a reason if it has logged the request too.
         let lines = ["different knet transport", "Cannot configure new interface"];
-        refuses("remove --yes", transport, &lines)?;
+        let has_reason = |text: &str| lines.iter().any(|line| text.contains(line));
+        let error = refuses("remove --yes", transport, &["corosync refuses to load"])?;
+        let log = cluster.node(1)?.corosync_log()?;
+        let since = log.rsplit_once("Config reload requested");
+        ensure!(
+            has_reason(&error) || since.is_none_or(|(_, since)| !has_reason(since)),
+            "the error lacks the reason that corosync has logged: {error}"
+        );
         expect_state(&on_node(cluster, 2, join)?, "voting")?;
         cluster.wait_for_all_votes()?;
         split(cluster, &[1], &[2], &[1])

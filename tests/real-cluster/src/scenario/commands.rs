@@ -325,23 +325,23 @@ pub(super) fn expect_refusal(
     arguments: &str,
     reason: &str,
 ) -> Result<()> {
-    expect_any_refusal(cluster, id, arguments, &[reason])
+    expect_any_refusal(cluster, id, arguments, &[reason]).map(drop)
 }
 
-/// Like [`expect_refusal`], but one of several reasons is enough.
+/// Like [`expect_refusal`], but one of several reasons is enough. Returns the error.
 pub(super) fn expect_any_refusal(
     cluster: &Cluster,
     id: u32,
     arguments: &str,
     reasons: &[&str],
-) -> Result<()> {
+) -> Result<String> {
     let command = script(cluster, &format!("corosync-qdevice-tool {arguments}"));
     let ended = cluster.node(id)?.host().run("sh", &["-c", &command])?;
     ensure!(
         ended.code != Some(0) && reasons.iter().any(|reason| ended.stderr.contains(reason)),
         "{arguments} does not fail with {reasons:?}: {ended:?}"
     );
-    Ok(())
+    Ok(ended.stderr)
 }
 
 pub(super) fn expect_state(report: &Value, state: &str) -> Result<()> {
