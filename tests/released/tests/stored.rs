@@ -16,7 +16,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 5] = ["73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399"];
+const RELEASES: [&str; 6] = [
+    "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e",
+];
 
 fn path(release: &str, name: &str) -> PathBuf {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("files");
