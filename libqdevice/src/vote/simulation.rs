@@ -86,7 +86,6 @@ impl Simulation {
                     },
                 };
                 member.ring = ring;
-                member.silent_after = None;
                 member.membership = part.iter().copied().collect::<NodeList>().into();
                 self.report(node, member);
             }

@@ -190,7 +190,6 @@ impl Script {
                 kind: Some(kind),
                 ring,
                 vote,
-                delay: None,
             }),
             Request::Heuristics(heuristics) => Message::HeuristicsChangeReply(HeuristicsReply {
                 seq,

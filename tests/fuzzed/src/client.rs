@@ -253,7 +253,6 @@ impl Session {
                     kind: request.kind,
                     ring: vote.ring,
                     vote: vote.vote,
-                    delay: None,
                 })
             }
             Message::HeuristicsChange(request) => {

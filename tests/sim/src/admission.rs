@@ -63,7 +63,6 @@ impl Expected {
             kind: Some(NodeListKind::Membership),
             ring,
             vote: reply.vote,
-            delay: None,
         };
         let heuristics_reply = |reply: VoteReply| HeuristicsReply {
             seq,

@@ -121,7 +121,6 @@ pub(in crate::client) fn list_reply(kind: NodeListKind, vote: Vote, ring: RingId
         kind,
         ring,
         vote,
-        delay: None,
     })
 }
 

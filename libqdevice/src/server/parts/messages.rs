@@ -47,14 +47,8 @@ impl Parts {
     /// Postpones the timeout of a client.
     fn on_heard(&mut self, now: Time, id: PeerId) {
         self.expect_merge_after_silence(now, id);
-        let Some(connection) = self.connections.get_mut(id) else {
-            return;
-        };
-        connection.on_heard(now);
-        if let (Some((cluster, node)), true) = (connection.admitted_as(), connection.has_lease()) {
-            self.clusters.change(cluster, |cluster| {
-                cluster.on_heard(node, connection.silent_after());
-            });
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.on_heard(now);
         }
     }
 

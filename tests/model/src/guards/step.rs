@@ -58,8 +58,6 @@ pub enum NodeStep {
     /// Sets the wish for all later calls.
     Wish(Wish),
     Settle,
-    /// Ends votequorum's wait for all nodes, if the guard allows it.
-    CancelWait,
     /// corosync will be too busy for the next poll.
     Busy,
     Kill,
@@ -137,12 +135,11 @@ impl Setup {
     }
 }
 
-const NODE_STEPS: [NodeStep; 9] = [
+const NODE_STEPS: [NodeStep; 8] = [
     NodeStep::Wish(Wish::Cast),
     NodeStep::Wish(Wish::Withdraw),
     NodeStep::Wish(Wish::NoPoll),
     NodeStep::Settle,
-    NodeStep::CancelWait,
     NodeStep::Busy,
     NodeStep::Kill,
     NodeStep::End,

@@ -45,7 +45,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-pub(super) fn conf(nodes: u32, algorithm: Algorithm) -> Conf {
+fn conf(nodes: u32, algorithm: Algorithm) -> Conf {
     let device = Device {
         algorithm,
         ..Device::default()

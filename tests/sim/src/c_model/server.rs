@@ -278,7 +278,6 @@ impl CServer {
             kind: list.kind,
             ring: Some(stored.ring),
             vote: Some(vote),
-            delay: None,
         }))
     }
 
