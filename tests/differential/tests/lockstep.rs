@@ -9,10 +9,10 @@ use differential::servers::{InjectedError, Program};
 use libqdevice::base::Algorithm;
 use test_support::servers::{self, CServer};
 
-/// Returns our server.
+/// Builds our server and returns it.
 fn ours() -> Program {
     let _ = servers::ours("corosync-qnetd");
-    Program::ours().expect("the server has been built")
+    Program::ours().expect("the server has just been built")
 }
 
 /// Compares both servers for the first `seeds` seeds. Returns the first failure with its shortened scenario, if any.
