@@ -40,8 +40,15 @@ impl HealthLog {
             self.due_at = None;
             return self.logged.take().is_some();
         }
-        // The text may change with every attempt to connect.
-        let key = |one: &Health| (one.state, one.finding.severity, one.finding.code);
+        // The text may change with every attempt to connect, and a number in the fix with every measurement.
+        let key = |one: &Health| {
+            let fix = one.finding.remedy.as_deref().unwrap_or_default();
+            (
+                one.state,
+                one.finding.severity,
+                fix.replace(char::is_numeric, ""),
+            )
+        };
         if self.logged.as_ref().map(key) == Some(key(health)) {
             self.due_at = None;
             return false;
