@@ -50,7 +50,7 @@ impl<C: Corosync> Hub<'_, C> {
             // `arbiters set` restarts the daemon in its next step.
             Notice::RestartNeeded { keys } => keys
                 .iter()
-                .all(|key| key.ends_with(".host") || key.ends_with(".more_hosts")),
+                .all(|key| key.ends_with("host") || key.ends_with("more_hosts")),
             _ => false,
         }
     }
