@@ -1,9 +1,10 @@
 //! Asks votequorum for its state.
 
-use libqdevice::base::Millis;
 use libqdevice::io::clock;
 use libqdevice::report::QuorumView;
-use tool_common::deadline::{ask, within};
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::Duration;
 
 /// The votequorum that the tool asks.
 #[derive(Debug, Clone, Copy)]
@@ -25,13 +26,13 @@ impl Votequorum {
             Self::Simulated(view) => return view(),
         }
         let heading = clock::heading("qdevice-quorum");
-        within(TIMEOUT, || {
-            ask("votequorum", || corosync_qdevice::quorum_view(heading))
-                .answer()
-                .map_err(|late| late.to_string())?
-        })
+        let (sender, answer) = channel();
+        // After a timeout nobody receives the answer, and the thread ends with the process.
+        thread::spawn(move || drop(sender.send(corosync_qdevice::quorum_view(heading))));
+        let late = |_| "votequorum did not answer in time".to_owned();
+        answer.recv_timeout(TIMEOUT).map_err(late)?
     }
 }
 
 /// Time limit for a reply of votequorum.
-const TIMEOUT: Millis = Millis(5_000);
+const TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,7 +1,6 @@
 //! Prints the findings of a doctor: errors first, and a summary last.
 
 use crate::cli::Format;
-use crate::deadline;
 use crate::screen::Screen;
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
@@ -18,7 +17,7 @@ pub fn run(name: &str, format: Format, examine: impl FnOnce() -> Vec<Finding>) -
     if shows_progress {
         let _ = write!(io::stderr(), "{PROGRESS}");
     }
-    let findings = deadline::within(deadline::DOCTOR, examine);
+    let findings = examine();
     if shows_progress {
         let _ = write!(io::stderr(), "\r{:1$}\r", "", PROGRESS.len());
     }

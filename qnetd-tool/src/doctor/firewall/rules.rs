@@ -38,8 +38,12 @@ pub(super) enum Action {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
     Never,
-    /// The condition is not understood, or selects sources, interfaces or a rate. The nodes may or may not meet it.
+    /// The condition is not understood.
     Unknown,
+    /// Connections to one address or interface of this host.
+    SomeRoutes,
+    /// Connections from some hosts, or a limited number.
+    SomeNodes,
     Always,
 }
 
@@ -53,7 +57,7 @@ impl Scope {
         match self {
             Self::Never => Self::Always,
             Self::Always => Self::Never,
-            Self::Unknown => self,
+            Self::Unknown | Self::SomeRoutes | Self::SomeNodes => self,
         }
     }
 }
@@ -61,7 +65,7 @@ impl Scope {
 /// Result for one chain that the kernel calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Every host can connect.
+    /// At least some hosts can connect.
     Accepts,
     Blocks,
     Unknown,
@@ -125,9 +129,13 @@ fn decide(chains: &[Chain], chain: &Chain, doubts: &mut Doubts, depth: usize) ->
                     drop: true,
                 }
             }
-            (_, None) => {}
+            // A rule may drop connections of some nodes, for example of banned hosts.
+            (_, None) | (Scope::SomeNodes, Some(Decision::Drop)) => {}
             (Scope::Always, Some(decision)) => return Some(decision),
-            (Scope::Unknown | Scope::Never, Some(decision)) => {
+            (Scope::SomeNodes | Scope::SomeRoutes, Some(Decision::Accept)) => {
+                return Some(Decision::Accept);
+            }
+            (Scope::SomeRoutes | Scope::Unknown | Scope::Never, Some(decision)) => {
                 doubts.add(decision);
             }
         }
