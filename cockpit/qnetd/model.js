@@ -82,6 +82,7 @@ const BECAUSE = {
     connected: "this partition has more connected nodes",
     active: "this partition had the vote before",
     "tie-breaker": "the partitions are equal, and the tie-breaker is $tie",
+    answering: "the partitions are equal, and a node of the other one has fallen silent",
     "lowest-connected": "the partitions are equal, and this one has the lowest connected node id",
     nobody: "no partition may have it",
     unsettled: "the nodes do not agree on their membership yet",

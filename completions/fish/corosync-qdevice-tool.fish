@@ -93,6 +93,7 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l safe -d 'Also wait for the vote of every arbiter, so that the next host may be rebooted'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l algorithm -d 'Algorithm of a new device. Default for an even number of nodes: ffsplit' -r -f -a "ffsplit\t''

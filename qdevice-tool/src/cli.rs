@@ -39,6 +39,9 @@ pub(crate) enum Command {
         /// Fail after this time
         #[arg(default_value_t = 60)]
         seconds: u64,
+        /// Also wait for the vote of every arbiter, so that the next host may be rebooted
+        #[arg(long)]
+        safe: bool,
     },
     /// Set up the quorum device on this node. Run it on every node
     Join(JoinOptions),
@@ -101,6 +104,7 @@ impl Commands for Command {
             (Task::Forecast, _) => Self::Forecast,
             (Task::Wait(limit), _) => Self::Wait {
                 seconds: limit.as_secs(),
+                safe: false,
             },
             (Task::Doctor, _) => Self::Doctor,
             (Task::Watch, _) => Self::Watch,

@@ -71,7 +71,14 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),
         Command::Metrics(options) => reports::metrics(context, votequorum, options),
-        Command::Wait { seconds } => wait::run(votequorum, Duration::from_secs(seconds), format),
+        Command::Wait { seconds, safe } => {
+            let goal = if safe {
+                wait::Goal::SafeReboot
+            } else {
+                wait::Goal::Votes
+            };
+            wait::run(context, votequorum, goal, Duration::from_secs(seconds))
+        }
         Command::Join(options) => setup::commands::join(context, votequorum, &options),
         Command::Arbiters { command } => setup::arbiters::run(context, votequorum, command),
         Command::Remove(options) => setup::commands::remove(context, votequorum, options),

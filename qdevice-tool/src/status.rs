@@ -6,7 +6,7 @@ use libqdevice::base::{Algorithm, NodeId, NodeName, NodeState, Protection, Vote}
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::phrases::with_port;
-use libqdevice::report::{BackingServer, ConnectionState, Heading, SingleFailure};
+use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, SingleFailure};
 use serde::Serialize;
 use tool_common::cli::{Context, Format};
 use tool_common::doctor::describe;
@@ -77,6 +77,8 @@ struct Arbiter {
     protection: Option<Protection>,
     vote: Vote,
     counts: bool,
+    /// Rest of the wait after a restart.
+    waits_seconds: Option<u64>,
 }
 
 impl Summary {
@@ -85,6 +87,7 @@ impl Summary {
         let conf = situation.file.as_ref().ok();
         let configured_name = || conf?.text("totem.cluster_name");
         let servers = report.iter().flat_map(|report| report.all_servers());
+        let now = heading.at_ms;
         Self {
             heading,
             cluster: report
@@ -106,7 +109,7 @@ impl Summary {
             fatal_failures: diagnosis.verdict.fatal.clone(),
             verdict: diagnosis.verdict,
             nodes: nodes(situation),
-            arbiters: servers.map(Arbiter::from).collect(),
+            arbiters: servers.map(|server| Arbiter::of(server, now)).collect(),
         }
     }
 
@@ -201,7 +204,12 @@ impl Summary {
                 arbiter.state.word().to_owned(),
                 arbiter.protection.map_or("-", Protection::word).to_owned(),
                 self.algorithm.map_or("-", Algorithm::word).to_owned(),
-                vote.to_owned(),
+                match arbiter.waits_seconds {
+                    Some(seconds) if arbiter.counts => {
+                        format!("restarted, waits about {seconds} s")
+                    }
+                    Some(_) | None => vote.to_owned(),
+                },
             ]
         };
         table_unless_empty(
@@ -264,8 +272,8 @@ fn device_vote(flags: &[String]) -> &'static str {
     }
 }
 
-impl From<BackingServer> for Arbiter {
-    fn from(server: BackingServer) -> Self {
+impl Arbiter {
+    fn of(server: BackingServer, now: Moment) -> Self {
         Self {
             host: server.host,
             port: server.port,
@@ -273,6 +281,7 @@ impl From<BackingServer> for Arbiter {
             protection: server.link.protection,
             vote: server.vote,
             counts: server.counts,
+            waits_seconds: server.link.seconds_of_wait(now),
         }
     }
 }

@@ -1,24 +1,47 @@
 //! The command `wait`: waits until the quorum device works on every node.
 
 use crate::site::{CONF, Votequorum, cmap_of};
-use libqdevice::base::{NodeId, NodeList, NodeNames, NodeState};
+use crate::{doctor, reports};
+use libqdevice::base::{Millis, NodeId, NodeList, NodeNames, NodeState, Vote, vote_times};
 use libqdevice::client::{ClusterConfig, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::os_error::Plain;
 use libqdevice::io::{clock, corosync_conf};
-use libqdevice::report::{Heading, QuorumView};
+use libqdevice::report::{BackingServer, DeviceReport, Heading, LinkReport, Moment, QuorumView};
 use serde::Serialize;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::thread;
 use std::time::Duration;
-use tool_common::cli::Format;
+use tool_common::answer::Source;
+use tool_common::cli::{Context, Format};
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
+/// State that ends the wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// All nodes are members, and cast the vote.
+    Votes,
+    /// Every arbiter grants that vote too, so the quorum does not depend on a host that has just returned.
+    SafeReboot,
+}
+
 /// Runs `wait`. After `limit` it prints what is missing.
-pub(super) fn run(votequorum: Votequorum, limit: Duration, format: Format) -> Exit {
-    let missing = wait(votequorum, limit);
-    let printed = match format {
+pub(super) fn run(context: &Context, votequorum: Votequorum, goal: Goal, limit: Duration) -> Exit {
+    let missing = wait(limit, || {
+        let mut missing = missing_votes(votequorum);
+        if goal == Goal::SafeReboot {
+            let socket = doctor::daemon_socket(&context.socket);
+            match reports::status(Source::at(&socket)) {
+                Ok(report) => missing.extend(missing_for_reboot(&report)),
+                Err(why) => missing.push(format!(
+                    "Cannot ask corosync-qdevice about its arbiters: {why}"
+                )),
+            }
+        }
+        missing
+    });
+    let printed = match context.format {
         Format::Json => print_json(&Report {
             heading: clock::heading("qdevice-wait"),
             succeeded: missing.is_empty(),
@@ -43,16 +66,16 @@ struct Report<'a> {
     missing: &'a [String],
 }
 
-/// Waits until every node has the vote, at most for `limit`. Returns a line for each problem that remains.
+/// Waits until `check` finds no problem, at most for `limit`. Returns a line for each problem that remains.
 #[expect(
     clippy::disallowed_methods,
     reason = "votequorum does not report changes of the devices of other nodes"
 )]
-pub(crate) fn wait(votequorum: Votequorum, limit: Duration) -> Vec<String> {
+fn wait(limit: Duration, check: impl Fn() -> Vec<String>) -> Vec<String> {
     let started = clock::now();
     let mut progress = Progress::new();
     loop {
-        let missing = missing_votes(votequorum);
+        let missing = check();
         let left = limit.saturating_sub(Duration::from_millis(clock::now().since(started)));
         if missing.is_empty() || left.is_zero() {
             progress.clear();
@@ -102,6 +125,50 @@ fn lack(node: NodeId, view: &QuorumView) -> Option<&'static str> {
     }
 }
 
+/// Returns a line for each arbiter that does not grant the vote to all members, and one for a missing quorum.
+fn missing_for_reboot(report: &DeviceReport) -> Vec<String> {
+    let mut missing = Vec::new();
+    for server in report.all_servers() {
+        if let Some(what) = lack_of_arbiter(&server, report) {
+            missing.push(format!("Arbiter {} {what}", server.host));
+        }
+    }
+    if !report.quorate {
+        missing.push("This node has no quorum".to_owned());
+    }
+    missing
+}
+
+fn lack_of_arbiter(server: &BackingServer, report: &DeviceReport) -> Option<String> {
+    let now = report.heading.at_ms;
+    if !server.is_connected() {
+        Some("is not connected".to_owned())
+    } else if has_missed_echo(&server.link, now) {
+        Some("does not answer".to_owned())
+    } else if let Some(seconds) = server.link.seconds_of_wait(now) {
+        Some(format!("has restarted, and waits about {seconds} s"))
+    } else if !server.counts {
+        Some("does not count yet".to_owned())
+    } else if server.vote != Vote::Ack {
+        Some("does not grant the vote".to_owned())
+    } else {
+        let node = server.link.unconnected_members.first()?;
+        Some(format!(
+            "is not connected to {}",
+            report.names().phrase(*node)
+        ))
+    }
+}
+
+/// Whether a reply is overdue. The connection to a machine that has lost its power stays open until the lease ends.
+fn has_missed_echo(link: &LinkReport, now: Moment) -> bool {
+    let heartbeat = link.heartbeat_ms.and_then(|millis| millis.try_into().ok());
+    let silence = vote_times::missed_echo(heartbeat.map_or(vote_times::LONGEST, Millis));
+    let longest = u64::from(silence.0) + link.round_trip_ms.unwrap_or(0);
+    let heard_at = link.echo_reply_at_ms.or(link.connected_at_ms);
+    heard_at.is_none_or(|at| now.0 > at.0 + longest)
+}
+
 /// Line on the terminal that shows what is missing. Without a terminal, nothing is shown.
 struct Progress {
     is_terminal: bool,
@@ -141,6 +208,51 @@ const PAUSE: Duration = Duration::from_secs(1);
 mod tests {
     use super::*;
     use libqdevice::base::NodeName;
+    use libqdevice::report::ConnectionState;
+
+    fn missing_after(change: impl FnOnce(&mut BackingServer, Moment)) -> String {
+        let mut report = crate::fixture::device();
+        report.servers = vec![report.all_servers().remove(0); 3];
+        report.servers[2].host = "third".into();
+        change(&mut report.servers[2], report.heading.at_ms);
+        missing_for_reboot(&report).join("\n")
+    }
+
+    #[test]
+    fn reboot_needs_every_arbiter() {
+        assert_eq!(missing_after(|_, _| {}), "");
+        assert_eq!(
+            missing_after(|third, _| third.link.state = ConnectionState::Connecting),
+            "Arbiter third is not connected"
+        );
+        assert_eq!(
+            missing_after(|third, now| third.link.echo_reply_at_ms = Some(Moment(now.0 - 5_000))),
+            "Arbiter third does not answer"
+        );
+        assert_eq!(
+            missing_after(|third, now| third.link.waits_until_ms = Some(Moment(now.0 + 11_200))),
+            "Arbiter third has restarted, and waits about 12 s"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.counts = false),
+            "Arbiter third does not count yet"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.vote = Vote::Nack),
+            "Arbiter third does not grant the vote"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.link.unconnected_members = vec![NodeId(2)]),
+            "Arbiter third is not connected to east2"
+        );
+    }
+
+    #[test]
+    fn reboot_needs_quorum() {
+        let mut report = crate::fixture::device();
+        report.quorate = false;
+        assert_eq!(missing_for_reboot(&report), ["This node has no quorum"]);
+    }
 
     #[test]
     fn names_what_each_node_lacks() {

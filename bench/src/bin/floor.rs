@@ -112,6 +112,7 @@ fn reply(message: Message) -> Option<Message> {
                 Some(NodeListKind::Membership) => Vote::Ack,
                 _ => Vote::NoChange,
             }),
+            delay: None,
         }),
         Message::EchoRequest(echo) => Message::EchoReply(echo),
         _ => return None,

@@ -65,6 +65,10 @@ words! {
         Shutdown = "shutdown", "the daemon is shutting down";
         /// The daemon of the node stops because of an error.
         Failure = "failure", "the daemon failed";
+        /// The partitions are tied, but a node of the other one has fallen silent.
+        Answering = "answering",
+            "the partitions are tied, and a node of the other one has fallen silent",
+            "the other partition has fallen silent";
         _ => Unknown, "this version does not know the reason";
     }
 }

@@ -8,9 +8,8 @@ use super::local::Local;
 use super::notice::Notice;
 use super::timers::Timer;
 use super::turn::Turn;
-use crate::base::{Millis, Quorate, RingId};
+use crate::base::{Quorate, RingId};
 use crate::report::{ForcedEnd, NoForce};
-use crate::vote::WaitForAll;
 
 /// The administrator's order to cast the vote, if there is one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -104,9 +103,6 @@ impl Forced {
             order.phase = Phase::Cast;
             turn.tell(Notice::ForceCast(order.ring));
         }
-        if order.phase == Phase::Cast {
-            cancel_wait_for_all(turn);
-        }
     }
 
     fn end(&mut self, why: ForcedEnd, turn: &mut Turn<'_>) {
@@ -143,28 +139,3 @@ impl Order {
         }
     }
 }
-
-/// Ends the wait of votequorum for all nodes at intervals, while it lasts.
-///
-/// votequorum waits again at once unless it already counts the vote, so the request follows the poll. It also waits again when it
-/// loses this quorum. [C: `are_we_quorate` in exec/votequorum.c]
-fn cancel_wait_for_all(turn: &mut Turn<'_>) {
-    let membership = &turn.local.membership;
-    let (votes, quorum) = membership.votes_and_quorum(&turn.local.votes);
-    let waits =
-        membership.running.wait_for_all == WaitForAll::Yes && membership.quorate == Quorate::No;
-    if !waits || votes < quorum {
-        return turn.timers.stop(Timer::Force);
-    }
-    if turn.timers.take_expired(Timer::Force, turn.now) {
-        if let Some(request) = turn.guard.cancel_wait_for_all(turn.now, turn.local) {
-            turn.output.add_permitted(request);
-        }
-    }
-    if !turn.timers.is_running(Timer::Force) {
-        turn.timers
-            .set(Timer::Force, turn.now.after(CANCEL_INTERVAL));
-    }
-}
-
-const CANCEL_INTERVAL: Millis = Millis(500);

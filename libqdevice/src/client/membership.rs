@@ -44,6 +44,12 @@ impl Membership {
         }
     }
 
+    /// Whether the votes of the members and the device are a quorum, once votequorum does not wait for all nodes.
+    pub(super) fn has_quorum_with_vote(&self, votes: &ConfiguredVotes) -> bool {
+        let (with_device, quorum) = self.votes_and_quorum(votes);
+        with_device >= quorum
+    }
+
     /// A node without quorum begins to wait in every new ring, and cmap cannot tell that before the ring has formed.
     fn is_waiting_for_all(&self) -> bool {
         self.running.wait_for_all == WaitForAll::Yes

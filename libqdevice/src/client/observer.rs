@@ -51,6 +51,11 @@ impl View<'_> {
         self.guard.polls().cast_at().is_some()
     }
 
+    /// Whether the node ends votequorum's wait for all nodes as soon as it has the vote, because this ring has served.
+    pub const fn ends_wait_for_all(&self) -> bool {
+        self.guard.proof().has_served()
+    }
+
     /// Whether the vote is cast because an administrator has forced it.
     pub const fn is_forced(&self) -> bool {
         self.forced.is_cast()

@@ -14,8 +14,10 @@ pub(super) enum Timer {
     RegularHeuristics,
     /// When to give the votes back, because too few servers back the node.
     ReturnVotes,
-    /// When a forced vote begins, or next ends votequorum's wait for all nodes.
+    /// When a forced vote begins.
     Force,
+    /// When to end votequorum's wait for all nodes.
+    CancelWait,
     /// When a take-over is due.
     TakeOver,
     /// When to announce again, or to try again to store the agreement.

@@ -292,6 +292,12 @@ pub struct LinkReport {
     /// Whether this node had its last vote from another server, and the nodes have no agreement. This server then waits for all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_server: bool,
+    /// When a restarted server expects to give its vote. It first waits for the votes that it may have given before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_until_ms: Option<Moment>,
+    /// Other members of this partition that are not connected to the server. Empty if the server does not tell, as with C.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconnected_members: Vec<NodeId>,
     /// Successful connections since the daemon started.
     pub connects: u64,
     /// Last failed attempt or lost connection.
@@ -299,6 +305,12 @@ pub struct LinkReport {
 }
 
 impl LinkReport {
+    /// Returns for how many more seconds a restarted server holds its vote back. `None` if it does not.
+    pub fn seconds_of_wait(&self, now: Moment) -> Option<u64> {
+        let end = self.waits_until_ms.filter(|end| end.0 > now.0)?;
+        Some((end.0 - now.0).div_ceil(1_000))
+    }
+
     /// Whether the replies of the server come too late for this node to cast its vote.
     pub const fn is_too_slow(&self) -> bool {
         matches!((self.round_trip_ms, self.round_trip_limit_ms), (Some(measured), Some(limit)) if measured > limit)

@@ -2,7 +2,7 @@
 
 use super::diagnostics::ServerHistory;
 use super::{Action, Notice, PeerId, ServerConfig};
-use crate::base::{Heuristics, Time, Vote};
+use crate::base::{Heuristics, Millis, Time, Vote};
 use crate::vote::guard::Ballot;
 use crate::wire::{HeuristicsReply, Message, NodeListKind, NodeListReply, VoteReply};
 use std::collections::BTreeSet;
@@ -20,10 +20,15 @@ pub(super) struct Turn<'a> {
 /// Message that carries a vote, without the fields that its [`Ballot`] has.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum VoteMessage {
-    NodeListReply(NodeListKind),
+    NodeListReply {
+        kind: NodeListKind,
+        delay: Option<Millis>,
+    },
     AskForVoteReply,
     HeuristicsChangeReply(Heuristics),
-    VoteInfo { server_id: Option<u64> },
+    VoteInfo {
+        server_id: Option<u64>,
+    },
 }
 
 impl<'a> Turn<'a> {
@@ -56,11 +61,12 @@ impl<'a> Turn<'a> {
         let vote = Some(ballot.vote());
         let ring = Some(ballot.ring());
         let message = match kind {
-            VoteMessage::NodeListReply(kind) => Message::NodeListReply(NodeListReply {
+            VoteMessage::NodeListReply { kind, delay } => Message::NodeListReply(NodeListReply {
                 seq,
                 kind: Some(kind),
                 ring,
                 vote,
+                delay,
             }),
             VoteMessage::AskForVoteReply => Message::AskForVoteReply(VoteReply {
                 seq,

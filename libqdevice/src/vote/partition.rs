@@ -1,5 +1,5 @@
 use super::{Member, View};
-use crate::base::{Heuristics, NodeId, RingId};
+use crate::base::{Heuristics, NodeId, RingId, Time};
 use std::collections::BTreeSet;
 
 /// Configured nodes of a cluster.
@@ -35,6 +35,14 @@ impl Partition<'_> {
                 Heuristics::Fail => 0,
             })
             .sum()
+    }
+
+    /// Returns the number of connected members that have not fallen silent.
+    pub(super) fn answering(&self, view: View<'_>, now: Time) -> usize {
+        let members = self.connected.iter().filter_map(|id| view.member(*id));
+        members
+            .filter(|member| member.silent_after.is_none_or(|limit| now <= limit))
+            .count()
     }
 }
 

@@ -86,6 +86,7 @@ impl Simulation {
                     },
                 };
                 member.ring = ring;
+                member.silent_after = None;
                 member.membership = part.iter().copied().collect::<NodeList>().into();
                 self.report(node, member);
             }

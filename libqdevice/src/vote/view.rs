@@ -1,5 +1,5 @@
 use crate::base::{
-    AboutNode, Diagnostic, Heuristics, KeepActivePartition, NodeId, NodeList, Quorate, RingId,
+    AboutNode, Diagnostic, Heuristics, KeepActivePartition, NodeId, NodeList, Quorate, RingId, Time,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +58,8 @@ pub struct Member {
     pub cannot_use_vote: bool,
     /// Quorum state that the node last told its applications. `None` until reported.
     pub quorate: Option<Quorate>,
+    /// Time after which the node has missed an echo. `None` for a C node, which is silent for a whole heartbeat anyway.
+    pub silent_after: Option<Time>,
 }
 
 /// Connected nodes of a cluster. Boxed, because a `BTreeMap` allocates room for eleven values.

@@ -323,6 +323,8 @@ content! {
         pub kind: Option<NodeListKind> = NodeListType,
         pub ring: Option<RingId> = RingId,
         pub vote: Option<Vote> = Vote,
+        /// Time until the ACK, while the server waits for votes from before its start. Only for a client with a lease, which shows it.
+        pub delay: Option<Millis> = Delay,
     }
 }
 

@@ -60,6 +60,7 @@ options! {
     ServerRun = 0x8004: u64;
     NodeName = 0x8005: (NodeId, NodeName);
     RingTime = 0x8006: Millis;
+    Delay = 0x8007: Millis;
 }
 
 impl OptType {

@@ -190,6 +190,7 @@ impl Script {
                 kind: Some(kind),
                 ring,
                 vote,
+                delay: None,
             }),
             Request::Heuristics(heuristics) => Message::HeuristicsChangeReply(HeuristicsReply {
                 seq,

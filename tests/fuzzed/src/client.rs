@@ -253,6 +253,7 @@ impl Session {
                     kind: request.kind,
                     ring: vote.ring,
                     vote: vote.vote,
+                    delay: None,
                 })
             }
             Message::HeuristicsChange(request) => {

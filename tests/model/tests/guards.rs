@@ -2,6 +2,7 @@
 //!
 //! `GUARD_WALKS` sets the number of walks for each cluster, and `GUARD_INSERTIONS` the depth of the searches.
 
+use libqdevice::base::Vote;
 use model::guards::{Setup, Story, Voting, walk};
 use model::search;
 
@@ -58,14 +59,14 @@ fn walk_is_safe_with_wait_for_all() {
     check_walks(2, 1, Voting::LmsWaitingForAll);
 }
 
-fn check_story(story: fn(Setup, usize) -> Story) {
+fn check_story(story: fn(Setup, usize) -> Story, voting: Voting) {
     let insertions = number("GUARD_INSERTIONS", 2);
     // Three servers have about three times as many steps.
     for (servers, insertions) in [(1, insertions), (3, insertions.saturating_sub(1))] {
         let setup = Setup {
             nodes: 2,
             servers,
-            voting: Voting::FfSplit,
+            voting,
         };
         let search = search(&story(setup, insertions), usize::MAX);
         println!(
@@ -78,10 +79,34 @@ fn check_story(story: fn(Setup, usize) -> Story) {
 
 #[test]
 fn handover_by_confirmation_is_safe() {
-    check_story(Story::with_confirmation);
+    check_story(Story::with_confirmation, Voting::FfSplit);
 }
 
 #[test]
 fn handover_by_expiry_is_safe() {
-    check_story(Story::with_expiry);
+    check_story(Story::with_expiry, Voting::FfSplit);
+}
+
+#[test]
+fn regained_vote_ends_wait_safely() {
+    check_story(
+        |setup, insertions| Story::with_regained_vote(setup, Vote::Nack, insertions),
+        Voting::LmsWaitingForAll,
+    );
+}
+
+/// The counterexample in the argument beside `Proof`.
+#[test]
+fn regained_vote_needs_nack_for_late_node() {
+    let setup = Setup {
+        nodes: 2,
+        servers: 1,
+        voting: Voting::LmsWaitingForAll,
+    };
+    let found = search(
+        &Story::with_regained_vote(setup, Vote::WaitForReply, 0),
+        usize::MAX,
+    );
+    let (how, _) = found.counterexample.unwrap();
+    assert!(how.starts_with("Two partitions serve"), "{how}");
 }

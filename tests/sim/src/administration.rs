@@ -47,6 +47,9 @@ impl Plan {
         if rng.chance(25) {
             plan.token = RING_TIMES[rng.index(RING_TIMES.len())];
         }
+        if seed % 19 == 18 {
+            plan = plan.with(&[Extra::Bounces]);
+        }
         let is_plain = rng.chance(20);
         let mut script = Script { plan, rng, at: 0 };
         let begin = script.rng.between(5_000, 50_000);

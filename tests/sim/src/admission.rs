@@ -63,6 +63,7 @@ impl Expected {
             kind: Some(NodeListKind::Membership),
             ring,
             vote: reply.vote,
+            delay: None,
         };
         let heuristics_reply = |reply: VoteReply| HeuristicsReply {
             seq,

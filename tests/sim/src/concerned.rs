@@ -88,7 +88,13 @@ impl World {
             }) && self.heard_servers(node) == 0
                 && (self.is_c_node(voter) || self.lacks_one_node(voter));
             let has_slept = self.is_c_node(voter) && node.suspended_at > node.device.admitted_at;
+            let is_beyond_lease = self.is_c_node(voter)
+                || node
+                    .device
+                    .unleased_ring
+                    .is_some_and(|ring| self.is_vote_of(ring, overlap, voter));
             self.keeps_votes(voter)
+                && is_beyond_lease
                 && (has_slept || has_other_slept || outlasts_wait || self.has_missed_restart(voter))
         })
     }

@@ -28,6 +28,8 @@ pub enum Extra {
     WaitForAll,
     /// The network splits for good, and most other faults happen a few seconds before or after that.
     Burst,
+    /// The port of a node goes down, comes up for a moment, and goes down again.
+    Bounces,
 }
 
 impl Extra {
@@ -94,6 +96,7 @@ impl Plan {
                     self.add_fault(rng, 4_000, duration, kind);
                 }
             }
+            Extra::Bounces => self.add_bounces(rng),
             Extra::Ragged => self.ragged = true,
             Extra::Rings => self.local_rings = true,
             Extra::CNodes if self.servers == 1 && self.spare_servers == 0 => {
@@ -131,6 +134,29 @@ impl Plan {
     fn add_fault(&mut self, rng: &mut Rng, from: u64, duration: u64, kind: FaultKind) {
         let at = rng.between(from, self.faults_end - 1);
         self.faults.push(Fault { at, duration, kind });
+    }
+
+    fn add_bounces(&mut self, rng: &mut Rng) {
+        let node = rng.index(self.nodes);
+        let mut at = rng.between(10_000, self.faults_end.max(10_000));
+        for _ in 0..2 + rng.below(2) {
+            let duration = rng.between(3_000, 14_000);
+            self.add_port_down(node, at, duration);
+            at += duration + rng.between(200, 2_000);
+        }
+        self.faults_end = self.faults_end.max(at);
+    }
+
+    /// Cuts a node off from all other nodes and all servers.
+    pub fn add_port_down(&mut self, node: usize, at: u64, duration: u64) {
+        let parts = (0..self.nodes).map(|other| u8::from(other == node));
+        let (up, down) = (true, true);
+        for kind in [
+            FaultKind::Partition(parts.collect()),
+            FaultKind::Cut { node, up, down },
+        ] {
+            self.faults.push(Fault { at, duration, kind });
+        }
     }
 
     fn add_list(&mut self, at: u64, node: usize, list: &[usize]) {

@@ -24,6 +24,8 @@ pub enum Rule {
     CountedWithdrawal,
     /// Without heuristics, the server does not take the vote from the only partition that is quorate.
     ServingKeepsVote,
+    /// A partition that has fallen silent does not win a tie against one that answers.
+    SilentWinner,
     /// A limit applies only in a world that has its cause.
     Cause,
     /// The server sends ACK only after all NACKs of the round are confirmed.

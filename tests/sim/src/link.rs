@@ -77,6 +77,10 @@ pub(crate) struct Link {
     pub(crate) vanished: bool,
     /// Whether the server has last heard on this connection that the node is quorate.
     pub(crate) has_reported_quorum: bool,
+    /// Whether the server has sent an ACK, so that the messages of the node renew a lease.
+    pub(crate) has_ack: bool,
+    /// Time at which the server has read the last message.
+    pub(crate) heard_at: u64,
 }
 
 impl Pipe {
@@ -130,6 +134,8 @@ impl Link {
             server_open: true,
             vanished: false,
             has_reported_quorum: false,
+            has_ack: false,
+            heard_at: 0,
         }
     }
 

@@ -255,6 +255,7 @@ impl World {
         let has_lost_quorum = |node: &Node| self.plan.wait_for_all && !node.votequorum.is_quorate();
         let has_other_rule = self.plan.keep_active_partition
             || self.plan.heuristics
+            || self.has_silence_decided
             || !self
                 .partitions
                 .iter()
@@ -273,6 +274,15 @@ impl World {
             let _ = node.poll(node.ring(), true, self.now);
         }
         ring::settle(&mut nodes.iter_mut().collect::<Vec<_>>(), &mut |_| 0);
+        let mut daemons = members
+            .iter()
+            .filter_map(|&index| self.nodes[index].device.ours());
+        if nodes.iter().any(Votequorum::waits_for_all)
+            && daemons.any(|daemon| daemon.view().ends_wait_for_all())
+        {
+            nodes[0].cancel_wait_for_all();
+            ring::settle(&mut nodes.iter_mut().collect::<Vec<_>>(), &mut |_| 0);
+        }
         nodes.iter().any(Votequorum::is_quorate)
     }
 

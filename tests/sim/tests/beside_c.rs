@@ -33,6 +33,24 @@ fn assert_shows(plan: &Plan, difference: Difference) {
     assert!((0..20).any(shows), "{difference:?}: {plan}");
 }
 
+/// Checks that node 1 serves in the end, also with those random delays that cost its quorum for a moment.
+fn assert_quorum_returns(plan: &Plan) {
+    let mut losses = 0;
+    for number in 0..20 {
+        let outcome = World::new(&plan.variant(number), Flaw::None).traced().run();
+        assert_eq!(outcome.violation, None, "{number}: {plan}");
+        assert_eq!(outcome.end.quorate, [1], "{number}: {plan}");
+        let lines = outcome
+            .trace
+            .iter()
+            .skip_while(|line| !line.contains("begins"));
+        losses += lines
+            .filter(|line| line.contains("node 1") && line.contains("is quorate: false"))
+            .count();
+    }
+    assert!(losses > 0, "{plan}");
+}
+
 #[test]
 fn names_difference_by_which_only_c_serves() {
     let outcome = judge(&last_node(TwoNodeLms, FaultKind::KillServer), Flaw::None);
@@ -269,7 +287,7 @@ fn start_without_token_costs_quorum() {
             ],
         )
     };
-    assert_shows(&returning_at(40_100), Difference::LateWithdrawal);
+    assert_quorum_returns(&returning_at(40_100));
     let with_token = judge(&returning_at(39_900), Flaw::None);
     assert_eq!(with_token.end.quorate, [1], "{with_token:?}");
 }
@@ -296,27 +314,9 @@ fn lease_that_ends_without_token_costs_quorum() {
             ],
         )
     };
-    assert_shows(&with_outage(4_000), Difference::LateWithdrawal);
+    assert_quorum_returns(&with_outage(4_000));
     let within_lease = judge(&with_outage(100), Flaw::None);
     assert_eq!(within_lease.end.quorate, [1], "{within_lease:?}");
-
-    // A later gap in the polls begins the wait for all nodes. It is explained only if the quorum was lost before.
-    for (duration, is_explained) in [(4_000, true), (100, false)] {
-        let mut plan = with_outage(duration);
-        plan.faults.push(Fault {
-            at: 100_000,
-            duration: 12_000,
-            kind: FaultKind::KillDevice(0),
-        });
-        plan.faults_end = 112_001;
-        let end = World::new(&plan, Flaw::None).run().end;
-        assert!(!end.is_served);
-        assert_eq!(
-            end.difference == Some(Difference::LateWithdrawal),
-            is_explained,
-            "{end:?}"
-        );
-    }
 }
 
 /// Node 1 adds a node while the daemon of node 2 is away, and removes it again after a split. Node 2 may have the longer list.
@@ -389,11 +389,13 @@ fn returning_node_names_another_server() {
     let is_told = |plan: &Plan| {
         let outcome = World::new(plan, Flaw::None).traced().run();
         let mut lines = outcome.trace.iter();
-        !outcome.end.is_served && lines.any(|line| line.contains("another server gave it the vote"))
+        lines.any(|line| line.contains("another server gave it the vote"))
     };
     let mut variants = (0..20).map(|number| plan.variant(number));
-    let plan = variants.find(is_told).expect("a lost quorum");
-    assert_eq!(judge(&plan, Flaw::None).violation, None);
+    let plan = variants.find(is_told).expect("a waiting arbiter");
+    let outcome = judge(&plan, Flaw::None);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.end.is_served, "{outcome:?}");
 }
 
 /// Node 2 gets the vote of the third server, which has just lost node 1. Then the second server stops.

@@ -100,3 +100,64 @@ fn outage_ends_without_vote_against_any_node() {
         }
     }
 }
+
+/// Returns a plan of two nodes with corosync's default times.
+fn two_nodes(seed: u64, algorithm: Algorithm) -> Plan {
+    Plan {
+        token: 6_600,
+        faults_end: 150_000,
+        ..Plan::quiet(seed, algorithm, 2)
+    }
+}
+
+#[test]
+fn healthy_node_wins_against_bouncing_port() {
+    for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
+        for seed in 0..10 {
+            let mut plan = two_nodes(seed, algorithm);
+            plan.add_port_down(0, START, 8_000);
+            plan.add_port_down(0, START + 9_000, u64::MAX);
+            let outcome = World::new(&plan, Flaw::None).traced().run();
+            assert_eq!(outcome.violation, None, "{plan}");
+            assert_eq!(outcome.end.quorate, [2], "{plan}");
+            let trace = outcome.trace.join("\n");
+            let (_, outage) = trace.split_once("begins").unwrap();
+            assert!(!outage.contains("node 2 casts false"), "{outage}");
+        }
+    }
+}
+
+/// Returns the quorate nodes long after these faults, with `wait_for_all`. Each fault has its start and duration.
+fn quorate_after(algorithm: Algorithm, faults: &[(u64, u64, FaultKind)]) -> Vec<u32> {
+    let mut plan = two_nodes(0, algorithm);
+    plan.wait_for_all = true;
+    for (at, duration, kind) in faults.iter().cloned() {
+        plan.faults.push(Fault { at, duration, kind });
+    }
+    let outcome = World::new(&plan, Flaw::None).run();
+    assert_eq!(outcome.violation, None, "{plan}");
+    outcome.end.quorate
+}
+
+#[test]
+fn only_ring_that_has_served_regains_quorum() {
+    let split = (START, u64::MAX, Partition(vec![0, 1]));
+    let reboot = (START + 15_000, 30_000, FaultKind::CrashServer);
+    let death = (START + 15_000, u64::MAX, Crash(0));
+    // The half that waits is first at the arbiter, and gets the vote for lack of a better one.
+    let late = (START + 15_000, 70_000, cut(0));
+    for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
+        assert_eq!(
+            quorate_after(algorithm, &[split.clone(), reboot.clone()]),
+            [1]
+        );
+        assert_eq!(
+            quorate_after(algorithm, &[split.clone(), late.clone()]),
+            [1]
+        );
+        assert_eq!(
+            quorate_after(algorithm, &[split.clone(), death.clone()]),
+            [0; 0]
+        );
+    }
+}

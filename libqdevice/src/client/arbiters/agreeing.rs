@@ -91,6 +91,11 @@ impl Agreeing {
             .any(|channel| channel.nodes.contains(&node))
     }
 
+    /// Returns the other nodes that are connected to a server. `None` if it has not told this node.
+    pub(in crate::client) fn nodes_at(&self, server: usize) -> Option<&BTreeSet<NodeId>> {
+        Some(&self.channels.get(&server)?.nodes)
+    }
+
     /// Whether too few arbiters of the agreement are connected.
     pub(super) const fn has_lost_arbiters(&self) -> bool {
         !self.consensus.own().has_agreed_arbiters

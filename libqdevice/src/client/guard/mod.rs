@@ -200,10 +200,18 @@ impl Guard {
 
     pub fn on_quorum(&mut self, local: &Local) {
         self.proof.on_quorum(local);
-        if local.membership.quorate == Quorate::Yes && self.polls.cast_at().is_some() {
+        self.note_service(local);
+        self.polls.on_quorum(local);
+    }
+
+    fn note_service(&mut self, local: &Local) {
+        let membership = &local.membership;
+        if membership.quorate == Quorate::Yes
+            && !membership.forming
+            && self.polls.cast_at().is_some()
+        {
             self.proof.note_service();
         }
-        self.polls.on_quorum(local);
     }
 
     /// Records that this daemon is in a process group. corosync admits it only while its ring is formed.
@@ -262,9 +270,12 @@ impl Guard {
         self.forced = None;
     }
 
-    /// Returns the request to end votequorum's wait for all nodes. Only a forced vote allows that.
+    /// Returns the request to end votequorum's wait for all nodes.
+    ///
+    /// A forced vote allows that. So does a vote that has returned to a ring which [has served](Proof::has_served).
     pub fn cancel_wait_for_all(&self, now: Time, local: &Local) -> Option<Permit> {
-        self.is_forced(now, local)
+        let has_regained_vote = self.proof.has_served() && self.polls.cast_at().is_some();
+        (has_regained_vote || self.is_forced(now, local))
             .then(|| Permit::new(0, Action::CancelWaitForAll))
     }
 }
@@ -322,9 +333,12 @@ impl Guard {
 
     /// Whether the vote can make this partition quorate.
     pub fn can_use_vote(&self, local: &Local) -> bool {
-        !local.withholds_vote()
-            && !self.proof.has_lost_wait(local)
-            && local.membership.can_use_vote(&local.votes)
+        let has_enough_votes = if self.proof.has_served() {
+            local.membership.has_quorum_with_vote(&local.votes)
+        } else {
+            local.membership.can_use_vote(&local.votes)
+        };
+        has_enough_votes && !local.withholds_vote() && !self.proof.has_lost_wait(local)
     }
 
     /// Whether a majority of the grants outlasts the vote of the last poll.
@@ -441,6 +455,8 @@ impl Guard {
         if self.polls.is_withdrawn() {
             self.proof.note_withdrawal(local);
         }
+        // A daemon that has inherited the quorum gets no further notification of it.
+        self.note_service(local);
         self.releasing.clear();
         Settlement {
             poll,

@@ -11,6 +11,21 @@
 //!   another's wait while their ring forms, and nothing would show that.
 //!
 //! The algorithm `test` needs no proof, because it gives every partition the vote.
+//!
+//! # Why a ring that has served may end its wait
+//!
+//! The proof relies on the wait of the absent node. Yet that node [ends its wait](super::Guard::cancel_wait_for_all) if its ring
+//! [has served](Proof::has_served) and gets the vote again. The others have no proof in that case:
+//!
+//! 1. The servers have granted the vote to that ring, so the grants of the others had ended.
+//! 2. A node withdraws its vote when its grants end. Outside a ring of all nodes, that rules out a proof until all have met.
+//! 3. That leaves a node which has lost its servers in the ring of all nodes, and notices the split late. It withdraws the vote in
+//!    its next ring, unless it has reconnected and a majority has told it to wait. But a server that has granted the vote to the
+//!    absent node answers the report of the old ring with a NACK: see `is_left_behind` in `vote/lms/judge.rs`.
+//!
+//! Step 3 is policy, and needs a server that still knows that grant. A server forgets it in a crash, and about 44 s after it has
+//! lost the holder. The late node can then get the vote and a proof, and the ring that has served can later serve beside it. That
+//! is part of the limit `kept-vote`. Without `lms`, every vote has a lease, and nothing relies on the wait.
 
 use crate::base::{Millis, Quorate, Time, Vote, vote_times};
 use crate::client::local::Local;
@@ -20,7 +35,6 @@ use crate::vote::WaitForAll;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Proof {
     absent_quorum: AbsentQuorum,
-    /// Whether this node has been quorate while it cast the vote.
     has_served: bool,
     own_quorum: OwnQuorum,
 }
@@ -65,6 +79,11 @@ impl Proof {
             WaitForAll::No
         };
         local.algorithm_keeps_vote(wait_for_all)
+    }
+
+    /// Whether this node has been quorate in this ring while it cast the vote.
+    pub const fn has_served(&self) -> bool {
+        self.has_served
     }
 
     /// Whether this node is alone without quorum and no longer waits for all, although the others may rely on that.

@@ -9,7 +9,9 @@
 //! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
 
 use super::pace::Pace;
-use crate::base::{Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote};
+use crate::base::{
+    Diagnostic, Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote,
+};
 use crate::client::config::ClientConfig;
 use crate::client::guard::{Lease, Report};
 use crate::client::local::Local;
@@ -31,6 +33,8 @@ pub(in crate::client) struct Session {
     heuristics: Heuristics,
     /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node reports every change.
     running_since: Option<Time>,
+    /// When the server expects to end the wait after its start.
+    waits_until: Diagnostic<Option<Time>>,
 }
 
 /// Result of the handshake.
@@ -94,6 +98,7 @@ impl Session {
             seq,
             heuristics: Heuristics::Undefined,
             running_since: None,
+            waits_until: Diagnostic::default(),
         };
         // The timeout may have grown meanwhile, or the handshake has shown that the link is slow.
         session.lengthen_heartbeat(turn);
@@ -106,6 +111,10 @@ impl Session {
 
     pub(in crate::client) const fn running_since(&self) -> Option<Time> {
         self.running_since
+    }
+
+    pub(in crate::client) fn waits_until(&self) -> Option<Time> {
+        *self.waits_until
     }
 
     /// Returns the steady round trip in milliseconds, and the longest one with which the node can cast the vote.
@@ -145,6 +154,7 @@ impl Session {
                 if reply.kind == Some(NodeListKind::Membership) {
                     turn.guard.on_report_answered(turn.server);
                 }
+                *self.waits_until = reply.delay.map(|delay| turn.now.after(delay));
                 let undecided = matches!(reply.vote, Some(Vote::WaitForReply | Vote::AskLater));
                 // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
                 // the old vote stays. The C client stops casting it.

@@ -13,6 +13,7 @@ use crate::client::reason::Reason;
 use crate::client::timers::Timer;
 use crate::client::turn::Turn;
 use crate::client::voter::{self, Voter};
+use crate::client::wait_for_all;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Parts {
@@ -259,6 +260,7 @@ impl Parts {
             .settle(proposal.wish, turn.now, turn.local, &quorum);
         turn.output.settle(settlement);
         self.voter.on_settled(proposal, &self.servers, turn);
+        wait_for_all::cancel_if_allowed(turn);
         if !turn.local.is_joining {
             self.return_plan.update(&quorum, &mut self.servers, turn);
             self.observer

@@ -220,7 +220,15 @@ fn link_report(view: &View<'_>, server: usize, wall: Wall<'_>) -> LinkReport {
         .filter(|session| session.running_since().is_some());
     let lease = session.and(view.guard.grant(server).connection_lease());
     let round_trip = session.map(|session| session.round_trip(&local.config));
+    let waits_until = match link.vote() {
+        Vote::Ack | Vote::Nack => None,
+        Vote::AskLater | Vote::WaitForReply | Vote::NoChange => {
+            session.and_then(Session::waits_until)
+        }
+    };
     LinkReport {
+        waits_until_ms: waits_until.map(wall),
+        unconnected_members: unconnected_members(view, server),
         round_trip_ms: round_trip.map(|(measured, _)| measured),
         round_trip_limit_ms: round_trip.map(|(_, limit)| limit.0.into()),
         state: link.state(),
@@ -238,6 +246,16 @@ fn link_report(view: &View<'_>, server: usize, wall: Wall<'_>) -> LinkReport {
             cause: failure_cause(reason),
         }),
     }
+}
+
+fn unconnected_members(view: &View<'_>, server: usize) -> Vec<NodeId> {
+    let Some(connected) = view.agreeing.and_then(|agreeing| agreeing.nodes_at(server)) else {
+        return Vec::new();
+    };
+    let members = view.local.membership.nodes.ids();
+    members
+        .filter(|node| *node != view.local.config.node && !connected.contains(node))
+        .collect()
 }
 
 fn failure_cause(reason: &Reason) -> Option<FailureCause> {

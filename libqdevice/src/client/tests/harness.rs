@@ -121,6 +121,7 @@ pub(in crate::client) fn list_reply(kind: NodeListKind, vote: Vote, ring: RingId
         kind,
         ring,
         vote,
+        delay: None,
     })
 }
 

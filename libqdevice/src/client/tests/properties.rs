@@ -46,7 +46,7 @@ fn message() -> impl Strategy<Value = Message> {
         4 => (vote(), ring()).prop_map(move |(vote, ring)| {
             let kind = Some(NodeListKind::Membership);
             let (vote, ring) = (Some(vote), Some(ring));
-            Message::NodeListReply(NodeListReply { seq, kind, ring, vote })
+            Message::NodeListReply(NodeListReply { seq, kind, ring, vote, delay: None })
         }),
         1 => (0_u32..5).prop_map(|seq| Message::EchoReply(Echo::new(seq))),
         1 => Just(Message::ServerError(ServerError { seq, error: Some(10) })),

@@ -128,6 +128,7 @@ fn reply_without_required_option_disconnects() {
         kind: Some(NodeListKind::Quorum),
         ring: Some(RING),
         vote: Some(Vote::Ack),
+        delay: None,
     };
     let vote = VoteReply {
         seq: Some(1),

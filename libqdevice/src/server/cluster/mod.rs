@@ -185,6 +185,13 @@ impl Cluster {
         is_same_process && protection >= session.protection
     }
 
+    /// Records a message of a node with a lease. Without another one by `silent_after`, its partition loses a tie.
+    pub(super) fn on_heard(&mut self, node: NodeId, silent_after: Time) {
+        if let Some(member) = self.members.get_mut(&node) {
+            member.silent_after = Some(silent_after);
+        }
+    }
+
     /// Gives corosync time to merge the ring of a node that has just returned from an outage.
     ///
     /// Only a node with a lease speaks often enough, and keeps its vote long enough, to profit from that.

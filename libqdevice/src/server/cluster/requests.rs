@@ -131,7 +131,20 @@ impl Cluster {
         if let (NodeListKind::Membership, Some(session)) = (kind, self.sessions.get_mut(&node)) {
             session.shown.membership_heuristics = report.heuristics;
         }
-        Ok((ballot, VoteMessage::NodeListReply(kind)))
+        let delay = self.delay_after_start(node, turn.now);
+        Ok((ballot, VoteMessage::NodeListReply { kind, delay }))
+    }
+
+    /// Returns how long the ACK for a node waits for grants that an earlier server process may have given.
+    ///
+    /// `None` if it does not, and for a C node.
+    fn delay_after_start(&self, node: NodeId, now: Time) -> Option<Millis> {
+        let blocking = self.blocking_grant?;
+        let is_delayed = self.guard.holder(blocking.holder)?.grant.is_unknown()
+            && self.guard.awaits_ack(node)
+            && self.guard.expiry(node)?.is_leased();
+        let millis = u32::try_from(blocking.until.since(now)).ok()?;
+        is_delayed.then_some(Millis(millis))
     }
 
     /// Handles a node's statement about the server that it used before, if the report has one.

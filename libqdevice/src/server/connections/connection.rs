@@ -154,8 +154,13 @@ impl Connection {
 
     /// Whether a node with a lease would have spoken by now. A C node is silent for longer.
     pub(in crate::server) fn has_missed_echo(&self, now: Time) -> bool {
+        now > self.silent_after()
+    }
+
+    /// Returns the time after which the client [has missed an echo](Self::has_missed_echo).
+    pub(in crate::server) fn silent_after(&self) -> Time {
         let silence = vote_times::missed_echo(self.contact.heartbeat);
-        now > self.contact.last_heard.after(silence)
+        self.contact.last_heard.after(silence)
     }
 
     /// Postpones the timeout after a message.
@@ -168,7 +173,7 @@ impl Connection {
         std::mem::replace(&mut self.contact.heartbeat, heartbeat)
     }
 
-    pub(super) const fn has_lease(&self) -> bool {
+    pub(in crate::server) const fn has_lease(&self) -> bool {
         self.has_lease
     }
 

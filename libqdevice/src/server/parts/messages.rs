@@ -47,8 +47,14 @@ impl Parts {
     /// Postpones the timeout of a client.
     fn on_heard(&mut self, now: Time, id: PeerId) {
         self.expect_merge_after_silence(now, id);
-        if let Some(connection) = self.connections.get_mut(id) {
-            connection.on_heard(now);
+        let Some(connection) = self.connections.get_mut(id) else {
+            return;
+        };
+        connection.on_heard(now);
+        if let (Some((cluster, node)), true) = (connection.admitted_as(), connection.has_lease()) {
+            self.clusters.change(cluster, |cluster| {
+                cluster.on_heard(node, connection.silent_after());
+            });
         }
     }
 

@@ -70,7 +70,7 @@ fn rings_that_merge_after_outage_get_no_nack() {
     }
 }
 
-/// Node 2 is silent and returns again during the wait.
+/// The nodes are silent and return again during the wait.
 #[test]
 fn lasting_split_is_decided_after_half_a_heartbeat() {
     let mut bench = two_nodes();
@@ -78,12 +78,70 @@ fn lasting_split_is_decided_after_half_a_heartbeat() {
     alone(&mut bench, 1, 1);
     alone(&mut bench, 2, 2);
     assert_eq!(bench.advance(3_999), []);
+    echo(&mut bench, 1);
     echo(&mut bench, 2);
     assert_eq!(announced(&bench.advance(1)), NACK_2);
     assert_eq!(
         announced(&bench.send(2, confirmation(2))),
         [(1, Some(Vote::Ack))]
     );
+}
+
+#[test]
+fn silent_partition_loses_tie() {
+    for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
+        for (silence, loser) in [(2_000, 2), (2_001, 1)] {
+            let mut bench = one_ring(&[1, 2], |node| Init {
+                algorithm: Some(algorithm_number(algorithm)),
+                ..ours(node, 1)
+            });
+            alone(&mut bench, 1, 1);
+            bench.advance(1_000);
+            echo(&mut bench, 2);
+            bench.advance(silence - 1_000);
+            assert_eq!(alone(&mut bench, 2, 2), [(loser, Some(Vote::Nack))]);
+        }
+    }
+}
+
+#[test]
+fn silence_moves_no_vote() {
+    let mut bench = two_nodes();
+    alone(&mut bench, 1, 1);
+    alone(&mut bench, 2, 2);
+    bench.send(2, confirmation(2));
+    bench.advance(5_000);
+    assert_eq!(alone(&mut bench, 2, 2), NACK_2);
+    assert_eq!(bench.granted(), [1]);
+}
+
+/// Node 1 returns to the server before it has noticed the split, or with the news of a merge.
+#[test]
+fn lms_refuses_ring_that_the_winner_has_left() {
+    let lms = |node| Init {
+        algorithm: Some(algorithm_number(Algorithm::Lms)),
+        ..ours(node, 1)
+    };
+    for (seq, vote) in [(8, Vote::Nack), (16, Vote::WaitForReply)] {
+        let mut bench = one_ring(&[1, 2], lms);
+        for _ in 0..13 {
+            bench.advance(1_000);
+            echo(&mut bench, 2);
+        }
+        assert_eq!(alone(&mut bench, 2, 2), [(2, Some(Vote::Ack))]);
+        bench.connect_named(3, "K");
+        bench.send(3, Message::Init(lms(1)));
+        bench.send(3, config(&[1, 2]));
+        let actions = bench.send(3, membership(RingId::new(1, seq), &[1, 2]));
+        let Some(Action::Send {
+            message: Message::NodeListReply(reply),
+            ..
+        }) = actions.last()
+        else {
+            panic!("{actions:?}");
+        };
+        assert_eq!(reply.vote, Some(vote));
+    }
 }
 
 /// The server stalls over the end of the wait, and reads a message before its timer fires.

@@ -33,6 +33,7 @@ fn list_reply(kind: NodeListKind, ring: RingId, vote: Vote) -> Message {
         kind: Some(kind),
         ring: Some(ring),
         vote: Some(vote),
+        delay: None,
     })
 }
 

@@ -1,4 +1,4 @@
-use crate::base::{NodeId, TieBreaker, VoteReason};
+use crate::base::{NodeId, TieBreaker, Time, VoteReason};
 use crate::vote::candidates::Choice;
 use crate::vote::{Partition, Serving, View};
 use std::cmp::{Ordering, Reverse};
@@ -31,6 +31,8 @@ struct Half {
     /// Whether a connected member was in the active partition. False if
     /// `keep_active_partition_tie_breaker` is off.
     active: bool,
+    /// Number of members that still answer. A silent one may be dead, although its connection has not timed out yet.
+    answering: usize,
     /// Whether the partition has the node that the tie-breaker names.
     preferred: bool,
     /// Lowest connected node id. If the active partition should keep the vote, its members take
@@ -47,6 +49,8 @@ pub(super) struct Rules<'a> {
     pub(super) tie_breaker: TieBreaker,
     /// Nodes of the partition that should keep the vote, if any.
     pub(super) active: Option<&'a BTreeSet<NodeId>>,
+    /// Time of the decision.
+    pub(super) now: Time,
 }
 
 impl Rules<'_> {
@@ -125,6 +129,7 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
                 score: partition.score(view),
                 connected: connected.len(),
                 active: active.is_some(),
+                answering: partition.answering(view, rules.now),
                 preferred: rules.prefers(partition),
                 lowest: Reverse(*active.or(connected.first())?),
             }))
@@ -145,6 +150,8 @@ fn reason(best: Rank, second: Option<Rank>) -> VoteReason {
                 VoteReason::Connected
             } else if best.active != second.active {
                 VoteReason::Active
+            } else if best.answering != second.answering {
+                VoteReason::Answering
             } else if best.preferred != second.preferred {
                 VoteReason::TieBreaker
             } else {

@@ -104,6 +104,7 @@ impl Votes {
             nodes: configuration.nodes,
             tie_breaker: self.tie_breaker,
             active: keeps_active_partition(view).then_some(&self.active),
+            now: access.now(),
         };
         self.winner_lists.choose(partitions, view, |candidates| {
             choose(candidates, view, rules, self.serving(view, access.guard()))

@@ -79,7 +79,13 @@ impl LastMan {
                 reply: Vote::NoChange,
                 ..self.decide(votes, access)
             }),
-            Trigger::Membership => Ok(self.decide(votes, access)),
+            Trigger::Membership => {
+                let mut verdict = self.decide(votes, access);
+                if is_left_behind(access) {
+                    verdict.reply = Vote::Nack;
+                }
+                Ok(verdict)
+            }
         }
     }
 
@@ -193,6 +199,7 @@ impl LastMan {
                 self.history(votes),
                 votes.tie_breaker,
                 serving,
+                access.now(),
             )
         })
     }
@@ -222,6 +229,24 @@ impl LastMan {
             established: &self.established,
         }
     }
+}
+
+/// Whether our node reports a ring of which another member has already got the vote without it.
+///
+/// That node must not wait for the vote in its next ring. It could later keep that vote without a lease, while the other member
+/// ends its wait for all nodes: see [`Proof`](crate::client::guard::Proof).
+fn is_left_behind(access: &Access<'_>) -> bool {
+    let (guard, node) = (access.guard(), access.view().subject());
+    let (Some(member), Some(expiry)) = (access.view().member(node), guard.expiry(node)) else {
+        return false;
+    };
+    expiry.is_leased()
+        && guard.renewed_grant(node).is_none()
+        && guard.holders().any(|(other, holder)| {
+            member.membership.contains(other)
+                && holder.grant.ring.seq > member.ring.seq
+                && !holder.grant.nodes.contains(&node)
+        })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-use crate::base::{NodeId, TieBreaker, VoteReason};
+use crate::base::{NodeId, TieBreaker, Time, VoteReason};
 use crate::vote::candidates::Choice;
 use crate::vote::{Partition, Serving, View};
 use std::collections::BTreeSet;
@@ -15,6 +15,8 @@ struct Rank {
     score: usize,
     /// Number of connected members.
     connected: usize,
+    /// Number of members that still answer.
+    answering: usize,
 }
 
 impl Rank {
@@ -23,11 +25,13 @@ impl Rank {
         all: &[Partition<'_>],
         view: View<'_>,
         history: History<'_>,
+        now: Time,
     ) -> Self {
         Self {
             eligible: !history.excludes(partition, all),
             score: partition.score(view),
             connected: partition.connected.len(),
+            answering: partition.answering(view, now),
         }
     }
 }
@@ -63,6 +67,7 @@ pub(super) fn choose<'a, 'v>(
     history: History<'_>,
     tie_breaker: TieBreaker,
     serving: Serving<'_>,
+    now: Time,
 ) -> Choice<'a, 'v> {
     let all: Vec<&Partition<'v>> = partitions.iter().collect();
     serving.choose(
@@ -71,7 +76,7 @@ pub(super) fn choose<'a, 'v>(
         |competing| {
             highest_ranked(
                 competing,
-                |partition| Rank::of(partition, partitions, view, history),
+                |partition| Rank::of(partition, partitions, view, history, now),
                 tie_breaker,
             )
         },
@@ -127,6 +132,7 @@ fn reason(best: Rank, second: Option<Rank>) -> VoteReason {
         None => VoteReason::Alone,
         Some(second) if best.eligible != second.eligible => VoteReason::Active,
         Some(second) if best.score != second.score => VoteReason::Score,
-        Some(_) => VoteReason::Connected,
+        Some(second) if best.connected != second.connected => VoteReason::Connected,
+        Some(_) => VoteReason::Answering,
     }
 }

@@ -191,12 +191,14 @@ fn node_list_reply() -> impl Strategy<Value = NodeListReply> {
         of(prop::sample::select(NodeListKind::ALL)),
         ring(),
         of(word(1..6)),
+        of(any::<u32>().prop_map(Millis)),
     )
-        .prop_map(|(seq, kind, ring, vote)| NodeListReply {
+        .prop_map(|(seq, kind, ring, vote, delay)| NodeListReply {
             seq,
             kind,
             ring,
             vote,
+            delay,
         })
 }
 

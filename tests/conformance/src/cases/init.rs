@@ -41,6 +41,7 @@ fn expect_ring(s: &mut Script, ring: RingId) {
             kind: Some(NodeListKind::Quorum),
             ring: Some(ring),
             vote: Some(Vote::NoChange),
+            delay: None,
         }),
     );
 }

@@ -262,6 +262,15 @@ impl Node {
         self.settle(now, permit);
     }
 
+    pub(super) fn cancel_wait(&mut self, now: Time) {
+        let Some(Daemon { guard, local, .. }) = &self.daemon else {
+            return;
+        };
+        if self.votequorum.waits_for_all() && guard.cancel_wait_for_all(now, local).is_some() {
+            self.votequorum.cancel_wait_for_all();
+        }
+    }
+
     fn report_quorum(&mut self, server: usize) {
         self.links[server].send_to_server(ToServer::Quorum {
             quorate: quorate(self.claims_quorum),

@@ -58,6 +58,8 @@ pub enum NodeStep {
     /// Sets the wish for all later calls.
     Wish(Wish),
     Settle,
+    /// Ends votequorum's wait for all nodes, if the guard allows it.
+    CancelWait,
     /// corosync will be too busy for the next poll.
     Busy,
     Kill,
@@ -135,11 +137,12 @@ impl Setup {
     }
 }
 
-const NODE_STEPS: [NodeStep; 8] = [
+const NODE_STEPS: [NodeStep; 9] = [
     NodeStep::Wish(Wish::Cast),
     NodeStep::Wish(Wish::Withdraw),
     NodeStep::Wish(Wish::NoPoll),
     NodeStep::Settle,
+    NodeStep::CancelWait,
     NodeStep::Busy,
     NodeStep::Kill,
     NodeStep::End,

@@ -3,13 +3,15 @@
 //! A handover takes more steps than a search through all sequences can reach. So the search follows a story, and inserts every
 //! sequence of a few steps, at any places.
 
-use super::step::{Call, LinkStep, ServerStep, Setup, Step};
+use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step};
 use super::world::World;
 use crate::System;
+use libqdevice::base::Vote;
+use libqdevice::client::guard::Wish;
 use libqdevice::vote::guard::ConnectionEnd;
 use std::collections::BTreeSet;
 
-/// A split in which the first node gets the vote, and then the second one.
+/// A split in which the vote moves between two nodes. The second one serves in the end.
 #[derive(Debug, Clone)]
 pub struct Story {
     setup: Setup,
@@ -36,13 +38,7 @@ pub enum Move {
 impl Story {
     /// Creates the story in which the first node confirms a NACK.
     pub fn with_confirmation(setup: Setup, insertions: usize) -> Self {
-        let scenes = [
-            on_links(setup, 0, &[LinkStep::Nack]),
-            receive(setup, 0),
-            // The confirmation follows the reports of the quorum.
-            on_links(setup, 0, &[LinkStep::ToServer; 4]),
-        ];
-        Self::new(setup, &scenes, insertions)
+        Self::new(setup, &refuse(setup, 0), insertions)
     }
 
     /// Creates the story in which the servers lose the first node, and its grant expires.
@@ -53,18 +49,45 @@ impl Story {
         Self::new(setup, &[lose, early, renew(3_000)], insertions)
     }
 
-    fn new(setup: Setup, withdrawal: &[Vec<Step>], insertions: usize) -> Self {
-        let report = [
-            LinkStep::Connect,
-            LinkStep::Call(Call::Report),
-            LinkStep::ToServer,
-            LinkStep::ToServer,
+    /// Creates a story with `wait_for_all`, in which the second node serves before the first one notices the split.
+    ///
+    /// The first node reconnects, and gets `reply` for its old ring. It then gets the vote for as long as a proof needs, and loses
+    /// the servers. So the second node regains the vote, and ends its wait for all nodes.
+    pub fn with_regained_vote(setup: Setup, reply: Vote, insertions: usize) -> Self {
+        let (late, early) = (0, 1);
+        let scenes = vec![
+            [
+                get_vote(setup, early),
+                get_vote(setup, late),
+                lose_servers(setup, late),
+                reconnect(setup, early, Vote::WaitForReply),
+                vec![Step::Form(1 << early)],
+                get_vote(setup, early),
+            ]
+            .concat(),
+            [reconnect(setup, late, reply), vec![Step::Form(1 << late)]].concat(),
+            refuse(setup, early).concat(),
+            get_vote(setup, late),
+            [
+                renew(setup, late).repeat(5),
+                lose_servers(setup, late),
+                get_vote(setup, early),
+            ]
+            .concat(),
         ];
+        Self {
+            setup,
+            scenes,
+            insertions,
+        }
+    }
+
+    fn new(setup: Setup, withdrawal: &[Vec<Step>], insertions: usize) -> Self {
         let mut scenes = vec![
             [
                 vec![Step::Form(0b01), Step::Form(0b10)],
-                on_links(setup, 0, &report),
-                on_links(setup, 1, &report),
+                on_links(setup, 0, &REPORT),
+                on_links(setup, 1, &REPORT),
                 ack(setup, 0),
             ]
             .concat(),
@@ -79,6 +102,13 @@ impl Story {
         }
     }
 }
+
+const REPORT: [LinkStep; 4] = [
+    LinkStep::Connect,
+    LinkStep::Call(Call::Report),
+    LinkStep::ToServer,
+    LinkStep::ToServer,
+];
 
 const ECHO: [LinkStep; 3] = [
     LinkStep::Call(Call::Echo),
@@ -95,6 +125,63 @@ fn on_links(setup: Setup, node: usize, steps: &[LinkStep]) -> Vec<Step> {
                 .map(move |step| Step::Link(node, server, *step))
         })
         .collect()
+}
+
+/// Connects a node, gives it the vote, and lets it end its wait for all nodes.
+fn get_vote(setup: Setup, node: usize) -> Vec<Step> {
+    [
+        on_links(setup, node, &REPORT),
+        ack(setup, node),
+        receive(setup, node),
+        vec![Step::Node(node, NodeStep::CancelWait)],
+        on_links(setup, node, &[LinkStep::ToServer; 2]),
+    ]
+    .concat()
+}
+
+/// Cuts a node off from the servers until its grants have expired.
+fn lose_servers(setup: Setup, node: usize) -> Vec<Step> {
+    let mut steps = on_links(setup, node, &[LinkStep::Drop(ConnectionEnd::Broken)]);
+    // A vote without a lease needs polls too.
+    let poll = |node| Step::Node(node, NodeStep::Settle);
+    steps.extend([Step::Wait(8_250), poll(0), poll(1)].repeat(4));
+    steps
+}
+
+/// Connects a node, and answers its report with this vote.
+fn reconnect(setup: Setup, node: usize, vote: Vote) -> Vec<Step> {
+    let reply = [LinkStep::Reply(vote), LinkStep::ToNode];
+    let mut steps = on_links(setup, node, &[&REPORT[..], &reply].concat());
+    if vote == Vote::Nack {
+        // As in `client/voter.rs`. The guard does not enforce this poll if it is the first of a daemon.
+        let poll = [
+            NodeStep::Wish(Wish::Withdraw),
+            NodeStep::Settle,
+            NodeStep::Wish(Wish::Cast),
+        ];
+        steps.extend(poll.map(|step| Step::Node(node, step)));
+    }
+    steps
+}
+
+/// Lets 9 s pass, and renews the lease of a node.
+fn renew(setup: Setup, node: usize) -> Vec<Step> {
+    [
+        on_links(setup, node, &[LinkStep::ToServer; 2]),
+        vec![Step::Wait(9_000)],
+        on_links(setup, node, &ECHO),
+    ]
+    .concat()
+}
+
+/// Returns the scenes in which a node gets a NACK and confirms it.
+fn refuse(setup: Setup, node: usize) -> [Vec<Step>; 3] {
+    [
+        on_links(setup, node, &[LinkStep::Nack]),
+        receive(setup, node),
+        // The confirmation follows the reports of the quorum.
+        on_links(setup, node, &[LinkStep::ToServer; 4]),
+    ]
 }
 
 fn receive(setup: Setup, node: usize) -> Vec<Step> {

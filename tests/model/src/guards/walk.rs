@@ -1,7 +1,7 @@
 //! A random walk. Single steps alone hardly ever give a vote, so it also plays parts of the usual dialogues.
 
 use super::oracle::Exception;
-use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step, node_id};
+use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step, Voting, node_id};
 use super::world::World;
 use libqdevice::base::{RingId, SplitMix64};
 use libqdevice::client::guard::Wish;
@@ -179,6 +179,9 @@ impl Walker<'_> {
             for &node in &inside {
                 self.deliver(node, server)?;
             }
+        }
+        if self.setup.voting == Voting::LmsWaitingForAll {
+            self.play(Step::Node(winner, NodeStep::CancelWait))?;
         }
         Ok(())
     }

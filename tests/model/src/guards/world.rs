@@ -127,6 +127,7 @@ impl World {
         match step {
             NodeStep::Wish(wish) => node.wish = StandingWish(wish),
             NodeStep::Settle => node.settle(self.now, None),
+            NodeStep::CancelWait => node.cancel_wait(self.now),
             NodeStep::Busy => node.is_busy = true,
             NodeStep::Kill => node.kill(),
             NodeStep::End => {

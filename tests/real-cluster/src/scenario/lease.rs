@@ -181,16 +181,27 @@ pub(super) fn random_fraction() -> f64 {
 
 /// Returns the total time since `began` during which a node was not quorate.
 pub(super) fn time_without_quorum(cluster: &Cluster, node: u32, began: Moment) -> Duration {
+    time_without(QuorumStatus::in_service, cluster, node, began)
+}
+
+/// Returns the total time since `began` during which a node told its applications "not quorate". A forming ring does not count.
+pub(super) fn time_inquorate(cluster: &Cluster, node: u32, began: Moment) -> Duration {
+    time_without(QuorumStatus::claims_quorum, cluster, node, began)
+}
+
+fn time_without(
+    state: fn(&QuorumStatus) -> bool,
+    cluster: &Cluster,
+    node: u32,
+    began: Moment,
+) -> Duration {
     let mut out = None;
     let mut sum = Duration::ZERO;
     for entry in cluster.votes().entries() {
         if entry.node.0 != node {
             continue;
         }
-        let serves = entry
-            .quorum_status
-            .as_ref()
-            .is_some_and(QuorumStatus::in_service);
+        let serves = entry.quorum_status.as_ref().is_some_and(state);
         match out {
             Some(since) if serves => {
                 sum += entry.at.max(began).since(since);

@@ -8,6 +8,7 @@ mod arbiter_routes;
 mod back_to_c;
 mod bad_links;
 mod beside_sbd;
+mod bouncing;
 mod changed_arbiters;
 mod claims;
 mod command_guards;
@@ -40,6 +41,7 @@ mod partitions;
 mod qnetd_loss;
 mod random_changes;
 mod random_faults;
+mod reboots;
 mod reload;
 mod removed_device;
 mod replayed;
@@ -130,6 +132,8 @@ pub fn all() -> Vec<Scenario> {
         forecast::scenarios(),
         replayed::scenarios(),
         serving::scenarios(),
+        reboots::scenarios(),
+        bouncing::scenarios(),
         arbiter_routes::scenarios(),
         commands::scenarios(),
         command_guards::scenarios(),

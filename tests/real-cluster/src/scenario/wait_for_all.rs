@@ -45,7 +45,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn conf(nodes: u32, algorithm: Algorithm) -> Conf {
+pub(super) fn conf(nodes: u32, algorithm: Algorithm) -> Conf {
     let device = Device {
         algorithm,
         ..Device::default()

@@ -278,6 +278,7 @@ impl CServer {
             kind: list.kind,
             ring: Some(stored.ring),
             vote: Some(vote),
+            delay: None,
         }))
     }
 

@@ -173,6 +173,41 @@ fn node_that_has_served_may_serve_again() {
     assert_eq!(bench.poll(Wish::Cast), Some(true));
 }
 
+fn may_end_wait(bench: &Bench) -> bool {
+    bench
+        .guard
+        .cancel_wait_for_all(bench.now, &bench.local)
+        .is_some()
+}
+
+/// Returns a lone node that has served, and has lost its vote and its quorum by `cause`.
+fn after_loss(cause: fn(&mut Bench)) -> Bench {
+    let mut bench = keeper(&[1]);
+    cause(&mut bench);
+    assert_eq!(bench.poll(Wish::Withdraw), Some(false));
+    bench.notify(Quorate::No);
+    bench
+}
+
+#[test]
+fn regained_vote_ends_wait_for_all() {
+    let mut bench = after_loss(|bench| _ = bench.at(12_000));
+    assert!(bench.guard.can_use_vote(&bench.local));
+    assert!(!may_end_wait(&bench));
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    assert!(may_end_wait(&bench));
+}
+
+#[test]
+fn new_ring_waits_for_all() {
+    let mut bench = after_loss(|bench| bench.enter(NEXT_RING, &[1]));
+    assert!(!bench.guard.can_use_vote(&bench.local));
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    assert!(!may_end_wait(&bench));
+}
+
 /// Returns a daemon that has started in this ring, and has got an ACK.
 fn started(members: &[u32], quorate: Quorate) -> Bench {
     let mut bench = Bench::new(1);
