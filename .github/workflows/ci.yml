@@ -1,4 +1,4 @@
-# Calls the command that CONTRIBUTING.md describes. It includes the gates and, because GitHub sets CI=true, the oldest Rust.
+# Runs all tests that CONTRIBUTING.md describes, with the gates and the oldest Rust.
 name: CI
 
 on:

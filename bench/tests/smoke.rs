@@ -8,10 +8,13 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// Returns the path of our server in the build directory. Skips the test if the server was not built.
+/// The benchmark does not start without the server that it compares with.
+const C_SERVER: &str = "/usr/bin/corosync-qnetd";
+
+/// Returns the path of our server in the build directory. Skips the test if a server is missing.
 fn server() -> Option<PathBuf> {
     let beside = PathBuf::from(env!("CARGO_BIN_EXE_bench")).with_file_name("corosync-qnetd");
-    if test_support::skip::without(&[beside.to_str().unwrap()]) {
+    if test_support::skip::without(&[beside.to_str().unwrap(), C_SERVER]) {
         return None;
     }
     Some(beside)
@@ -67,6 +70,9 @@ fn measure(server: &Path, arguments: &[&str]) -> String {
 
 #[test]
 fn killed_benchmark_leaves_no_server() {
+    if test_support::skip::without(&[C_SERVER]) {
+        return;
+    }
     // This server keeps the benchmark's output open while it runs, and never reports that it is ready.
     let folder = tempfile::tempdir().unwrap();
     let server = folder.path().join("server");

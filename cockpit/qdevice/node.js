@@ -10,7 +10,10 @@ const [manager, net, heuristics] = ["Manager", "Net", "Heuristics"].map(part => 
 /** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "have not run, or are off", pass: "passed", fail: "failed" };
 
-/** When heuristics run. @type {string|undefined} */
+/**
+ * When heuristics run.
+ * @type {string|undefined}
+ */
 let heuristicsMode;
 
 const update = batched(() => {
@@ -35,7 +38,10 @@ const update = batched(() => {
     showForecast();
 });
 
-/** Last shown state of the health. @type {string|undefined} */
+/**
+ * Last shown state of the health.
+ * @type {string|undefined}
+ */
 let health;
 
 /** Shows the cause and the fix that the daemon names. */

@@ -13,9 +13,15 @@ const NO_TLS = "no TLS";
 reloadWith(NAME);
 const client = cockpit.dbus(NAME, { bus: "system" });
 const manager = client.proxy(MANAGER, ROOT);
-/** Properties of the clusters, by object path. @type {Map<string, any>} */
+/**
+ * Properties of the clusters, by object path.
+ * @type {Map<string, any>}
+ */
 const clusters = new Map();
-/** Properties of the connected nodes, by object path. @type {Map<string, any>} */
+/**
+ * Properties of the connected nodes, by object path.
+ * @type {Map<string, any>}
+ */
 const nodes = new Map();
 /** @type {Record<string, Map<string, any>>} */
 const KINDS = { [`${NAME}.Cluster`]: clusters, [`${NAME}.Node`]: nodes };
@@ -57,7 +63,10 @@ const update = batched(() => {
     showCluster();
 });
 
-/** States of the clusters for which the problems were last read. @type {string|undefined} */
+/**
+ * States of the clusters for which the problems were last read.
+ * @type {string|undefined}
+ */
 let examined;
 let isExamining = false;
 
@@ -191,7 +200,11 @@ function wouldBe({ name, names }, partitions, { finding }) {
     return because(partitions.filter(partition => partition.fate === "vote"), reason, own, names, "would have");
 }
 
-/** Moves a node of the simulated split. @param {number} id @param {import("./picture.js").Move} to */
+/**
+ * Moves a node of the simulated split.
+ * @param {number} id
+ * @param {import("./picture.js").Move} to
+ */
 function move(id, to) {
     if (!whatIf) return;
     let { apart } = whatIf;
@@ -210,7 +223,12 @@ function move(id, to) {
     simulate(whatIf.cluster, partitions.filter(ids => ids.length).map(ids => ids.sort((a, b) => a - b)), apart);
 }
 
-/** Asks the arbiter who would have the vote. @param {string} cluster @param {number[][]} partitions @param {number[]} apart */
+/**
+ * Asks the arbiter who would have the vote.
+ * @param {string} cluster
+ * @param {number[][]} partitions
+ * @param {number[]} apart
+ */
 async function simulate(cluster, partitions, apart) {
     /** @type {NonNullable<typeof whatIf>} */
     const asked = whatIf = { cluster, partitions, apart, outcome: whatIf?.outcome };
@@ -246,10 +264,17 @@ $("show-plain").addEventListener("click", () => {
 });
 $("reload").addEventListener("click", () => act(NAME, ROOT, MANAGER, "ReloadCertificates", []));
 
-/** Returns the name of a node, or its id. @param {string} cluster @param {number} id */
+/**
+ * Returns the name of a node, or its id.
+ * @param {string} cluster
+ * @param {number} id
+ */
 const named = (cluster, id) => label(unique([...clusters.values()].find(one => one.Name === cluster)?.NodeNames), id);
 
-/** Texts of the signals, by name. @type {Record<string, (...args: any[]) => string>} */
+/**
+ * Texts of the signals, by name.
+ * @type {Record<string, (...args: any[]) => string>}
+ */
 const EVENTS = {
     PartitionChosen: (cluster, ids, reason) => `${nodesText(ids.map((/** @type {number} */ id) => named(cluster, id)))} may have the vote (${reason})`,
     NodeConnected: (cluster, node, address) => `${nodesText([named(cluster, node)])} connected from ${ip(address)}`,
@@ -257,7 +282,10 @@ const EVENTS = {
     HeuristicsChanged: (cluster, node, _old, now) => `${nodesText([named(cluster, node)])}: heuristics ${now}`,
     ClusterGone: () => "The last node disconnected",
 };
-/** Texts of the signals that are not about a cluster. @type {Record<string, (...args: any[]) => string>} */
+/**
+ * Texts of the signals that are not about a cluster.
+ * @type {Record<string, (...args: any[]) => string>}
+ */
 const OTHERS = {
     ClientRejected: (address, cluster, reason) => `Client ${ip(address)} was rejected (${reason})${cluster && `, cluster ${cluster}`}`,
     CertificateExpiring: subject => `The certificate ${subject} expires soon`,
@@ -276,7 +304,11 @@ function addEvent(_path, _type, signal, args) {
 }
 client.subscribe({ path: ROOT, interface: MANAGER }, addEvent);
 
-/** Stores the properties of an object. @param {string} path @param {Record<string, Record<string, {v: any}>>} interfaces */
+/**
+ * Stores the properties of an object.
+ * @param {string} path
+ * @param {Record<string, Record<string, {v: any}>>} interfaces
+ */
 function store(path, interfaces) {
     for (const [type, properties] of Object.entries(interfaces)) {
         const values = Object.entries(properties).map(([name, { v }]) => [name, v]);

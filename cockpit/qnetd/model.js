@@ -47,7 +47,11 @@ export function read(cluster, nodes, tls) {
     return { name: cluster.Name, partitions, why: why(cluster, partitions, names), rank, state, plain, nodes, names };
 }
 
-/** Omits names that several nodes have, and numbers, which look like ids. @param {[number, string][]} [names] @returns {Names} */
+/**
+ * Omits names that several nodes have, and numbers, which look like ids.
+ * @param {[number, string][]} [names]
+ * @returns {Names}
+ */
 export function unique(names = []) {
     const all = names.map(([, name]) => name);
     return Object.fromEntries(names.filter(([, name]) => /\D/.test(name) && all.indexOf(name) === all.lastIndexOf(name)));

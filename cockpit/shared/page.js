@@ -42,7 +42,10 @@ export function redraw(parent, items, render) {
     }
 }
 
-/** Items as JSON. @type {WeakMap<Element, string>} */
+/**
+ * Items as JSON.
+ * @type {WeakMap<Element, string>}
+ */
 const drawn = new WeakMap();
 
 /** Returns a row of a description list. */

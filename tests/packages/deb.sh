@@ -24,7 +24,7 @@ build() {
     rm -rf "$root/build" "$work"/deb/*
     mkdir "$root/build"
     tar -xJf "$tarball" -C "$root/build"
-    say "Compile and pack, without a network. At the end, each of the six programs is optimised for some minutes"
+    say "Compile and pack, without a network"
     with_progress "$work/deb/build.log" in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc' || return
     [ -z "${ARM:-}" ] || build_for_arm || return
     cp "$root"/build/{*.deb,*.changes,*.buildinfo} "$work/deb/"

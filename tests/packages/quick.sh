@@ -1,7 +1,7 @@
 #!/bin/bash
 # quick.sh PROGRAMS: packs programs that are already built, and tries the packages on a booted machine.
 #
-# "cargo xtask test" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the machine's files between runs.
+# "cargo xtask test --all" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the machine's files between runs.
 set -u
 programs=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"

@@ -51,7 +51,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
         &folder,
         &format!(
             "tar --sort=name --mtime=@{at} --owner=0 --group=0 --numeric-owner \
-             --mode=u+rwX,go+rX,go-w --format=gnu -c {name} | xz -6 -T1 > {name}.tar.xz"
+             --mode=u+rwX,go+rX,go-w --format=gnu -c {name} | xz -2 -T1 > {name}.tar.xz"
         ),
     )?;
     Ok(Tarball {

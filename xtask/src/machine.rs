@@ -31,6 +31,11 @@ pub(crate) fn permits_everything() -> bool {
     may_create_namespaces() && groups.next().is_some_and(|file| may_write(&file))
 }
 
+/// Returns whether this is a run of CI.
+pub(crate) fn is_ci() -> bool {
+    std::env::var_os("CI").is_some_and(|value| value == "true")
+}
+
 /// Returns `PATH` with the directories that only root has in it.
 pub(crate) fn path() -> String {
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin:/usr/bin:/bin"

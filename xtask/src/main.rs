@@ -8,6 +8,7 @@ mod crates;
 mod demo;
 mod dependencies;
 mod dist;
+mod gates;
 mod layers;
 mod licences;
 mod machine;
@@ -17,15 +18,18 @@ mod packaging;
 mod results;
 mod run;
 mod sbom;
+mod selection;
 mod setup;
 mod sizes;
 mod skips;
+mod take_back;
+mod testing;
 mod third_party;
 mod version;
 
 use clap::{Args, Parser, ValueEnum};
-use results::{Results, ScenarioReader, TestReader};
-use run::{Background, Outcome, beside_xtask, cargo, cargo_command};
+use results::Results;
+use run::{Outcome, beside_xtask, cargo, package_script, script};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
@@ -35,15 +39,8 @@ use std::process::{Command, ExitCode, Stdio};
 enum Task {
     /// Set up and run a demo: a cluster gets its vote, splits and heals
     Demo,
-    /// Set up and run the tests of CI; with a NAME or options of cargo test, only those tests
-    Test {
-        /// Arguments of cargo test
-        #[arg(value_name = "NAME", allow_hyphen_values = true)]
-        words: Vec<String>,
-        /// Arguments of the tests
-        #[arg(value_name = "OPTION", last = true)]
-        options: Vec<String>,
-    },
+    /// Set up and run the quick tests; with a NAME or options of cargo test, those among all tests
+    Test(testing::Options),
     /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
     Nightly {
         /// Run only these parts or groups of parts
@@ -108,7 +105,7 @@ fn main() -> ExitCode {
     let root = workspace_root();
     let outcome = match Task::parse() {
         Task::Demo => demo::run(&root),
-        Task::Test { words, options } => match test(&root, &test_arguments(words, options)) {
+        Task::Test(options) => match testing::run(&root, &options) {
             Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
@@ -117,7 +114,7 @@ fn main() -> ExitCode {
             Ok(code) => return code,
             Err(why) => Err(why),
         },
-        Task::Gates => return conclude(gates(&root)),
+        Task::Gates => return conclude(gates::run(&root)),
         Task::OldestRust => {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
         }
@@ -139,15 +136,6 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns the arguments of `cargo test`, with the `--` that clap has removed.
-fn test_arguments(mut words: Vec<String>, options: Vec<String>) -> Vec<String> {
-    if !options.is_empty() {
-        words.push("--".into());
-        words.extend(options);
-    }
-    words
-}
-
 /// Returns the directory of the top `Cargo.toml`, relative to this package's source.
 fn workspace_root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -156,13 +144,9 @@ fn workspace_root() -> PathBuf {
         .to_path_buf()
 }
 
-fn is_ci() -> bool {
-    std::env::var_os("CI").is_some_and(|value| value == "true")
-}
-
 /// Prints the results. In CI, unexpected skips fail unless the machine forbids some tests.
 fn conclude(mut results: Results) -> ExitCode {
-    if is_ci() {
+    if machine::is_ci() {
         if machine::permits_everything() {
             results.reject_skips();
         } else {
@@ -174,108 +158,14 @@ fn conclude(mut results: Results) -> ExitCode {
     results.conclude()
 }
 
-/// Packages whose tests only compute. They are built with the profile `simulation`.
-const SIMULATIONS: [&str; 3] = ["sim", "model", "votequorum"];
-
-/// Least number of tests that run at a time. Most tests wait for daemons, so one per processor leaves a small machine idle.
-const TEST_THREADS: usize = 4;
-
-/// Runs everything that must pass before a change is merged. A failed check does not stop the others.
-///
-/// The tests and the real clusters both check reaction times, so they run one after the other. [`computing_checks`] use the
-/// processors while those wait.
-///
-/// With `words`, runs only the tests that these arguments of `cargo test` select.
-fn test(root: &Path, words: &[String]) -> Result<Results, String> {
-    setup::install_or_name(&setup::ALL)?;
-    let mut all = vec!["test", "--workspace", "--all-features"];
-    let mut results = Results::default();
-    if words.is_empty() {
-        all.extend(SIMULATIONS.iter().flat_map(|name| ["--exclude", name]));
-        results = quick_gates(root);
-    }
-    let build = || cargo(root, &[&all[..], &["--no-run", "--quiet"]].concat());
-    if !results.check("build of programs and tests", build) {
-        return Ok(results);
-    }
-    let mut tests = cargo_command(root, &all);
-    prepare_tests(&mut tests);
-    tests.args(words).env("PROGRAMS_ARE_BUILT", "1");
-    if std::env::var_os("RUST_TEST_THREADS").is_none() {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let threads = processors.max(TEST_THREADS);
-        tests.env("RUST_TEST_THREADS", threads.to_string());
-    }
-    if !words.is_empty() {
-        results.check_many("tests", tests, TestReader::default());
-        return Ok(results);
-    }
-    let xtask = beside_xtask("xtask")?;
-    let mut trial = package_script(root, "quick")?;
-    trial.args(xtask.parent());
-    let waiting = std::thread::scope(|scope| {
-        let computing = scope.spawn(|| computing_checks(root, &xtask));
-        results.check_many("tests", tests, TestReader::default());
-        let waiting = start_clusters(&xtask, trial);
-        results.merge(computing.join().expect("the thread does not panic"));
-        waiting
-    });
-    for (name, started) in waiting {
-        results.finish(name, started, ScenarioReader::default());
-    }
-    Ok(results)
-}
-
-/// Starts the scenarios with real nodes beside the `trial` of the packages. Both wait most of the time.
-fn start_clusters(xtask: &Path, trial: Command) -> [(&'static str, Result<Background, String>); 2] {
-    let mut scenarios = Command::new(xtask.with_file_name("real-cluster"));
-    scenarios.args(["run", "--suite", "quick"]);
-    scenarios.args(["--jobs", "6", "--idle-jobs", "12"]);
-    let commands = [
-        ("real corosync nodes", scenarios),
-        ("installed packages", trial),
-    ];
-    commands.map(|(name, command)| {
-        let output = xtask.with_file_name(format!("{}.log", name.replace(' ', "-")));
-        (name, Background::start(name, command, output))
-    })
-}
-
-/// Makes `cargo test` run all targets, and print the plain text that [`TestReader`] needs.
-fn prepare_tests(tests: &mut Command) {
-    tests
-        .arg("--no-fail-fast")
-        .env("PATH", machine::path())
-        .env("CARGO_TERM_COLOR", "never")
-        .env("CARGO_TERM_QUIET", "false");
-}
-
-/// Runs the checks that never wait, one after the other and with a low priority.
-///
-/// The lints are not first. They lock the build directory, which the other tests need to start.
-fn computing_checks(root: &Path, xtask: &Path) -> Results {
-    let mut results = Results::default();
-    let name = "simulator and model checker";
-    let mut tests = run::nice_cargo(root);
-    tests.args(["test", "--locked", "--profile", "simulation"]);
-    tests.args(SIMULATIONS.iter().flat_map(|name| ["--package", name]));
-    prepare_tests(&mut tests);
-    let started = Background::start(name, tests, xtask.with_file_name("simulations.log"));
-    results.finish(name, started, TestReader::default());
-    lints(root, &mut results);
-    if is_ci() {
-        results.check("oldest Rust", || oldest_rust::check(root));
-    }
-    results
-}
-
 /// Tests the certificate programs with pcs, crmsh and Proxmox's commands.
 ///
-/// `cargo xtask test` skips the tests with pcs, because they take some minutes.
+/// `cargo xtask test --all` skips the tests with pcs, because they take some minutes.
 fn callers(root: &Path) -> Outcome {
     setup::install_or_name(&setup::ALL)?;
     setup::install_or_name(&[setup::CALLERS])?;
-    let package = ["test", "-p", "corosync-net-certutil", "--test", "programs"];
+    testing::build_programs(root)?;
+    let package = ["test", "--workspace", "--test", "programs"];
     let tests = ["callers", "--", "--include-ignored"];
     cargo(root, &[&package[..], &tests].concat())
 }
@@ -396,76 +286,12 @@ fn add_names(root: &Path) -> Outcome {
     cargo(root, &[&add[..], &["tests/released/names"]].concat())
 }
 
-/// Returns the command of a script in `tests/packages`, with its working directory.
-fn package_script(root: &Path, name: &str) -> Result<Command, String> {
-    script(root, &format!("tests/packages/{name}.sh"))
-}
-
-/// Returns the command of a script that works in the build root of the packages.
-fn script(root: &Path, path: &str) -> Result<Command, String> {
-    let work = root.join("target/packages");
-    std::fs::create_dir_all(&work).map_err(|e| format!("{}: {e}", work.display()))?;
-    let mut script = Command::new(root.join(path));
-    script.env("WORK", work);
-    Ok(script)
-}
-
 /// Tests real corosync nodes after building all programs.
 fn cluster(root: &Path, words: &[String]) -> Outcome {
-    build(root)?;
-    let mut args = vec!["run", "-q", "-p", "real-cluster", "--"];
-    args.extend(words.iter().map(String::as_str));
-    cargo(root, &args)
-}
-
-/// Builds all programs, including those of the tests.
-fn build(root: &Path) -> Outcome {
-    cargo(root, &["build", "--workspace", "--bins"])
-}
-
-/// Runs the static checks.
-fn gates(root: &Path) -> Results {
-    let mut results = quick_gates(root);
-    lints(root, &mut results);
-    results
-}
-
-/// Runs the static checks that compile nothing.
-fn quick_gates(root: &Path) -> Results {
-    let mut results = Results::default();
-    results.check_with(&[env!("CARGO"), "fmt"], "formatting", || {
-        run::cargo_tool(root, "fmt", &["--all", "--check"])
-    });
-    results.check_with(&["systemd-analyze"], "units", || {
-        packaging::check_units(root)
-    });
-    let mut gate = |name: &str, check: &dyn Fn() -> Outcome| results.check(name, check);
-    gate("layers", &|| layers::check(root));
-    gate("files in circles", &|| circles::check(root));
-    gate("file sizes", &|| sizes::check(root));
-    gate("single version number", &|| version::check(root));
-    gate("one way to skip", &|| skips::check(root));
-    gate("package scripts", &|| packaging::check_scripts(root));
-    gate("contents of packages", &|| contents::check(root));
-    gate("licences and sources of crates", &|| licences::check(root));
-    gate("reasons of dependencies", &|| dependencies::check(root));
-    results
-}
-
-/// Runs the static checks that compile the workspace.
-fn lints(root: &Path, results: &mut Results) {
-    results.check("core builds without features", || {
-        let package = ["-p", "libqdevice", "--no-default-features"];
-        cargo(root, &[&["check", "-q"], &package[..]].concat())
-    });
-    results.check_with(&[env!("CARGO"), "clippy"], "lints", || {
-        let all = ["-q", "--workspace", "--all-targets", "--all-features"];
-        run::cargo_tool(
-            root,
-            "clippy",
-            &[&all[..], &["--", "-D", "warnings"]].concat(),
-        )
-    });
+    testing::build_programs(root)?;
+    let mut cluster = Command::new(beside_xtask("real-cluster")?);
+    cluster.current_dir(root).args(words);
+    run::status_of(cluster, "real-cluster")
 }
 
 #[cfg(test)]
@@ -482,6 +308,8 @@ mod tests {
         for line in [
             "release --build",
             "gates all",
+            "test --all vote",
+            "test --all --rest",
             "packages",
             "nightly --lists",
         ] {
@@ -492,10 +320,10 @@ mod tests {
     #[test]
     fn passes_arguments_on_unchanged() {
         for line in ["vote", "--test a b -- --exact", "-- --nocapture", "a -- b"] {
-            let Ok(Task::Test { words, options }) = parse(&format!("test {line}")) else {
+            let Ok(Task::Test(options)) = parse(&format!("test {line}")) else {
                 panic!("{line}");
             };
-            assert_eq!(test_arguments(words, options).join(" "), line);
+            assert_eq!(options.arguments().join(" "), line);
         }
         for line in ["--help", "help", "run --jobs 6 --help"] {
             let words = line.split(' ').map(String::from).collect();

@@ -51,6 +51,20 @@ pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
     status_of(command, &format!("cargo {tool}"))
 }
 
+/// Returns the command of a script in `tests/packages`, with its working directory.
+pub(crate) fn package_script(root: &Path, name: &str) -> Result<Command, String> {
+    script(root, &format!("tests/packages/{name}.sh"))
+}
+
+/// Returns the command of a script that works in the build root of the packages.
+pub(crate) fn script(root: &Path, path: &str) -> Result<Command, String> {
+    let work = root.join("target/packages");
+    fs::create_dir_all(&work).map_err(|e| format!("{}: {e}", work.display()))?;
+    let mut script = Command::new(root.join(path));
+    script.env("WORK", work);
+    Ok(script)
+}
+
 /// Runs a command. The error contains the name and the exit status of the command.
 pub(crate) fn status_of(mut command: Command, name: &str) -> Outcome {
     check_status(command.status(), name)
@@ -100,8 +114,7 @@ pub(crate) fn lines_of(command: Command, name: &str, mut read: impl FnMut(&str))
 pub(crate) struct Background {
     name: &'static str,
     output: PathBuf,
-    /// Returns the result and the duration in seconds.
-    ending: JoinHandle<(Outcome, f64)>,
+    ending: JoinHandle<Outcome>,
 }
 
 impl Background {
@@ -115,10 +128,7 @@ impl Background {
         let (out, err) = file.map_err(|error| format!("{}: {error}", output.display()))?;
         command.stdin(Stdio::null()).stdout(out).stderr(err);
         println!("==> {name}: started (output: {})", output.display());
-        let ending = std::thread::spawn(move || {
-            let clock = Clock::start();
-            (status_of(command, name), clock.seconds())
-        });
+        let ending = std::thread::spawn(move || timed(name, || status_of(command, name)));
         Ok(Self {
             name,
             output,
@@ -126,17 +136,16 @@ impl Background {
         })
     }
 
-    /// Waits until the command ends. Prints its output and duration, and passes each line to `read`.
+    /// Waits until the command ends. Prints its output, and passes each line to `read`.
     pub(crate) fn finish(self, mut read: impl FnMut(&str)) -> Outcome {
-        println!("==> {}", self.name);
-        let (outcome, seconds) = self.ending.join().expect("the thread does not panic");
+        let outcome = self.ending.join().expect("the thread does not panic");
+        println!("==> {}: output", self.name);
         let output = fs::read(&self.output)
             .map_err(|error| format!("{}: {error}", self.output.display()))?;
         for line in String::from_utf8_lossy(&output).lines() {
             println!("{line}");
             read(line);
         }
-        print_result(&outcome, seconds);
         outcome
     }
 }
@@ -165,15 +174,16 @@ fn check_status(status: std::io::Result<ExitStatus>, name: &str) -> Outcome {
 /// Prints the name of a step, runs it, and prints its duration.
 pub(crate) fn step(name: &str, part: impl FnOnce() -> Outcome) -> Outcome {
     println!("==> {name}");
-    let clock = Clock::start();
-    let outcome = part();
-    print_result(&outcome, clock.seconds());
-    outcome
+    timed(name, part)
 }
 
-fn print_result(outcome: &Outcome, seconds: f64) {
+/// Runs a step, and prints its result and duration. The line has the name, because steps run beside each other.
+fn timed(name: &str, part: impl FnOnce() -> Outcome) -> Outcome {
+    let clock = Clock::start();
+    let outcome = part();
     let result = if outcome.is_ok() { "done" } else { "FAILED" };
-    println!("    {result} in {seconds:.1} s");
+    println!("<== {name}: {result} in {:.1} s", clock.seconds());
+    outcome
 }
 
 struct Clock(std::time::Instant);

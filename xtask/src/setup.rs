@@ -1,7 +1,7 @@
 //! Installs the required system packages. Only lists them if it may not install them, or on other systems than Debian.
 
 use crate::machine;
-use crate::run::{Outcome, status_of};
+use crate::run::{Outcome, status_of, step};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -66,8 +66,8 @@ pub(crate) const CLUSTER: &[Need] = &[
     program("nsenter", "util-linux"),
 ];
 
-/// Further packages that tests need. A test that skips without a package needs a line here, or CI fails.
-pub(crate) const NEEDS: &[Need] = &[
+/// Further packages that the quick tests need. A test that skips without a package needs a line here or below, or CI fails.
+const QUICK_TESTS: &[Need] = &[
     library("libsoftokn3.so", "libnss3"),
     program("corosync-qnetd", "corosync-qnetd"),
     program("corosync-qdevice", "corosync-qdevice"),
@@ -75,6 +75,13 @@ pub(crate) const NEEDS: &[Need] = &[
     program("openssl", "openssl"),
     program("ps", "procps"),
     program("nft", "nftables"),
+    module("prometheus_client", "python3-prometheus-client"),
+];
+
+/// Further packages that the gates and the other tests need.
+const OTHER_TESTS: &[Need] = &[
+    program("patch", "patch"),
+    program("tsc", "node-typescript"),
     program("dbus-daemon", "dbus-daemon"),
     SYSTEM_BUS,
     program("dbus-send", "dbus-bin"),
@@ -89,7 +96,6 @@ pub(crate) const NEEDS: &[Need] = &[
     program("fish", "fish"),
     program("man", "man-db"),
     program("mandoc", "mandoc"),
-    module("prometheus_client", "python3-prometheus-client"),
     program("dh", "debhelper"),
     program("mmdebstrap", "mmdebstrap"),
     program("pacemakerd", "pacemaker"),
@@ -99,7 +105,10 @@ pub(crate) const NEEDS: &[Need] = &[
 ];
 
 /// Everything that `cargo xtask test` installs.
-pub(crate) const ALL: [&[Need]; 3] = [BUILD, CLUSTER, NEEDS];
+pub(crate) const QUICK: [&[Need]; 3] = [BUILD, CLUSTER, QUICK_TESTS];
+
+/// Everything that `cargo xtask test --all` installs.
+pub(crate) const ALL: [&[Need]; 4] = [BUILD, CLUSTER, QUICK_TESTS, OTHER_TESTS];
 
 /// Packages that only `cargo xtask callers` needs.
 pub(crate) const CALLERS: &[Need] = &[program("pcs", "pcs")];
@@ -163,12 +172,13 @@ pub(crate) fn install_or_name(needs: &[&[Need]]) -> Outcome {
         );
         return Ok(());
     }
-    println!("==> installing {}", missing.join(" "));
-    let _quiet = NoServices::start()?;
-    apt(&["update", "-qq"])?;
-    let mut words = vec!["install", "-y", "-qq", "--no-install-recommends"];
-    words.extend(&missing);
-    apt(&words)
+    step(&format!("installing {}", missing.join(" ")), || {
+        let _quiet = NoServices::start()?;
+        apt(&["update", "-qq"])?;
+        let mut words = vec!["install", "-y", "-qq", "--no-install-recommends"];
+        words.extend(&missing);
+        apt(&words)
+    })
 }
 
 /// Returns the packages that are not installed.

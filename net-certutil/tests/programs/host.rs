@@ -123,10 +123,6 @@ impl Host {
 
     /// Creates a command that runs on this host. Our programs create P-256 keys unless `args` has a key type.
     pub(crate) fn command(&self, program: &str, args: &[&str]) -> Command {
-        if args.iter().any(|arg| arg.contains("--configure")) {
-            // The program calls the tool beside it.
-            let _ = test_support::servers::ours("corosync-qdevice-tool");
-        }
         let mut command = Command::new("unshare");
         command
             .args(["-m", "sh", "-c", INSIDE])

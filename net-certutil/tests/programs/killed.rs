@@ -1,6 +1,6 @@
 //! Kills operations at random moments. The database must stay intact, and the next run must succeed.
 //!
-//! `CERTUTIL_KILLS=50 cargo test -p corosync-net-certutil killed` kills each operation 50 times.
+//! `CERTUTIL_KILLS=50 cargo test --test programs killed` kills each operation 50 times.
 
 use crate::arbiter::{Arbiter, join, pause_for};
 use crate::host::{AUTHORITY, BUNDLE, Host, OURS, REQUEST, Stages, Start, signed};

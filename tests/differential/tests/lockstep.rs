@@ -9,10 +9,10 @@ use differential::servers::{InjectedError, Program};
 use libqdevice::base::Algorithm;
 use test_support::servers::{self, CServer};
 
-/// Builds our server and returns it.
+/// Returns our server.
 fn ours() -> Program {
     let _ = servers::ours("corosync-qnetd");
-    Program::ours().expect("the server has just been built")
+    Program::ours().expect("the server has been built")
 }
 
 /// Compares both servers for the first `seeds` seeds. Returns the first failure with its shortened scenario, if any.

@@ -149,8 +149,8 @@ fn host_commands() -> [Command; 5] {
 }
 
 fn suite() -> Arg {
-    let help = "Only the runs of a suite. quick: our programs and a few mixed runs; mixed: the other mixed runs; \
-                control: the C programs alone; long: the scenarios that otherwise need --scenario";
+    let help = "Only the runs of a suite. quick: twelve short runs; usual: our programs and a few mixed runs; \
+                mixed: the other mixed runs; control: the C programs alone; long: the scenarios that otherwise need --scenario";
     Arg::new("suite")
         .long("suite")
         .value_name("NAME")
@@ -392,6 +392,10 @@ mod tests {
             .collect()
     }
 
+    fn ci_runs() -> BTreeSet<(String, Pairing)> {
+        &runs("--suite quick") | &runs("--suite usual")
+    }
+
     /// Returns the runs of `cargo xtask nightly`, which takes its commands from this table.
     fn nightly_runs() -> BTreeSet<(String, Pairing)> {
         let (_, table) = include_str!("../../README.md")
@@ -405,7 +409,7 @@ mod tests {
 
     #[test]
     fn every_run_is_in_ci_or_nightly() {
-        let covered = &runs("--suite quick") | &nightly_runs();
+        let covered = &ci_runs() | &nightly_runs();
         let mut wanted = &runs("--pairing ours") | &runs("--pairing c-c");
         let ours = Pairing::WITH_OURS[0];
         wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
@@ -414,9 +418,9 @@ mod tests {
 
     #[test]
     fn ci_has_our_programs_and_ten_mixed_runs() {
-        let (quick, ours) = (runs("--suite quick"), runs("--pairing ours-ours"));
-        assert!(ours.is_subset(&quick));
-        assert_eq!((&quick - &ours).len(), 10);
+        let (ci, ours) = (ci_runs(), runs("--pairing ours-ours"));
+        assert!(ours.is_subset(&ci));
+        assert_eq!((&ci - &ours).len(), 10);
     }
 
     #[test]

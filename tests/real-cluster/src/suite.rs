@@ -6,8 +6,10 @@ use crate::scenario::Scenario;
 /// A set of runs. A run is a scenario with a pairing, and belongs to at most one suite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suite {
-    /// The usual scenarios with our programs, and a few with one C program. `cargo xtask test` runs it.
+    /// A few short runs. `cargo xtask test` runs it.
     Quick,
+    /// The other usual scenarios with our programs, and a few with one C program. `cargo xtask test --all` runs it.
+    Usual,
     /// The other runs of the usual scenarios with one C program.
     Mixed,
     /// The usual scenarios with the C programs alone.
@@ -16,7 +18,23 @@ pub enum Suite {
     Long,
 }
 
-/// Scenarios of [`Suite::Quick`] with C nodes and our arbiter: TLS, restart, handover, heuristics and lms.
+/// Runs of [`Suite::Quick`]. They must need no package that `cargo xtask test` does not install.
+const QUICK: [(&str, &str); 12] = [
+    ("boot2", "ours-ours"),
+    ("doctor", "ours-ours"),
+    ("isolate1-short", "ours-ours"),
+    ("node-killed", "ours-ours"),
+    ("qnetd-restart", "ours-ours"),
+    ("shutdown", "ours-ours"),
+    ("steady-split", "ours-ours"),
+    ("terminate", "ours-ours"),
+    ("lms3-die", "c-ours"),
+    ("qnetd-restart", "c-ours"),
+    ("isolate1", "ours-c"),
+    ("reload", "ours-c"),
+];
+
+/// Scenarios that CI runs with C nodes and our arbiter: TLS, restart, handover, heuristics and lms.
 const WITH_C_NODES: [&str; 5] = [
     "tls",
     "qnetd-restart",
@@ -25,7 +43,7 @@ const WITH_C_NODES: [&str; 5] = [
     "lms3-die",
 ];
 
-/// Scenarios of [`Suite::Quick`] with our nodes and a C arbiter: TLS, failover, heuristics, 2nodelms and node lists.
+/// Scenarios that CI runs with our nodes and a C arbiter: TLS, failover, heuristics, 2nodelms and node lists.
 ///
 /// None restarts the arbiter or splits four nodes. If several nodes reconnect at once, as after a stall of the machine, the
 /// C server can leave one without its vote.
@@ -39,13 +57,20 @@ const WITH_C_ARBITER: [&str; 5] = [
 
 impl Suite {
     /// All suites.
-    pub const ALL: [Self; 4] = [Self::Quick, Self::Mixed, Self::Control, Self::Long];
+    pub const ALL: [Self; 5] = [
+        Self::Quick,
+        Self::Usual,
+        Self::Mixed,
+        Self::Control,
+        Self::Long,
+    ];
 
     /// Returns the name on the command line.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Quick => "quick",
+            Self::Usual => "usual",
             Self::Mixed => "mixed",
             Self::Control => "control",
             Self::Long => "long",
@@ -57,17 +82,20 @@ impl Suite {
     /// `None` for a long scenario with a C program, and for Pacemaker with mixed programs.
     #[must_use]
     pub fn of(scenario: &Scenario, pairing: Pairing) -> Option<Self> {
-        let quick = match (pairing.qdevice, pairing.qnetd) {
+        if QUICK.contains(&(&scenario.name, &pairing.to_string())) {
+            return Some(Self::Quick);
+        }
+        let listed = match (pairing.qdevice, pairing.qnetd) {
             (Side::Ours, Side::Ours) if scenario.by_name_only => return Some(Self::Long),
-            (Side::Ours, Side::Ours) => return Some(Self::Quick),
+            (Side::Ours, Side::Ours) => return Some(Self::Usual),
             _ if scenario.by_name_only => return None,
             (Side::C, Side::C) => return Some(Self::Control),
             _ if scenario.with_pacemaker => return None,
             (Side::C, Side::Ours) => WITH_C_NODES,
             (Side::Ours, Side::C) => WITH_C_ARBITER,
         };
-        if quick.contains(&scenario.name.as_str()) {
-            Some(Self::Quick)
+        if listed.contains(&scenario.name.as_str()) {
+            Some(Self::Usual)
         } else {
             Some(Self::Mixed)
         }
@@ -83,18 +111,31 @@ mod tests {
     fn new_scenario_runs_without_being_listed() {
         let new = Scenario::new("new", "is in no list", |_| Ok(Outcome::default()));
         let suites = Pairing::ALL.map(|pairing| Suite::of(&new, pairing));
-        let expected = [Suite::Quick, Suite::Mixed, Suite::Mixed, Suite::Control];
+        let expected = [Suite::Usual, Suite::Mixed, Suite::Mixed, Suite::Control];
         assert_eq!(suites, expected.map(Some));
     }
 
     #[test]
-    fn listed_scenarios_are_in_quick_suite() {
+    fn quick_scenarios_exist() {
+        let all = scenario::all();
+        for (name, pairing) in QUICK {
+            let listed = all.iter().find(|one| one.name == name);
+            let suite = listed.and_then(|one| Suite::of(one, pairing.parse().unwrap()));
+            assert_eq!(suite, Some(Suite::Quick), "{name} {pairing}");
+        }
+    }
+
+    #[test]
+    fn listed_scenarios_run_in_ci() {
         let all = scenario::all();
         for (pairing, names) in [("c-ours", WITH_C_NODES), ("ours-c", WITH_C_ARBITER)] {
             for name in names {
                 let listed = all.iter().find(|one| one.name == name);
                 let suite = listed.and_then(|one| Suite::of(one, pairing.parse().unwrap()));
-                assert_eq!(suite, Some(Suite::Quick), "{name} {pairing}");
+                assert!(
+                    matches!(suite, Some(Suite::Quick | Suite::Usual)),
+                    "{name} {pairing}"
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Everything that scripts and other programs could use in earlier releases still exists.
 
+use libqdevice::certs::{CertError, Database};
 use released::{Names, missing, released, today};
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,6 +9,11 @@ use std::process::Command;
 
 #[test]
 fn names_of_every_release_exist() {
+    // The names of the certificate programs come from a database of NSS.
+    let folder = tempfile::tempdir().unwrap();
+    if let Err(missing @ CertError::NoLibrary { .. }) = Database::create(folder.path()) {
+        return test_support::skip::because(missing);
+    }
     let today = today(Path::new(env!("CARGO_BIN_EXE_released"))).unwrap();
     let lists = released().unwrap();
     assert!(lists.len() >= 3, "a list is missing");

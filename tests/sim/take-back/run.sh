@@ -45,7 +45,7 @@ cp "$CARGO_TARGET_DIR/campaign/sim" "$work/correct-sim"
 [ $# -gt 0 ] || set -- $(basename -s .patch "$here"/*.patch)
 missed=0
 for name; do
-    patch --quiet -p1 <"$here/$name.patch"
+    patch --quiet --fuzz=0 -p1 <"$here/$name.patch"
     case $name in
     advice*) search=search_files ;;
     *) search=search_worlds ;;

@@ -12,7 +12,7 @@
 //! process         child process that is killed when it is dropped
 //! script          executable scripts
 //! refusing        port that refuses connections
-//! servers         finds the C server and its release, and free addresses; builds our daemons
+//! servers         finds our programs, the C server and its release, and free addresses
 //! skip            the one way to skip a test
 //! tools           runs a tool beside its C version, or against a daemon that does not reply
 //! ```

@@ -1,8 +1,15 @@
 //! Checks `OpenMetrics` text with the parser of Prometheus' Python client.
 
+use crate::process::Process;
+use serde_json::json;
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+
+/// A file of Prometheus' Python client.
+const CLIENT: &str = "/usr/lib/python3/dist-packages/prometheus_client/__init__.py";
 
 /// Values of the samples. The key is the name with labels: `corosync_qnetd_up` or `x{a="b"}`.
 pub type Samples = BTreeMap<String, f64>;
@@ -31,40 +38,61 @@ pub fn read(text: &str) -> Result<Samples, String> {
 }
 
 fn check(text: &str) -> Result<(), String> {
-    // Debian's interpreter: another one in PATH does not have Debian's packages.
-    let python = Command::new("/usr/bin/python3")
-        .args(["-c", PARSER])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
-    let output = python.and_then(|mut python| {
-        let mut input = python.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        // Fails if the parser is not installed.
-        let _ = input.write_all(text.as_bytes());
-        drop(input);
-        python.wait_with_output()
-    });
-    let error = output.map_or_else(
-        |_| "No module".to_owned(),
-        |output| String::from_utf8_lossy(&output.stderr).into_owned(),
-    );
-    if error.contains("No module") {
+    if !Path::new(CLIENT).is_file() {
         crate::skip::because("python3-prometheus-client is not installed");
         return Ok(());
     }
-    error
-        .lines()
-        .last()
-        .map_or(Ok(()), |why| Err(why.to_owned()))
+    match ask_parser(text) {
+        Ok(None) => Ok(()),
+        Ok(Some(problem)) => Err(problem),
+        Err(error) => Err(format!("the parser of metrics does not reply: {error}")),
+    }
 }
 
-/// Python script that parses the text. Unlike the parser, it rejects samples without a `TYPE` line.
+/// Returns the problem that the parser finds in a page.
+///
+/// Python starts slowly, so all pages share one process. It ends with its input, when this program ends.
+fn ask_parser(text: &str) -> io::Result<Option<String>> {
+    static PYTHON: Mutex<Option<Process>> = Mutex::new(None);
+    let mut kept = PYTHON.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut python = kept.take().map_or_else(start_parser, Ok)?;
+    let input = python.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+    let request = format!("{}\n", json!(text));
+    input.write_all(request.as_bytes())?;
+    let output = python.stdout.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+    let mut reply = String::new();
+    BufReader::new(output).read_line(&mut reply)?;
+    let problem = serde_json::from_str(&reply)?;
+    *kept = Some(python);
+    Ok(problem)
+}
+
+fn start_parser() -> io::Result<Process> {
+    // Debian's interpreter: another one in PATH does not have Debian's packages.
+    Process::start(
+        Command::new("/usr/bin/python3")
+            .args(["-c", PARSER])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped()),
+    )
+}
+
+/// Python script that replies to each page with its problem or `null`. Pages and replies are lines of JSON.
+///
+/// Unlike the parser, it rejects samples without a `TYPE` line.
 const PARSER: &str = "
-import sys
+import json, signal, sys
+signal.signal(signal.SIGINT, signal.SIG_IGN)
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
-for family in text_string_to_metric_families(sys.stdin.read()):
-    if family.type == 'unknown':
-        sys.exit('sample outside its family: ' + family.name)
+for line in sys.stdin.buffer:
+    problem = None
+    try:
+        for family in text_string_to_metric_families(json.loads(line)):
+            if family.type == 'unknown':
+                problem = 'sample outside its family: ' + family.name
+    except Exception as error:
+        problem = repr(error)
+    print(json.dumps(problem), flush=True)
 ";
 
 #[cfg(test)]
@@ -82,7 +110,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_pages() {
-        if crate::skip::without(&["/usr/lib/python3/dist-packages/prometheus_client/__init__.py"]) {
+        if crate::skip::without(&[CLIENT]) {
             return;
         }
         for page in [
@@ -101,6 +129,7 @@ mod tests {
             "# a\n# EOF\n",
         ] {
             assert!(read(page).is_err(), "{page}");
+            assert!(read("# TYPE a gauge\na 1\n# EOF\n").is_ok(), "after {page}");
         }
     }
 }

@@ -3,23 +3,33 @@
 use serde_json::{Value, json};
 
 /// A JSON schema.
-#[derive(Debug, Clone)]
-pub struct Schema(Value);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Schema {
+    is_strict: bool,
+}
 
 impl Schema {
     /// Returns the schema in docs/, as readers of the reports use it. It allows fields and words of later releases.
     #[must_use]
     pub fn published() -> Self {
-        let text = include_str!("../../../docs/json-schema.json");
-        Self(serde_json::from_str(text).unwrap_or_default())
+        Self { is_strict: false }
     }
 
     /// Returns the same schema for reports of today's programs: it must name all their fields and words.
     #[must_use]
     pub fn strict() -> Self {
-        let mut schema = Self::published();
-        tighten(&mut schema.0);
-        schema
+        Self { is_strict: true }
+    }
+
+    /// Returns the rules as JSON.
+    #[must_use]
+    pub fn document(self) -> Value {
+        let text = include_str!("../../../docs/json-schema.json");
+        let mut document = serde_json::from_str(text).unwrap_or_default();
+        if self.is_strict {
+            tighten(&mut document);
+        }
+        document
     }
 
     /// Validates a report or an event.
@@ -27,28 +37,46 @@ impl Schema {
     /// # Errors
     ///
     /// The paths of the invalid values, and the reasons.
-    pub fn check(&self, report: &Value) -> Result<(), String> {
+    pub fn check(self, report: &Value) -> Result<(), String> {
         // Events, the lines of --watch, have no field `report`.
         let name = report["report"].as_str().unwrap_or("event");
-        validate(&self.0, name, report)
+        validate(self, name, report)
     }
 }
 
 #[cfg(feature = "validator")]
-fn validate(schema: &Value, name: &str, report: &Value) -> Result<(), String> {
+fn validate(schema: Schema, name: &str, report: &Value) -> Result<(), String> {
+    use std::collections::btree_map::{BTreeMap, Entry};
+    use std::sync::{Mutex, PoisonError};
+
+    // Compiling a rule takes much longer than checking a report.
+    static COMPILED: Mutex<BTreeMap<(Schema, String), Rule>> = Mutex::new(BTreeMap::new());
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let (rules, index) = match compiled.entry((schema, name.to_owned())) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => entry.insert(compile(schema, name)?),
+    };
+    let valid = rules.validate(report, *index);
+    valid.map_err(|error| error.to_string())
+}
+
+#[cfg(feature = "validator")]
+type Rule = (boon::Schemas, boon::SchemaIndex);
+
+#[cfg(feature = "validator")]
+fn compile(schema: Schema, name: &str) -> Result<Rule, String> {
     const FILE: &str = "file:///json-schema.json";
     let (mut compiler, mut rules) = (boon::Compiler::new(), boon::Schemas::new());
     let broken = |error| format!("{error:#}");
     compiler
-        .add_resource(FILE, schema.clone())
+        .add_resource(FILE, schema.document())
         .map_err(broken)?;
-    let rule = compiler.compile(&format!("{FILE}#/$defs/{name}"), &mut rules);
-    let valid = rules.validate(report, rule.map_err(broken)?);
-    valid.map_err(|error| error.to_string())
+    let index = compiler.compile(&format!("{FILE}#/$defs/{name}"), &mut rules);
+    Ok((rules, index.map_err(broken)?))
 }
 
 #[cfg(not(feature = "validator"))]
-fn validate(_: &Value, _: &str, _: &Value) -> Result<(), String> {
+fn validate(_: Schema, _: &str, _: &Value) -> Result<(), String> {
     Err("test-support is built without its feature validator".to_owned())
 }
 

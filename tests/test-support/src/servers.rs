@@ -155,47 +155,24 @@ pub fn write_clean_state(path: &Path) -> io::Result<()> {
     std::fs::write(path, state.to_string())
 }
 
-/// Builds one of our daemons and returns its path.
+/// Returns the path of one of our programs, for a test of another package.
 ///
-/// Cargo does not build the daemon by itself for a test of another package.
+/// `cargo test` and `cargo xtask test` build all programs. `cargo test -p PACKAGE` builds only those of that package.
 ///
 /// # Panics
 ///
-/// The build fails.
+/// The program has not been built.
 #[must_use]
 pub fn ours(name: &str) -> PathBuf {
-    // `cargo xtask test` builds all programs together with the tests. A separate build has other features and
-    // would compile the libraries again.
-    if env::var_os("PROGRAMS_ARE_BUILT").is_none() {
-        build(name);
-    }
     // The test program is in the subdirectory `deps` of the programs' directory.
     let test = env::current_exe().expect("the test has a path");
-    test.ancestors()
-        .nth(2)
-        .expect("target directory")
-        .join(name)
-}
-
-fn build(name: &str) {
-    let built = Command::new(env!("CARGO"))
-        .args([
-            "build",
-            "--quiet",
-            "--locked",
-            "--package",
-            name,
-            "--bin",
-            name,
-        ])
-        .args(if cfg!(debug_assertions) {
-            &[][..]
-        } else {
-            &["--release"]
-        })
-        .status()
-        .expect("cargo runs");
-    assert!(built.success(), "{name} cannot be built");
+    let folder = test.ancestors().nth(2).expect("target directory");
+    let program = folder.join(name);
+    assert!(
+        program.is_file(),
+        "{name} has not been built. Fix: run this test with cargo xtask test NAME"
+    );
+    program
 }
 
 /// Returns the version of the package that contains `program`. The output of `program -v` does not

@@ -37,7 +37,7 @@ pub fn because(reason: impl Display) {
 
 /// Skips the test if one of these programs or absolute paths is missing. Returns whether it is skipped.
 ///
-/// Add the package to `NEEDS` in `xtask/src/setup.rs`, so that CI has it.
+/// Add the package to `xtask/src/setup.rs`, so that CI has it.
 #[must_use]
 pub fn without(files: &[&str]) -> bool {
     let missing = files.iter().find(|file| !is_installed(file));

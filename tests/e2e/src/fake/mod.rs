@@ -144,6 +144,8 @@ impl Corosync for FakeCorosync {
 
     async fn cast(&mut self, poll: Poll) -> Result<(), CsError> {
         if self.frozen {
+            // Reported because a reply is now outstanding.
+            report(ReportKind::Frozen);
             return std::future::pending().await;
         }
         let (result, outcome) = self.cluster.poll(poll);
