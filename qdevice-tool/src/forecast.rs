@@ -8,11 +8,16 @@ use libqdevice::report::checks;
 use libqdevice::report::{Forecast, HeuristicsRun, Prediction, SingleFailure};
 use tool_common::answer::{Failed, Source};
 use tool_common::cli::{Context, Format};
+use tool_common::deadline;
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
 /// Runs `--forecast`.
 pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
+    deadline::within(deadline::DOCTOR, || show(context, votequorum))
+}
+
+fn show(context: &Context, votequorum: Votequorum) -> Exit {
     let socket = doctor::daemon_socket(&context.socket);
     let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Names::Always);
     let Some(mut forecast) = doctor::forecast(&situation) else {

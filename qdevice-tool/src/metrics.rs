@@ -32,7 +32,7 @@ pub(crate) fn page(node: &Reports) -> String {
     }
     let mut survives = page.gauge(
         "corosync_qdevice_survives_failure",
-        "Whether the cluster survives any single failure, and a reboot of this node; absent if that is unknown.",
+        "Whether the cluster keeps its quorum after any single failure, and a reboot of this node; absent if that is unknown.",
     );
     if let Some(known) = node.verdict.survives {
         survives.add(&[], u8::from(known));

@@ -1,5 +1,6 @@
 //! The commands that ask the daemon for a report and print it.
 
+use crate::doctor::Names;
 use crate::site::Votequorum;
 use crate::{doctor, explain, metrics, table};
 use libqdevice::ipc::{Command, QdeviceJson};
@@ -64,7 +65,9 @@ pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: Metric
             Ok(metrics::page(&metrics::Reports {
                 status: status(daemon)?,
                 run: daemon.read(&QdeviceJson::Heuristics.line())?,
-                verdict: doctor::verdict_without_connecting(daemon.socket(), votequorum),
+                verdict: doctor::diagnose_quickly(daemon.socket(), votequorum, Names::IfSafe)
+                    .1
+                    .verdict,
             }))
         },
     };

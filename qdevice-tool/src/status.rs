@@ -1,7 +1,7 @@
 //! The command `status`: the verdict about the cluster, then its nodes and arbiters.
 
 use crate::doctor::{self, Diagnosis, Names, Situation, Verdict};
-use crate::site::Votequorum;
+use crate::site::{Votequorum, not_joined};
 use libqdevice::base::{Algorithm, NodeId, NodeName, NodeState, Protection, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
@@ -9,6 +9,7 @@ use libqdevice::report::phrases::with_port;
 use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, SingleFailure};
 use serde::Serialize;
 use tool_common::cli::{Context, Format};
+use tool_common::deadline;
 use tool_common::doctor::describe;
 use tool_common::screen::Screen;
 use tool_common::table::table_unless_empty;
@@ -17,7 +18,9 @@ use tool_common::words;
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum) -> Exit {
     let socket = doctor::daemon_socket(&context.socket);
-    let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Names::IfSafe);
+    let (situation, diagnosis) = deadline::within(deadline::STATUS, || {
+        doctor::diagnose_quickly(&socket, votequorum, Names::IfSafe)
+    });
     let summary = Summary::of(&situation, diagnosis, clock::heading("qdevice-summary"));
     let printed = match context.format {
         Format::Json => print_json(&summary),
@@ -49,6 +52,8 @@ struct Summary {
     findings: Vec<Finding>,
     nodes: Vec<Node>,
     arbiters: Vec<Arbiter>,
+    #[serde(skip)]
+    is_joining: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -65,7 +70,7 @@ struct Node {
     /// Whether the node is in this partition.
     member: bool,
     votes: Option<u32>,
-    /// Vote of the node's device: `cast`, `withheld` or `stopped`.
+    /// Vote of the node's device: `cast`, `withheld`, `waiting` or `stopped`.
     device: Option<&'static str>,
 }
 
@@ -108,6 +113,7 @@ impl Summary {
             findings: Vec::from_iter(worst_finding(situation, &diagnosis)),
             fatal_failures: diagnosis.verdict.fatal.clone(),
             verdict: diagnosis.verdict,
+            is_joining: report.is_some_and(|report| report.joining.is_some()),
             nodes: nodes(situation),
             arbiters: servers.map(|server| Arbiter::of(server, now)).collect(),
         }
@@ -192,6 +198,7 @@ impl Summary {
     fn arbiter_table(&self, width: u16) -> String {
         let row = |arbiter: &Arbiter| {
             let vote = match (arbiter.vote, arbiter.state) {
+                (_, ConnectionState::Connected) if self.is_joining => "after the last join",
                 _ if !arbiter.counts => "does not count",
                 (Vote::Ack, ConnectionState::Connected) => "granted",
                 (Vote::Ack, _) => "last vote still valid",
@@ -243,7 +250,9 @@ fn nodes(situation: &Situation) -> Vec<Node> {
             .report()
             .is_some_and(|report| report.membership.contains(&id));
         let device = match voter {
-            Some(voter) if situation.has_device() => Some(device_vote(&voter.device)),
+            Some(voter) if situation.has_device() => {
+                Some(device_vote(situation, id, &voter.device))
+            }
             Some(_) | None => None,
         };
         Node {
@@ -261,9 +270,15 @@ fn nodes(situation: &Situation) -> Vec<Node> {
     situation.nodes().into_iter().map(node).collect()
 }
 
-fn device_vote(flags: &[String]) -> &'static str {
+fn device_vote(situation: &Situation, node: NodeId, flags: &[String]) -> &'static str {
     let has = |wanted: &str| flags.iter().any(|flag| flag == wanted);
-    if !has("alive") {
+    // A daemon does not poll while it waits after `join`, so votequorum does not call it alive.
+    let has_joined = situation
+        .report()
+        .is_some_and(|report| report.joining.is_some() && !not_joined(report).contains(&node));
+    if !has("alive") && has_joined {
+        "waiting"
+    } else if !has("alive") {
         "stopped"
     } else if has("cast-vote") {
         "cast"

@@ -97,6 +97,7 @@ mod tests {
         });
         let sbd = Sbd {
             file: "/etc/default/sbd".into(),
+            is_file_newer: false,
             running: Some(running.clone()),
             configured: Err(Unknown("/dev/first does not answer".to_owned())),
         };

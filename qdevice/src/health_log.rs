@@ -2,8 +2,8 @@
 
 use libqdevice::base::{Facts, Level, Millis, Time};
 use libqdevice::io::log::tell_of;
-use libqdevice::report::Health;
 use libqdevice::report::checks::Severity;
+use libqdevice::report::{Code, Health};
 
 /// Logs a problem once if it lasts, and its end.
 #[derive(Debug, Default)]
@@ -19,18 +19,19 @@ impl HealthLog {
         self.due_at
     }
 
+    /// Whether the log has warned of a problem that still lasts.
+    pub(crate) fn has_warned(&self) -> bool {
+        self.logged.as_ref().map(level) == Some(Level::Warning)
+    }
+
     /// Handles the current health. Problems that end within `grace` belong to every start and failover.
     pub(crate) fn update(&mut self, now: Time, health: &Health, grace: Millis) {
         if self.is_news(now, health, grace) {
-            let level = match health.finding.severity {
-                Severity::Ok => Level::Notice,
-                Severity::Warning | Severity::Error => Level::Warning,
-            };
             let facts = Facts {
                 reason: Some(health.state.word()),
                 ..Facts::default()
             };
-            tell_of(level, &facts, health);
+            tell_of(level(health), &facts, health);
         }
     }
 
@@ -39,8 +40,15 @@ impl HealthLog {
             self.due_at = None;
             return self.logged.take().is_some();
         }
-        // The text may change with every attempt to connect.
-        let key = |one: &Health| (one.state, one.finding.severity, one.finding.remedy.clone());
+        // The text may change with every attempt to connect, and a number in the fix with every measurement.
+        let key = |one: &Health| {
+            let fix = one.finding.remedy.as_deref().unwrap_or_default();
+            (
+                one.state,
+                one.finding.severity,
+                fix.replace(char::is_numeric, ""),
+            )
+        };
         if self.logged.as_ref().map(key) == Some(key(health)) {
             self.due_at = None;
             return false;
@@ -53,10 +61,19 @@ impl HealthLog {
     }
 }
 
+fn level(health: &Health) -> Level {
+    // These states belong to every set-up and every reboot of another node.
+    let routine = [Code::Joining, Code::ChangingArbiters, Code::NodeMissing];
+    match health.finding.severity {
+        Severity::Ok => Level::Notice,
+        Severity::Warning if routine.contains(&health.finding.code) => Level::Notice,
+        Severity::Warning | Severity::Error => Level::Warning,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::report::Code;
     use libqdevice::report::HealthState::{self, Healthy, NoArbiter, Waiting};
     use libqdevice::report::checks::Finding;
 
@@ -67,7 +84,11 @@ mod tests {
             let finding = if state == Healthy {
                 Finding::ok("well")
             } else {
-                Finding::error(Code::NoArbiter, format!("attempt {second}"), "repair")
+                Finding::error(
+                    Code::NoArbiter,
+                    format!("attempt {second}"),
+                    format!("wait {second}"),
+                )
             };
             let now = Time::from_millis(second * 1_000);
             log.is_news(now, &Health { state, finding }, Millis(10_000))

@@ -18,6 +18,7 @@ pub(crate) struct State<'a> {
     pub(crate) server_file: &'a str,
     /// Why the last attempt to store the agreement has failed.
     pub(crate) store_error: Option<&'a str>,
+    pub(crate) stalled_ms: Option<u64>,
 }
 
 /// Answer to a request.
@@ -107,6 +108,7 @@ fn if_forcible(state: State<'_>, answer: Answer) -> Answer {
 pub(crate) fn report(state: State<'_>) -> DeviceReport {
     let mut report = client::device_report(state.node, heading("qdevice-status"), &wall_moment);
     report.certificates = state.certificates.to_vec();
+    report.stalled_ms = state.stalled_ms;
     if let Some(storage) = &mut report.storage {
         state.server_file.clone_into(&mut storage.file);
         if storage.failing.contains(&report.node) {

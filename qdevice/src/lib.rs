@@ -27,6 +27,8 @@ mod resolve;
 pub mod run;
 mod service_manager;
 mod signals;
+mod stalls;
 mod start;
+mod vote_log;
 
 pub use quorum_view::quorum_view;

@@ -19,6 +19,8 @@ use crate::links::Links;
 use crate::resolve::{ServerName, resolve_nodes};
 use crate::service_manager::report_ready;
 use crate::signals::Signals;
+use crate::stalls::Stalls;
+use crate::vote_log::VoteLog;
 use libqdevice::base::{Level, NodeName};
 use libqdevice::certs::Side;
 use libqdevice::client::{ClientConfig, CmapSnapshot, Node, QdeviceSettings, StartFacts};
@@ -170,6 +172,8 @@ impl Start<'_> {
             last_vote: LastVote::default(),
             last_servers,
             health_log: HealthLog::default(),
+            vote_log: VoteLog::default(),
+            stalls: Stalls::default(),
             links,
             heuristics: Heuristics::new(settings),
             keys,

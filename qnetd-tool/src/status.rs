@@ -4,7 +4,7 @@ use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{ClusterReport, Heading, NodeReport};
+use libqdevice::report::{ClusterReport, Code, Heading, NodeReport};
 use serde::Serialize;
 use std::cmp::Reverse;
 use tool_common::answer::Failed;
@@ -13,10 +13,12 @@ use tool_common::doctor::{describe, is_stopped, without_report};
 use tool_common::screen::Screen;
 use tool_common::table::{table, table_unless_empty};
 use tool_common::tool::{Exit, print, print_json};
-use tool_common::{address, words};
+use tool_common::{address, deadline, words};
 
 pub(crate) fn run(context: &Context, cluster: Option<&ClusterName>) -> Exit {
-    let mut diagnosis = doctor::diagnose(&context.socket);
+    let mut diagnosis = deadline::within(deadline::STATUS, || {
+        doctor::diagnose(&context.socket, doctor::Checks::OfStatus)
+    });
     let is_wanted = |name| cluster.is_none_or(|wanted| *wanted == name);
     diagnosis
         .clusters
@@ -40,7 +42,9 @@ pub(crate) fn run(context: &Context, cluster: Option<&ClusterName>) -> Exit {
 fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
     let silence = without_report(DAEMON, fault);
     match risk {
-        Some(cause) if is_stopped(fault) && cause.code != silence.code => {
+        Some(cause)
+            if is_stopped(fault) && ![silence.code, Code::CheckFailed].contains(&cause.code) =>
+        {
             let remedy = Some("follow the next fix".to_owned());
             vec![Finding { remedy, ..silence }, cause.clone()]
         }
@@ -189,6 +193,7 @@ impl<'a> Cluster<'a> {
 
 fn vote(node: &NodeReport) -> &'static str {
     match node.last_vote() {
+        _ if node.joining => "after the last join",
         Some(Vote::Ack) => "granted",
         Some(Vote::Nack) => "refused",
         Some(Vote::AskLater | Vote::WaitForReply | Vote::NoChange) | None => "undecided",
@@ -318,6 +323,7 @@ mod tests {
 
     fn text(clusters: &[ClusterReport]) -> String {
         let diagnosis = Diagnosis {
+            late: None,
             server: Ok(fixture::server()),
             findings: Vec::new(),
             clusters: clusters
@@ -344,7 +350,7 @@ mod tests {
     #[test]
     fn cause_of_a_stopped_daemon_replaces_its_start() {
         let stopped = Failed::Connect(std::io::ErrorKind::NotFound.into());
-        let cause = Finding::error(libqdevice::report::Code::NotEnabled, "Masked", "unmask");
+        let cause = Finding::error(Code::NotEnabled, "Masked", "unmask");
         let fixes = |risk| -> Vec<String> {
             let findings = silence(&stopped, Some(risk)).into_iter();
             findings.filter_map(|one| one.remedy).collect()

@@ -237,7 +237,14 @@ impl Connection {
     fn log_end(&self, error: &LinkError) {
         let address = address_text(self.from);
         let (reason, action, error) = match error {
-            LinkError::Closed => {
+            LinkError::Read(error) if !is_closed_by_peer(error) => {
+                ("read-failed", "reading from", error)
+            }
+            LinkError::Write(error) if !is_closed_by_peer(error) => {
+                ("write-failed", "sending to", error)
+            }
+            // A node that stops does not wait for the replies to its last messages.
+            LinkError::Closed | LinkError::Read(_) | LinkError::Write(_) => {
                 let facts = Facts {
                     peer: Some(&address),
                     ..Facts::default()
@@ -245,18 +252,11 @@ impl Connection {
                 let text = format!("Client {address} closed connection");
                 return tell_of(Level::Debug, &facts, &text);
             }
-            LinkError::Read(error) => ("read-failed", "reading from", error),
-            LinkError::Write(error) => ("write-failed", "sending to", error),
         };
-        let error = Numbered(error).to_string();
-        let facts = Facts {
-            // Another error is not a repeat.
-            detail: Some(&error),
-            ..facts(&address, reason)
-        };
+        let error = Numbered(error);
         tell_of(
             Level::Error,
-            &facts,
+            &facts(&address, reason),
             &format_args!(
                 "Unhandled error when {action} client {address}. Disconnecting client {error}"
             ),
@@ -283,16 +283,20 @@ const REPLY_BATCH: usize = 8;
 fn end_event(peer: PeerId, error: &LinkError) -> Event {
     let client_knows = match error {
         LinkError::Closed => true,
-        LinkError::Read(error) | LinkError::Write(error) => matches!(
-            error.kind(),
-            io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
-        ),
+        LinkError::Read(error) | LinkError::Write(error) => is_closed_by_peer(error),
     };
     if client_knows {
         Event::Gone { peer }
     } else {
         Event::Lost { peer }
     }
+}
+
+fn is_closed_by_peer(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+    )
 }
 
 /// Waits for the end of the pause, if there is one.

@@ -8,7 +8,7 @@ follows() {
     fix=$(finds "$1" "$2 status" "$3" | sed -n 's/^ *Fix: run \([^.(]*\).*/\1/p')
     check "$1: ${fix:-no command}" on "$1" "${fix:-false}"
 }
-survives() { on "$1" "$tool status" | grep -x 'The cluster survives any single failure.'; }
+survives() { on "$1" "$tool status" | grep -x 'The cluster keeps its quorum after any single failure.'; }
 # Powers node1 off, expects Yes or No as the quorum of node2, and boots node1 again.
 loses_node1() {
     "$here/sysboot.sh" down node1
@@ -53,7 +53,7 @@ verdict_reboots() { # [ROOT]
     lan_down
 }
 
-# Only the journal shows that corosync has read a new key, so this trial needs systemd.
+# A missing key is a finding. A file that was only written again is not.
 verdict_key_file() { # [ROOT]
     local commands=0 token name key=/etc/corosync/authkey
     local server_root=${1:-$work/root} node_root=${1:-$work/root}
@@ -68,33 +68,11 @@ verdict_key_file() { # [ROOT]
     all_join
     soon "node1 survives any single failure" survives node1
 
-    step node1 corosync-keygen
-    step node1 "$tool status"
-    says 'It is unknown whether the cluster survives the next failure, because the key file of corosync has changed'
-    reboots node1
-    tries=120 soon "after its reboot, node1 stays alone" are_apart No Yes
-    copies_key node2 node1
-    step node1 'systemctl restart corosync'
-    tries=120 soon "with the old key, node1 survives any single failure" survives node1
-
     step node1 "rm $key"
     step node1 "$tool status"
     says 'Fix: copy this key file from another node'
     copies_key node2 node1
-    step node1 "$tool status"
-    says "Fix: give every node the same $key, and only then run corosync-cfgtool -R"
-    step node1 'corosync-cfgtool -R'
-    soon "after the reload, node1 survives any single failure" survives node1
-
-    # The same fix completes the change to a new key.
-    step node1 corosync-keygen
-    copies_key node1 node2
-    step node2 "$tool status"
-    says "Fix: give every node the same $key"
-    step node2 'corosync-cfgtool -R'
-    for name in node1 node2; do
-        soon "with the new key, $name survives any single failure" survives $name
-    done
+    soon "with the copy, node1 survives any single failure" survives node1
     reboots node1
     tries=120 soon "after its reboot, node1 survives any single failure" survives node1
     lan_down

@@ -236,6 +236,9 @@ doctors_know_settings() {
     inside systemctl stop corosync-qdevice corosync-qnetd
     check "the server's doctor finds them when it is down" has_certificates corosync-qnetd-tool
     check "and the node's" has_certificates corosync-qdevice-tool
+    sh_inside 'cp -a /srv/qnetd/keys /srv/copy; chown -R root:root /srv/copy; chmod 700 /srv/copy'
+    sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"-S nss_db_dir=/srv/copy\"' >$options"
+    check "the doctor knows the user of a stopped server" sh_inside 'corosync-qnetd-tool doctor | grep "Code: keys-unreadable"'
     # As an init script does, which knows other options than the unit.
     check "a server in the background starts" sh_inside \
         "rm $options; runuser -u coroqnetd -- corosync-qnetd -S nss_db_dir=/srv/qnetd/keys"

@@ -1,12 +1,16 @@
 //! Asks a daemon on its local socket.
 
-use libqdevice::base::{Verbosity, shell_word};
+use crate::deadline::{time_left, within};
+use libqdevice::base::{Millis, Verbosity, shell_word};
 use libqdevice::io::ipc_client::{AskError, ask, connect};
 use libqdevice::ipc::{Command, NotSendable, QnetdJson, RequestError, Status, command_line};
 use rustix::net::sockopt::socket_peercred;
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, UCred, socket_with};
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::Duration;
 
 /// Socket of a daemon that answers in JSON.
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +50,8 @@ impl TextRequest {
 pub enum Failed {
     #[error("{0}")]
     Connect(io::Error),
+    #[error("The daemon did not answer in time")]
+    Late,
     #[error("{0}")]
     Refused(String),
     #[error("This daemon does not support JSON: it is the C program, or older than this tool")]
@@ -92,25 +98,59 @@ impl<'a> Source<'a> {
 
     /// Returns the user and group of the daemon. `None` if it does not run.
     pub fn user(self) -> Option<(u32, u32)> {
-        let daemon = connect(self.socket).ok()?;
-        let user = socket_peercred(&daemon).ok()?;
+        let user = self.credentials()?;
         Some((user.uid.as_raw(), user.gid.as_raw()))
     }
 
     /// Returns the process id of the daemon. `None` if it does not run.
     pub fn process(self) -> Option<i32> {
-        let daemon = connect(self.socket).ok()?;
-        let user = socket_peercred(&daemon).ok()?;
+        let user = self.credentials()?;
         Some(user.pid.as_raw_nonzero().get())
+    }
+
+    fn credentials(self) -> Option<UCred> {
+        // This needs no reply. It waits only if earlier clients have filled the queue of a daemon that hangs.
+        let daemon = match time_left() {
+            Some(_) => within(Millis(10), || self.connect()),
+            None => self.connect(),
+        };
+        socket_peercred(daemon.ok()?).ok()
+    }
+
+    /// Connects within the current time limit. The limit applies to each silence, so a long reply arrives in full.
+    fn connect(self) -> io::Result<UnixStream> {
+        let Some(left) = time_left() else {
+            return connect(self.socket);
+        };
+        let socket = socket_with(
+            AddressFamily::UNIX,
+            SocketType::STREAM,
+            SocketFlags::CLOEXEC,
+            None,
+        )?;
+        let stream = UnixStream::from(socket);
+        // A timeout must not be zero. That for writing also applies to connecting.
+        let timeout = Some(left.max(Duration::from_millis(1)));
+        stream.set_read_timeout(timeout)?;
+        stream.set_write_timeout(timeout)?;
+        rustix::net::connect(&stream, &SocketAddrUnix::new(self.socket)?)?;
+        Ok(stream)
     }
 
     /// Sends a request and copies the reply to `out` as it arrives.
     pub fn pass_on(self, line: &[u8], out: &mut dyn Write) -> Result<(), Failed> {
-        let daemon = connect(self.socket).map_err(Failed::Connect)?;
+        let daemon = match self.connect() {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(Failed::Late),
+            result => result.map_err(Failed::Connect)?,
+        };
         let mut refused = Vec::new();
-        match ask(daemon, line, out, &mut refused).map_err(Failed::Ask)? {
-            Status::Ok => Ok(()),
-            Status::Error => Err(refusal(&refused)),
+        match ask(daemon, line, out, &mut refused) {
+            Ok(Status::Ok) => Ok(()),
+            Ok(Status::Error) => Err(refusal(&refused)),
+            Err(AskError::Read(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                Err(Failed::Late)
+            }
+            Err(error) => Err(Failed::Ask(error)),
         }
     }
 

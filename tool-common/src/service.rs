@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
 /// When a service starts, compared with another one that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +51,21 @@ impl Service {
         has_systemd()
             && run("systemctl", &["is-enabled", self.0])
                 .is_ok_and(|output| output.stdout.starts_with(b"masked"))
+    }
+
+    /// Returns the ids of the user and group with which systemd starts the service. `None` if they are unknown.
+    pub fn user(self) -> Option<(u32, u32)> {
+        if !has_systemd() {
+            return None;
+        }
+        let property = output_of("systemctl", &["show", "--property=User", self.0]).ok()?;
+        let name = match property.trim().strip_prefix("User=")? {
+            "" => "root",
+            name => name,
+        };
+        let entry = output_of("getent", &["passwd", name]).ok()?;
+        let mut ids = entry.split(':').skip(2);
+        Some((ids.next()?.parse().ok()?, ids.next()?.parse().ok()?))
     }
 
     /// Finds out when the service starts, compared with another one.
@@ -193,15 +208,7 @@ pub fn output_of(program: &str, args: &[&str]) -> Result<String> {
 }
 
 fn run(program: &str, args: &[&str]) -> Result<Output> {
-    // The shell of an administrator who has used `su` may not search /usr/sbin.
-    let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
-    path.push(":/usr/sbin:/sbin");
-    Command::new(program)
-        .args(args)
-        .env("PATH", path)
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("Cannot run {program}"))
+    crate::program::run(program, args, &[]).with_context(|| format!("Cannot run {program}"))
 }
 
 const RUNLEVEL: &str = "/etc/rc2.d";

@@ -119,6 +119,10 @@ impl Tool {
                 self.complain(error);
                 exit_of(error)
             }
+            Failed::Late => {
+                self.complain(fault);
+                Exit::Unreachable
+            }
             Failed::NoJson => {
                 self.complain(fault);
                 Exit::Refused

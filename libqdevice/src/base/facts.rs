@@ -20,8 +20,7 @@ pub struct Facts<'a> {
     pub reason: Option<&'static str>,
     /// Hook or heuristics command that the log line is about.
     pub program: Option<&'a str>,
-    /// Detail of a failure, used only by the rate limit. Lines with different details are limited
-    /// separately.
+    /// Kind of a failure among those with one reason, used only by the rate limit. Numbers in it, such as times, do not count.
     pub detail: Option<&'a str>,
     /// Whether repeats of the line are rate limited.
     pub repeats: Repeats,
@@ -38,4 +37,6 @@ pub enum Repeats {
     ///
     /// A repeat has the same reason, cluster, node, address, program and detail.
     Counted,
+    /// Writes every line, and ends the counting for its peer. The counts come first. Used when a peer works again.
+    Ended,
 }

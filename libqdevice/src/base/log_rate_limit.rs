@@ -21,6 +21,9 @@ struct Entry<T> {
     end: Time,
     last: Option<T>,
     count: u64,
+    /// Whether the subject has recovered since its last line.
+    is_over: bool,
+    recoveries: u32,
 }
 
 impl<T> Default for LogRateLimit<T> {
@@ -41,6 +44,9 @@ impl<T> LogRateLimit<T> {
             key.1 = None;
         }
         if let Some(entry) = self.entries.get_mut(&key) {
+            if std::mem::take(&mut entry.is_over) {
+                return Some(line);
+            }
             entry.count += 1;
             entry.last = Some(line);
             return None;
@@ -89,6 +95,23 @@ impl<T> LogRateLimit<T> {
             .collect()
     }
 
+    /// Returns the last line and the number of repeats of the subjects that have recovered. Their next lines pass again.
+    pub fn release_subjects(&mut self, matches: impl Fn(&str) -> bool) -> Vec<(T, u64)> {
+        let mut released = Vec::new();
+        for ((_, subject), entry) in &mut self.entries {
+            if !entry.is_over
+                && entry.recoveries < MAX_RECOVERIES
+                && subject.as_deref().is_some_and(&matches)
+            {
+                let count = std::mem::take(&mut entry.count);
+                released.extend(entry.last.take().map(|last| (last, count)));
+                entry.is_over = true;
+                entry.recoveries += 1;
+            }
+        }
+        released
+    }
+
     fn start(&mut self, now: Time, key: Key) {
         let end = now.after(MINUTE);
         self.next = Some(self.next.map_or(end, |next| next.min(end)));
@@ -96,6 +119,8 @@ impl<T> LogRateLimit<T> {
             end,
             last: None,
             count: 0,
+            is_over: false,
+            recoveries: 0,
         };
         self.entries.insert(key, entry);
     }
@@ -103,6 +128,9 @@ impl<T> LogRateLimit<T> {
 
 /// How long repeats are counted.
 const MINUTE: super::Millis = super::Millis(60_000);
+
+/// Recoveries of a subject that count in one minute. A peer that keeps failing and recovering must not flood the log.
+const MAX_RECOVERIES: u32 = 5;
 
 /// Maximum number of subjects that are counted separately.
 const MAX_KEYS: usize = 256;
@@ -182,5 +210,17 @@ mod tests {
         }
         assert_eq!(log_rate_limit.release(), [(2, 2)]);
         assert_eq!(log_rate_limit.release(), []);
+    }
+
+    #[test]
+    fn recoveries_do_not_lift_the_limit() {
+        let mut log_rate_limit = LogRateLimit::default();
+        let mut passed = Vec::new();
+        for n in 0..100 {
+            passed.extend(log_rate_limit.pass(at(0), "refused", "A", n));
+            assert_eq!(log_rate_limit.release_subjects(|_| true), []);
+        }
+        assert_eq!(passed, [0, 1, 2, 3, 4, 5]);
+        assert_eq!(log_rate_limit.due(at(60)), [(99, 94)]);
     }
 }

@@ -78,10 +78,13 @@ impl Notice {
             | Self::EvenNumberOfServers(_)
             | Self::HeartbeatTooSmall { .. }
             | Self::HeartbeatTooBig { .. } => (Level::Warning, none),
-            Self::Connected { .. }
-            | Self::JoiningEnded
-            | Self::ServersBack { .. }
-            | Self::SlowLink { .. } => (Level::Notice, none),
+            Self::Connected { .. } => {
+                let repeats = Repeats::Ended;
+                (Level::Notice, Facts { repeats, ..none })
+            }
+            Self::JoiningEnded | Self::ServersBack { .. } | Self::SlowLink { .. } => {
+                (Level::Notice, none)
+            }
             Self::NoHeuristicsExecs
             | Self::HeartbeatRefused
             | Self::OldRingPolled
@@ -121,8 +124,10 @@ fn counted(loss: ServerLoss, detail: Option<&str>) -> Facts<'_> {
 /// Returns a detail that distinguishes failures with the same [`ServerLoss`]. The rate limit counts
 /// them separately.
 fn detail(reason: &Reason) -> Option<&str> {
-    if let Reason::LinkLost(LinkFault::TlsFailed(text)) | Reason::OtherAddress(text) = reason {
-        Some(text)
+    if let Reason::LinkLost(LinkFault::TlsFailed(cause)) = reason {
+        Some(cause)
+    } else if let Reason::OtherAddress(_) = reason {
+        Some("other address")
     } else if *reason == Reason::NoReply {
         Some("no reply")
     } else {

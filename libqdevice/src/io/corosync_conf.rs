@@ -4,7 +4,7 @@ use crate::corosync_conf::CorosyncConf;
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -42,7 +42,21 @@ pub type Verdict = TestResult;
 pub fn test(conf: &[u8]) -> TestResult {
     // Some shells of administrators do not search /usr/sbin.
     let started = start("corosync").or_else(|_| start("/usr/sbin/corosync"));
-    let answer = started.and_then(|child| answer(child, conf));
+    result_of(started.and_then(|child| answer(child, conf)))
+}
+
+/// Like [`test()`], but the caller runs corosync. `run` gets its arguments and its standard input.
+pub fn test_with(
+    conf: &[u8],
+    run: impl FnOnce(&[&str], &[u8]) -> io::Result<Output>,
+) -> TestResult {
+    result_of(run(&ARGUMENTS, &[conf, NO_LOG].concat()).map(|output| {
+        let log = String::from_utf8_lossy(&output.stderr).into_owned();
+        (output.status.success(), log)
+    }))
+}
+
+fn result_of(answer: io::Result<(bool, String)>) -> TestResult {
     match answer {
         Ok((true, _)) => TestResult::Accepted,
         Ok((false, log)) if log.contains("Permission denied") => TestResult::Unknown(reason(&log)),
@@ -84,7 +98,7 @@ pub fn test_change(old: &[u8], new: &[u8]) -> ChangeTest {
 
 fn start(program: &str) -> io::Result<Child> {
     Command::new(program)
-        .args(["-t", "-c", FILE])
+        .args(ARGUMENTS)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -134,6 +148,7 @@ fn reason(log: &str) -> String {
 }
 
 const FILE: &str = "/dev/stdin";
+const ARGUMENTS: [&str; 3] = ["-t", "-c", FILE];
 
 /// Keeps the test out of the cluster's log. The last value of a key applies.
 const NO_LOG: &[u8] =

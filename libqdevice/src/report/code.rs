@@ -29,6 +29,10 @@ words! {
         CorosyncStopped = "corosync-stopped";
         /// corosync runs on this node, but Pacemaker does not.
         PacemakerStopped = "pacemaker-stopped";
+        /// Pacemaker does not stop the services of a partition without quorum.
+        QuorumIgnored = "quorum-ignored";
+        /// The half that would win a split has only nodes in standby.
+        StandbyWins = "standby-wins";
         /// corosync.conf has a value that corosync applies only at its next start.
         RestartCorosync = "restart-corosync";
         /// This machine has no readable corosync.conf.
@@ -43,7 +47,7 @@ words! {
         ConfValue = "conf-value";
         /// A setting in corosync.conf contradicts the quorum device.
         ConfConflict = "conf-conflict";
-        /// corosync has not loaded a change of corosync.conf or of its key file.
+        /// corosync has not loaded a change of corosync.conf.
         ConfNotLoaded = "conf-not-loaded";
         /// The cluster needs a quorum device and has none.
         NoDevice = "no-device";

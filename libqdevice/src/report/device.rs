@@ -88,6 +88,9 @@ pub struct DeviceReport {
     /// Nodes in this partition or at this node's servers that have another `nodelist`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_node_list: Vec<NodeId>,
+    /// Longest time for which the daemon has stood still lately. The round trips may include it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled_ms: Option<u64>,
     pub heuristics: HeuristicsReport,
     /// Certificates that this node uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,

@@ -179,6 +179,9 @@ pub struct NodeReport {
     pub current_vote: Option<Vote>,
     /// Whether the node may cast the vote now. Always false for the algorithm `test`.
     pub may_cast: bool,
+    /// Whether the node casts no vote until the other nodes have joined.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub joining: bool,
 }
 
 /// Node in a configuration.

@@ -1,5 +1,6 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
+use crate::node::check::{Demand, check_with};
 use crate::node::daemon::server_name;
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::Joining;
@@ -7,10 +8,12 @@ use crate::node::join::{accepted_cluster, has_other_ca};
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
+use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, Side};
+use libqdevice::report::checks::Finding;
 use libqdevice::tls::Connector;
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -76,6 +79,16 @@ impl NodeCertificates {
 
     pub fn exist(&self) -> bool {
         Database::files(&self.dir).is_some()
+    }
+
+    /// Makes the checks of `--check` that need no connection.
+    pub fn check_files(&self, demand: Demand) -> Vec<Finding> {
+        let (findings, _) = Env::capture(Side::Node, &self.dir, |env| {
+            let mut findings = Findings::of(Side::Node);
+            check_with(env, Utc::now(), &mut findings, |_, _, _| demand);
+            findings.into_list(env)
+        });
+        findings
     }
 
     /// Finds out whether the node needs the token. `cluster` is `None` if the node belongs to no cluster yet.

@@ -28,6 +28,16 @@ use tool_common::service::output_of;
 
 /// Checks the database, the certificates, the cluster name and the connection to the server.
 pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
+    check_with(env, now, findings, check_connection);
+}
+
+/// Like [`check`], but `ask_servers` takes the place of the test connections.
+pub(crate) fn check_with(
+    env: &mut Env<'_>,
+    now: DateTime<Utc>,
+    findings: &mut Findings,
+    ask_servers: impl FnOnce(&Identity, &NodeConf, &mut Findings) -> Demand,
+) {
     let dir = env.database(Side::Node);
     let identity = load_identity(&dir, CLUSTER_NICKNAME, Side::Node, now, findings);
     let file = env.etc.join("corosync.conf");
@@ -60,7 +70,7 @@ pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findin
         }
     }
     let mut of_connections = Findings::of(Side::Node);
-    let demand = check_connection(&identity, &conf, &mut of_connections);
+    let demand = ask_servers(&identity, &conf, &mut of_connections);
     let mut of_own = Findings::of(Side::Node);
     match (&identity.own, demand) {
         (Ok(own), _) => check_own(own, &identity, &conf, now, &mut of_own),
@@ -82,7 +92,7 @@ const DOCTOR: &str = "corosync-qdevice-tool doctor";
 
 /// Whether the servers demand a certificate of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Demand {
+pub enum Demand {
     /// A server asks for a certificate, or has not answered.
     Certificate,
     NoCertificate,

@@ -66,23 +66,30 @@ impl Findings {
         }
     }
 
-    /// Prints all results. Returns the exit status.
-    pub(crate) fn show(mut self, env: &mut Env<'_>, format: Format) -> u8 {
+    /// Returns all results. Their commands name the database of `env`.
+    pub(crate) fn into_list(mut self, env: &Env<'_>) -> Vec<Finding> {
         for finding in &mut self.found {
             if let Some(remedy) = &mut finding.remedy {
                 *remedy = env.with_database(remedy);
             }
         }
-        let result = checks::worst(&self.found);
+        self.found
+    }
+
+    /// Prints all results. Returns the exit status.
+    pub(crate) fn show(self, env: &mut Env<'_>, format: Format) -> u8 {
+        let side = self.side;
+        let found = self.into_list(env);
+        let result = checks::worst(&found);
         match format {
             Format::Json => env.print_json(&Report {
                 schema: SCHEMA,
-                side: side_name(self.side),
+                side: side_name(side),
                 result,
-                findings: &self.found,
+                findings: &found,
             }),
             Format::Text => {
-                let text = checks::text(&self.found, "Run");
+                let text = checks::text(&found, "Run");
                 for line in text.lines() {
                     env.print(line);
                 }

@@ -27,6 +27,8 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
             "corosync does not answer: it does not run",
             "run systemctl start corosync",
         ),
+        // corosync is late during every failover. One that hangs also halts the daemon.
+        Err(_) if situation.late.is_some() && situation.report().is_some() => return None,
         Err(Unknown(why)) => Finding::error(
             Code::CheckFailed,
             why.split(". Fix: ").next().unwrap_or(why),
@@ -82,17 +84,6 @@ pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
             format!("The arbiter also has {nodes} under this cluster_name, with another nodelist"),
             "if you are adding a node, give every node the same corosync.conf, then run corosync-cfgtool -R. Otherwise \
              stop corosync-qdevice there",
-        )
-    })
-}
-
-/// Finds a node that has its quorum, but cannot run any service.
-pub(super) fn check_pacemaker(situation: &Situation) -> Option<Finding> {
-    situation.machine.is_pacemaker_stopped.then(|| {
-        Finding::warning(
-            Code::PacemakerStopped,
-            "corosync runs on this node, but Pacemaker does not. So this node runs no resource",
-            "run systemctl start pacemaker",
         )
     })
 }

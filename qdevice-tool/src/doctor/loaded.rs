@@ -3,7 +3,7 @@
 //! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
 
 use super::fixes::JOIN;
-use crate::site::{AUTHKEY, Corosync, TWO_NODE};
+use crate::site::{Corosync, TWO_NODE};
 use libqdevice::corosync_conf::{
     CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
 };
@@ -111,22 +111,6 @@ fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: String) -> Finding
     Finding::error(Code::ConfNotLoaded, text, remedy)
 }
 
-/// Describes a key file that corosync has not read since its last change. It may still have the same contents.
-pub(super) fn changed_key(file: &str) -> Finding {
-    let file = file.escape_debug();
-    Finding::warning(
-        Code::ConfNotLoaded,
-        format!(
-            "{file} has changed since corosync has read it. If the other nodes use another key, this node stays alone after a \
-             reboot"
-        ),
-        format!(
-            "give every node the same {file}, and only then run corosync-cfgtool -R. If corosync does not log to the journal, \
-             this warning stays until its next start"
-        ),
-    )
-}
-
 /// Keys that must be the same on all nodes, with their defaults.
 const IDENTITY: [(&str, &str); 4] = [
     ("totem.crypto_cipher", "none"),
@@ -139,7 +123,7 @@ const IDENTITY: [(&str, &str); 4] = [
 const NEVER_ADDED: [(&str, &str); 5] = [
     ("totem.cluster_name", "none"),
     ("totem.ip_version", "the default"),
-    ("totem.keyfile", AUTHKEY),
+    ("totem.keyfile", "/etc/corosync/authkey"),
     ("totem.secauth", "off"),
     (VERSION, "0"),
 ];

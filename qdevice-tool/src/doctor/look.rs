@@ -3,12 +3,10 @@
 use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach};
 use crate::site::{
-    Addresses, CONF, COROSYNC, QDEVICE, SHARED_CONF, SbdFiles, Site, Unknown, Votequorum,
-    changed_key_file, corosync_log, has_changed_since, is_own_address, is_pacemaker_stopped,
-    resolve,
+    Addresses, CONF, COROSYNC, Known, Pacemaker, QDEVICE, SHARED_CONF, Site, Votequorum,
+    corosync_log, is_own_address, known, resolve,
 };
-use libqdevice::base::NodeId;
-use libqdevice::client::ClientConfig;
+use libqdevice::base::{Millis, NodeId};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, TestResult};
 use libqdevice::io::os_error::Plain;
@@ -19,70 +17,97 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use tool_common::answer::Source;
+use tool_common::deadline::{Question, ask, unlisted, within};
 use tool_common::doctor::{self, is_denied, no_permission, without_report};
+use tool_common::program;
 
 impl Situation {
     /// Looks at this machine, but not at the network. `socket` is that of the daemon.
     pub(super) fn look(socket: &Path, votequorum: Votequorum) -> Self {
-        let (site, silence) = Site::look_without_pacemaker(socket, votequorum);
         let file = read_file();
-        let heuristics = match silence {
-            // A daemon that hangs would cost the time limit again.
-            Some(_) => None,
-            None => Source::at(socket)
-                .read(&QdeviceJson::Heuristics.line())
-                .ok(),
-        };
+        let questions = MachineQuestions::ask(file.as_ref().ok());
+        let path = socket.to_owned();
+        let heuristics = ask("the report of the heuristics", move || {
+            Source::at(&path).read(&QdeviceJson::Heuristics.line()).ok()
+        });
+        let (site, silence) = Site::look_without_pacemaker(socket, votequorum);
         let mut situation = Self {
-            machine: machine(&site, file.as_ref().ok()),
+            machine: questions.answers(),
             site,
             file,
             silence: silence.map(|fault| without_report(DAEMON, &fault)),
-            heuristics,
+            heuristics: heuristics.answer().ok().flatten(),
             network: Network::default(),
+            late: None,
         };
         situation.machine.last_versions = last_versions(&situation);
-        situation.machine.file_tests = test_files(&situation);
+        let copy = situation.clone();
+        let file_tests = ask("the files of hooks and heuristics", move || {
+            test_files(&copy)
+        });
+        situation.machine.corosync_log = log_without_quorum(&situation);
+        situation.machine.file_tests = file_tests.answer().unwrap_or_default();
         let pending = doctor::check_pending_options(Source::at(socket), DAEMON);
         situation.machine.file_tests.extend(pending);
+        situation.late = doctor::check_late_sources();
         situation
     }
 
     /// Resolves the names of the arbiters and nodes.
     pub(super) fn look_up_names(&mut self) {
         if let Some(Ok(config)) = self.config() {
-            self.store(self.addresses(&config));
+            let nodes = self.ask_for_nodes();
+            let servers = config.each_server().into_iter().map(|one| one.host);
+            self.store(resolve(servers.collect()), nodes);
+        }
+    }
+
+    /// Resolves the names, and checks the certificates of this node. The arbiters notice nothing.
+    pub(super) fn test_without_connecting(&mut self) {
+        if let Some(Ok(config)) = self.config() {
+            let nodes = self.ask_for_nodes();
+            let (servers, tests) =
+                reach::test_without_connecting(&config, &self.site.daemon, self.edit());
+            self.store(servers, nodes);
+            self.network.tests = tests;
         }
     }
 
     /// Resolves the names, connects to the arbiters, and lets a program check the certificates.
     pub(super) fn test_network(&mut self, certificate_program: &Path) {
-        let Some(Ok(config)) = self.config() else {
-            return;
-        };
-        let (addresses, tests) = reach::test(
-            &config,
-            || self.addresses(&config),
-            certificate_program,
-            &self.site.daemon.settings.net_nss_db_dir,
-            self.edit(),
-        );
-        self.store(addresses);
-        self.network.tests = tests;
+        if let Some(Ok(config)) = self.config() {
+            let nodes = self.ask_for_nodes();
+            let database = &self.site.daemon.settings.net_nss_db_dir;
+            let (servers, tests) = reach::test(&config, certificate_program, database, self.edit());
+            self.store(servers, nodes);
+            self.network.tests = tests;
+        }
     }
 
-    fn addresses(&self, config: &ClientConfig) -> Addresses {
-        let servers = config.each_server().into_iter().map(|one| one.host);
-        let nodes = self.node_hosts().into_iter().map(|(_, name)| name);
-        resolve(servers.chain(nodes).collect())
+    /// The name of a node need not resolve. It only helps to find an arbiter on that node, which the node itself sees too.
+    fn ask_for_nodes(&self) -> Question<Addresses> {
+        let names = self
+            .node_hosts()
+            .into_iter()
+            .map(|(_, name)| name)
+            .collect();
+        ask("the names of the nodes", || {
+            unlisted(|| within(NODE_NAMES, || resolve(names)))
+        })
     }
 
-    fn store(&mut self, addresses: Addresses) {
+    fn store(&mut self, servers: Addresses, nodes: Question<Addresses>) {
+        let mut addresses = nodes.answer().unwrap_or_default();
+        addresses.extend(servers);
         let all = addresses.values().flatten().flatten().copied();
         self.network.own_addresses = all.filter(|one| is_own_address(*one)).collect();
         self.network.addresses = addresses;
+        self.late = doctor::check_late_sources();
     }
 }
+
+/// Time limit for the names of the nodes.
+const NODE_NAMES: Millis = Millis(500);
 
 fn read_file() -> Result<CorosyncConf, Finding> {
     match corosync_conf::read(Path::new(CONF)) {
@@ -97,30 +122,67 @@ fn read_file() -> Result<CorosyncConf, Finding> {
     }
 }
 
-fn machine(site: &Site, file: Option<&CorosyncConf>) -> Machine {
-    let corosync = site.corosync.iter().flatten().next();
-    let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");
-    Machine {
-        is_root: rustix::process::geteuid().is_root(),
-        is_proxmox: Path::new(SHARED_CONF).exists(),
-        corosync_test: match file {
-            Some(file) => corosync_conf::test(&file.bytes()),
-            None => TestResult::Unknown("there is no file".to_owned()),
-        },
-        corosync_log: match file {
-            Some(file) if !corosync.is_some_and(|corosync| corosync.view.quorate) => {
-                corosync_log(file.text("logging.logfile").as_deref())
-            }
-            Some(_) | None => String::new(),
-        },
-        starts_corosync_at_boot: COROSYNC.is_part_of_boot().map_err(Unknown::from),
-        is_daemon_masked: QDEVICE.is_masked(),
-        last_versions: BTreeMap::new(),
-        is_conf_newer_than_sbd: has_changed_since(Path::new(CONF), &SbdFiles::default().pid),
-        changed_key_file: corosync.and_then(changed_key_file),
-        is_pacemaker_stopped: corosync.is_some() && is_pacemaker_stopped(),
-        has_proxmox_ha: resources.is_ok_and(|text| has_guest(&text)),
-        file_tests: Vec::new(),
+/// The questions for a [`Machine`], while they run.
+struct MachineQuestions {
+    corosync_test: Question<TestResult>,
+    starts_corosync_at_boot: Question<anyhow::Result<bool>>,
+    is_daemon_masked: Question<bool>,
+    pacemaker: Question<Known<Pacemaker>>,
+    /// Whether the shared file exists, and whether HA manages a guest.
+    proxmox: Question<(bool, bool)>,
+}
+
+impl MachineQuestions {
+    fn ask(file: Option<&CorosyncConf>) -> Self {
+        let bytes = file.map(CorosyncConf::bytes);
+        Self {
+            corosync_test: ask("the test of corosync.conf", move || match bytes {
+                Some(bytes) => corosync_conf::test_with(&bytes, |args, input| {
+                    program::run("corosync", args, input)
+                }),
+                None => TestResult::Unknown("there is no file".to_owned()),
+            }),
+            starts_corosync_at_boot: ask("the units of the boot", || COROSYNC.is_part_of_boot()),
+            is_daemon_masked: ask("the mask of corosync-qdevice", || QDEVICE.is_masked()),
+            pacemaker: ask("Pacemaker", Pacemaker::look),
+            proxmox: ask("/etc/pve", || {
+                let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");
+                (
+                    Path::new(SHARED_CONF).exists(),
+                    resources.is_ok_and(|text| has_guest(&text)),
+                )
+            }),
+        }
+    }
+
+    fn answers(self) -> Machine {
+        // Only on Proxmox VE can that directory hang.
+        let (is_proxmox, has_proxmox_ha) = self.proxmox.answer().unwrap_or((true, false));
+        Machine {
+            is_root: rustix::process::geteuid().is_root(),
+            is_proxmox,
+            corosync_test: self
+                .corosync_test
+                .answer()
+                .unwrap_or_else(|late| TestResult::Unknown(late.to_string())),
+            corosync_log: String::new(),
+            starts_corosync_at_boot: known(self.starts_corosync_at_boot),
+            is_daemon_masked: self.is_daemon_masked.answer() == Ok(true),
+            last_versions: BTreeMap::new(),
+            pacemaker: known(self.pacemaker),
+            has_proxmox_ha,
+            file_tests: Vec::new(),
+        }
+    }
+}
+
+/// The log can only explain a fault that is found anyway, so a late log is not a finding.
+fn log_without_quorum(situation: &Situation) -> String {
+    match &situation.file {
+        Ok(file) if !situation.view().is_some_and(|view| view.quorate) => {
+            unlisted(|| corosync_log(file.text("logging.logfile").as_deref()))
+        }
+        Ok(_) | Err(_) => String::new(),
     }
 }
 

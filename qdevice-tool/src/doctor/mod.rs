@@ -22,6 +22,7 @@
 //! running       compares the settings of the daemon with corosync.conf
 //! state         adds the state of the daemon and its vote
 //! verdict       says which failures the cluster survives
+//! pacemaker     finds settings of Pacemaker that defeat the vote
 //! fixes         lets the planner and the judge of a command review each fix that names it, or that takes its steps by hand
 //! ```
 
@@ -34,6 +35,7 @@ mod loaded;
 mod look;
 mod machines;
 mod new_device;
+mod pacemaker;
 mod proxmox;
 mod quorum;
 mod reach;
@@ -54,21 +56,24 @@ use crate::timeouts;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::phrases::with_port;
 use libqdevice::report::{Code, DeviceReport};
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use tool_common::cli::Format;
-use tool_common::doctor;
 use tool_common::tool::Exit;
+use tool_common::{deadline, doctor};
 
 const DAEMON: &str = "corosync-qdevice";
 const CERTIFICATE_PROGRAM: &str = "corosync-qdevice-net-certutil";
 
 pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit {
     doctor::run("qdevice-doctor", format, || {
-        let mut situation = Situation::look(&daemon_socket(socket), votequorum);
+        let mut situation = deadline::within(deadline::DOCTOR_FIRST_PART, || {
+            Situation::look(&daemon_socket(socket), votequorum)
+        });
         situation.test_network(CERTIFICATE_PROGRAM.as_ref());
         diagnose(&situation).findings
     })
@@ -86,31 +91,22 @@ pub(crate) enum Names {
     IfSafe,
 }
 
-/// Diagnoses this node without waiting for a network that has failed.
+/// Diagnoses this node without test connections. They would fill the log of the arbiter if a timer made them.
 ///
-/// It makes the test connections of `doctor` only before it would call the cluster safe, or to explain a failure of TLS.
+/// It checks names and certificates only before it would call the cluster safe, or to explain a failure of TLS.
 pub(crate) fn diagnose_quickly(
     socket: &Path,
     votequorum: Votequorum,
     names: Names,
 ) -> (Situation, Diagnosis) {
     let mut situation = Situation::look(socket, votequorum);
-    if diagnose(&situation).needs_test_connections() || situation.fails_only_at_tls() {
-        situation.test_network(CERTIFICATE_PROGRAM.as_ref());
+    if diagnose(&situation).seems_safe() || situation.fails_only_at_tls() {
+        situation.test_without_connecting();
     } else if names == Names::Always {
         situation.look_up_names();
     }
     let diagnosis = diagnose(&situation);
     (situation, diagnosis)
-}
-
-/// Returns the verdict without test connections. They would fill the log of the arbiter if a timer made them.
-pub(crate) fn verdict_without_connecting(socket: &Path, votequorum: Votequorum) -> Verdict {
-    let mut situation = Situation::look(socket, votequorum);
-    if diagnose(&situation).needs_test_connections() {
-        situation.look_up_names();
-    }
-    diagnose(&situation).verdict
 }
 
 #[derive(Debug, Clone)]
@@ -127,8 +123,8 @@ impl Diagnosis {
             .filter(|one| one.severity != Severity::Ok)
     }
 
-    /// Whether only the network could still show that the cluster is not safe. A missing machine would make the tests slow.
-    pub(crate) fn needs_test_connections(&self) -> bool {
+    /// Whether only names and certificates could still show that the cluster is not safe, and no arbiter is missing.
+    pub(crate) fn seems_safe(&self) -> bool {
         let is_lost = |finding: &Finding| finding.code == Code::ArbiterMissing;
         self.verdict.survives == Some(true) && !self.problems().any(is_lost)
     }
@@ -137,6 +133,7 @@ impl Diagnosis {
 /// Runs all rules.
 pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
     let mut findings = findings(situation);
+    findings.extend(situation.late.clone());
     let verdict = Verdict::of(situation, &findings);
     findings.extend(verdict.finding(situation, &findings));
     let mut unreachable = findings.clone();
@@ -147,7 +144,8 @@ pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
     // Within these groups, the order of the checks stays: causes before effects.
     findings.sort_by_key(|one| {
         let concerns_quorum = verdict::explains_fatal_failure(one) || is_risk(one);
-        Reverse((one.severity, concerns_quorum))
+        let is_doubt = verdict.survives.is_none() && one.code == Code::CheckFailed;
+        Reverse((one.severity, concerns_quorum, is_doubt))
     });
     Diagnosis { findings, verdict }
 }
@@ -192,6 +190,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
             }
             findings.push(check_missing_device(situation, conf));
         }
+        Some(Err(_)) if situation.lacks_node_ids() => {}
         Some(Err(fault)) => findings.push(Finding::error(
             Code::ConfValue,
             format!("{CONF}: {fault}"),
@@ -201,7 +200,8 @@ fn findings(situation: &Situation) -> Vec<Finding> {
         )),
         None => {}
     }
-    if let (Err(Unknown(why)), true) = (&situation.site.conf, worst(&findings) < Severity::Error) {
+    let is_explained = worst(&findings) == Severity::Error || situation.late.is_some();
+    if let (Err(Unknown(why)), false) = (&situation.site.conf, is_explained) {
         let (text, fix) = why
             .split_once(". Fix: ")
             .unwrap_or((why, "correct that, then run this command again"));
@@ -211,7 +211,6 @@ fn findings(situation: &Situation) -> Vec<Finding> {
             doctor::no_permission("the shared corosync.conf")
         });
     }
-    findings.extend(machine.changed_key_file.as_deref().map(loaded::changed_key));
     findings.extend(machine.file_tests.iter().cloned());
     findings.extend(corosync);
     state::add(situation, &mut findings);
@@ -219,7 +218,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
     findings.splice(..0, corosync::check_absent_nodes(situation));
     findings.extend(corosync::check_members(situation));
     findings.extend(corosync::check_node_lists(situation));
-    findings.extend(corosync::check_pacemaker(situation));
+    findings.extend(pacemaker::check(situation));
     findings
 }
 
@@ -268,12 +267,14 @@ fn check_device(
 ) -> Vec<Finding> {
     let edit = situation.edit();
     let mut findings = check_values(situation, conf, config);
-    if worst(&findings).max(syntax) != Severity::Error {
+    let is_untested =
+        situation.late.is_some() && situation.machine.corosync_test != TestResult::Accepted;
+    if worst(&findings).max(syntax) != Severity::Error && !is_untested {
         let (name, server) = (&config.cluster_name, with_port(&config.host, config.port));
         let text = format!("{CONF} is valid: cluster \"{name}\", server {server}");
         findings.insert(0, Finding::ok(text));
     }
-    findings.extend(sbd::check(situation, conf, config));
+    findings.extend(sbd::check(situation, config));
     findings.extend(state::check_boot(situation));
     if situation.machine.is_proxmox {
         findings.extend(proxmox::check_lines(conf));

@@ -1,8 +1,9 @@
 //! Test connections to the arbiters, and the check of the certificates.
 
 use super::conf::Edit;
-use crate::site::{Addresses, RESOLVE_TIMEOUT};
-use libqdevice::base::{TlsSupport, shell_word};
+use crate::site::{Addresses, Daemon, resolve};
+use corosync_net_certutil::Demand;
+use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
 use libqdevice::certs::host_text;
 use libqdevice::client::{AddressFamily, ClientConfig};
 use libqdevice::io::os_error::Plain;
@@ -10,57 +11,102 @@ use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
-use std::panic::resume_unwind;
 use std::path::Path;
-use std::thread;
 use std::time::Duration;
-use tool_common::doctor::check_certificates;
+use tool_common::deadline::{ask, unlisted, within};
+use tool_common::doctor::{check_certificates, of_certificate_check};
 
 /// Connects to the arbiters, and checks the certificates.
 ///
 /// All connections run at the same time, because each may take seconds if it fails.
 pub(super) fn test(
     config: &ClientConfig,
-    addresses: impl FnOnce() -> Addresses,
     certificate_program: &Path,
     database: &str,
     edit: Edit,
 ) -> (Addresses, Vec<Finding>) {
-    thread::scope(|scope| {
-        let certificates =
-            scope.spawn(|| certificates(config, certificate_program, database, edit));
-        let addresses = addresses();
-        let mut findings = at_once(&config.each_server(), |one| server(one, &addresses, edit));
-        let mut certificates = certificates
-            .join()
-            .unwrap_or_else(|panic| resume_unwind(panic));
-        if worst(&findings) == Severity::Error {
-            // The certificate program has found the same.
-            let same = [Code::NameUnresolved, Code::ServerUnreachable];
-            certificates.retain(|finding| !same.contains(&finding.code));
-        }
-        findings.extend(certificates);
-        (addresses, findings)
-    })
+    let mut questions = Vec::new();
+    for server in config.each_server() {
+        let source = format!("the arbiter {}", server.host.escape_debug());
+        questions.push(ask(&source, move || {
+            unlisted(|| test_server(&server, edit))
+        }));
+    }
+    let mut certificates = certificates(config, database, edit, || {
+        check_certificates(certificate_program, database)
+    });
+    let (mut addresses, mut findings) = (Addresses::new(), Vec::new());
+    for (found, finding) in questions.into_iter().filter_map(|one| one.answer().ok()) {
+        addresses.extend(found);
+        findings.push(finding);
+    }
+    if worst(&findings) == Severity::Error {
+        // The certificate program has found the same.
+        let same = [Code::NameUnresolved, Code::ServerUnreachable];
+        certificates.retain(|finding| !same.contains(&finding.code));
+    }
+    findings.extend(certificates);
+    (addresses, findings)
 }
 
-/// Runs a function for all items at the same time. Returns the results in the order of the items.
-fn at_once<T: Sync, R: Send>(items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let run = &run;
-    thread::scope(|scope| {
-        let threads: Vec<_> = items
-            .iter()
-            .map(|item| scope.spawn(move || run(item)))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
-    })
+/// Makes the checks of [`test()`] that send nothing to an arbiter.
+pub(super) fn test_without_connecting(
+    config: &ClientConfig,
+    daemon: &Daemon,
+    edit: Edit,
+) -> (Addresses, Vec<Finding>) {
+    let servers = config.each_server();
+    let names = servers.iter().map(|one| one.host.clone()).collect();
+    let question = ask("the names of the arbiters", || resolve(names));
+    let database = &daemon.settings.net_nss_db_dir;
+    let certificates = certificates(config, database, edit, || {
+        let (files, demand) = (daemon.certificates(), demand(daemon));
+        let checked = ask(database, move || files.check_files(demand)).answer();
+        of_certificate_check(checked.unwrap_or_default(), database)
+    });
+    let addresses = question.answer().unwrap_or_default();
+    // A late name has a finding of its own. The daemon would wait longer for it.
+    let findings = servers
+        .iter()
+        .filter(|server| addresses.contains_key(&server.host))
+        .filter_map(|server| usable_addresses(server, &addresses, edit).err())
+        .chain(certificates)
+        .collect();
+    (addresses, findings)
 }
 
-/// Connects to all addresses of a server.
-fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
+/// Takes from the connections of the daemon whether the arbiters ask for a certificate.
+fn demand(daemon: &Daemon) -> Demand {
+    let is_unasked = daemon.report().is_some_and(|report| {
+        report.all_servers().iter().all(|server| {
+            matches!(
+                server.link.protection,
+                Some(Protection::Plain | Protection::Encrypted)
+            )
+        })
+    });
+    if is_unasked {
+        Demand::NoCertificate
+    } else {
+        Demand::Certificate
+    }
+}
+
+fn test_server(config: &ClientConfig, edit: Edit) -> (Addresses, Finding) {
+    let addresses = within(NAME_TIMEOUT, || resolve([config.host.clone()].into()));
+    let finding = match usable_addresses(config, &addresses, edit) {
+        Ok(usable) => connect(&config.host, &usable),
+        Err(finding) => finding,
+    };
+    (addresses, finding)
+}
+
+/// Returns the addresses of a server, or the reason why this node can reach none.
+fn usable_addresses(
+    config: &ClientConfig,
+    addresses: &Addresses,
+    edit: Edit,
+) -> Result<Vec<SocketAddr>, Finding> {
     let shown = config.host.escape_debug();
     let is_allowed = |address: &&IpAddr| match config.addresses {
         AddressFamily::Any => true,
@@ -69,14 +115,11 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
     };
     let addresses: Vec<SocketAddr> = match addresses.get(&config.host) {
         None => {
-            return Finding::error(
+            return Err(Finding::error(
                 Code::NameUnresolved,
-                format!(
-                    "Cannot resolve the server name {shown}: no reply within {} s",
-                    RESOLVE_TIMEOUT.0 / 1000
-                ),
+                format!("Cannot resolve the server name {shown}: the name server does not reply"),
                 "check the name servers in /etc/resolv.conf; an entry in /etc/hosts also works when the network fails",
-            );
+            ));
         }
         Some(Ok(found)) => {
             let allowed = found.iter().filter(is_allowed);
@@ -85,31 +128,45 @@ fn server(config: &ClientConfig, addresses: &Addresses, edit: Edit) -> Finding {
                 .collect()
         }
         Some(Err(error)) => {
-            return Finding::error(
+            return Err(Finding::error(
                 Code::NameUnresolved,
                 format!("Cannot resolve the server name {shown}: {error}"),
                 ADD_NAME,
-            );
+            ));
         }
     };
     if addresses.is_empty() {
-        return Finding::error(
+        return Err(Finding::error(
             Code::NameUnresolved,
             format!("The server {shown} has no address of the family set by force_ip_version"),
             edit.remedy_for_device("remove quorum.device.net.force_ip_version"),
-        );
+        ));
     }
     if !addresses.iter().any(has_route) {
-        return Finding::error(
+        return Err(Finding::error(
             Code::NoRoute,
             format!("This node has no route to the server {shown}"),
             "repair the network of this node: ip address shows its links, and ip route its routes",
-        );
+        ));
+    }
+    Ok(addresses)
+}
+
+/// Connects to all addresses of a server.
+fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
+    let shown = host.escape_debug();
+    let mut attempts = Vec::new();
+    for &address in addresses {
+        attempts.push(ask(&address.to_string(), move || {
+            TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)
+        }));
     }
     let mut reasons = Vec::new();
-    let connect = |address: &SocketAddr| TcpStream::connect_timeout(address, CONNECT_TIMEOUT);
-    for (address, connected) in addresses.iter().zip(at_once(&addresses, connect)) {
-        match connected {
+    for (address, attempt) in addresses.iter().zip(attempts) {
+        match attempt
+            .answer()
+            .unwrap_or(Err(io::ErrorKind::TimedOut.into()))
+        {
             Ok(_) => {
                 return Finding::ok(format!(
                     "The server {shown} accepts connections at {address}"
@@ -137,7 +194,12 @@ fn has_route(address: &SocketAddr) -> bool {
 }
 
 /// Checks the certificates of this node. Returns a warning if TLS is off.
-fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edit) -> Vec<Finding> {
+fn certificates(
+    config: &ClientConfig,
+    database: &str,
+    edit: Edit,
+    check: impl FnOnce() -> Vec<Finding>,
+) -> Vec<Finding> {
     if config.tls == TlsSupport::Unsupported {
         return vec![Finding::warning(
             Code::TlsOff,
@@ -149,7 +211,7 @@ fn certificates(config: &ClientConfig, program: &Path, database: &str, edit: Edi
             ),
         )];
     }
-    let mut findings = check_certificates(program, database);
+    let mut findings = check();
     for finding in &mut findings {
         if let Some(remedy) = remedy_with_tools(finding, config, database) {
             finding.remedy = Some(remedy);
@@ -206,17 +268,20 @@ fn token_words(config: &ClientConfig) -> String {
 const ADD_NAME: &str = "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, \
     run corosync-qdevice-tool arbiters set HOST on every node";
 
+/// Time limit for the name of a server. The resolver asks its second name server after 5 s.
+const NAME_TIMEOUT: Millis = Millis(7_000);
+
 /// Time limit for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::site::resolve;
     use std::collections::BTreeSet;
     use std::fs;
     use std::net::UdpSocket;
     use std::process::Command;
+    use std::thread;
     use test_support::namespaces::IsolatedTest;
 
     /// The name server replies when it has all questions. One look-up after the other would time out.

@@ -1,46 +1,43 @@
 //! Finds an sbd that would reset a healthy node because of the quorum device.
 
 use super::situation::Situation;
-use crate::site::TWO_NODE;
+use crate::site::Watchdog;
 use crate::watchdog::shortfall;
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
 
-/// Returns nothing without SBD.
-pub(super) fn check(
-    situation: &Situation,
-    conf: &CorosyncConf,
-    config: &ClientConfig,
-) -> Vec<Finding> {
-    let Some(sbd) = &situation.site.sbd else {
-        return Vec::new();
+/// Judges the timeouts that can be read. Returns nothing without SBD.
+///
+/// Unlike a command, the doctor does not suspect a file or a header only because it may be newer than sbd.
+pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Finding> {
+    let sbd = situation.site.sbd.as_ref()?;
+    let watchdogs = match &sbd.running {
+        Some(running) if !sbd.is_file_newer => vec![running, &sbd.configured],
+        Some(_) | None => vec![&sbd.configured],
     };
-    let mut watchdogs = sbd.running.iter().chain([&sbd.configured]);
-    let too_short = watchdogs.find_map(|watchdog| {
-        let found = shortfall(sbd, watchdog, config.sync_timeout)?;
-        let mut finding = Finding::warning(Code::Watchdog, found.harm, found.fix);
-        if found.is_certain && watchdog.is_ok() {
-            finding.severity = Severity::Error;
+    for watchdog in watchdogs.iter().copied().flatten() {
+        let seen = Watchdog {
+            may_be_newer: false,
+            ..watchdog.clone()
+        };
+        if let Some(found) = shortfall(sbd, &Ok(seen), config.sync_timeout) {
+            let mut finding = Finding::warning(Code::Watchdog, found.harm, found.fix);
+            if found.is_certain {
+                finding.severity = Severity::Error;
+            }
+            return Some(finding);
         }
-        Some(finding)
-    });
-    let mut findings = vec![too_short.unwrap_or_else(|| {
-        let sync = config.sync_timeout.0;
-        Finding::ok(format!(
-            "The SBD watchdog timeout is longer than quorum.device.sync_timeout ({sync} ms)"
-        ))
-    })];
-    // sbd notices a new value of the key, but not its deletion.
-    let may_have_lost_key = config.nodes.len() == 2 && conf.key(TWO_NODE).is_none();
-    if sbd.running.is_some() && may_have_lost_key && situation.machine.is_conf_newer_than_sbd {
-        findings.push(Finding::warning(
-            Code::Watchdog,
-            "If corosync.conf had two_node when sbd started, sbd still requires both nodes. It then resets this node when \
-             the other one fails",
-            "run corosync-qdevice-tool join on every node",
-        ));
     }
-    findings
+    Some(match watchdogs.iter().find_map(|one| one.as_ref().err()) {
+        Some(why) => Finding::warning(
+            Code::CheckFailed,
+            format!("The SBD watchdog timeout is unknown: {why}"),
+            format!("check {} and the disks that it names", sbd.file.display()),
+        ),
+        None => Finding::ok(format!(
+            "The watchdog timeout that SBD reads at its start is longer than quorum.device.sync_timeout ({} ms)",
+            config.sync_timeout.0
+        )),
+    })
 }

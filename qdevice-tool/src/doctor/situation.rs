@@ -1,7 +1,7 @@
 //! The site, and the further facts that only the diagnosis needs. A plain value: [`look`](super::look) fills it.
 
 use super::conf::Edit;
-use crate::site::{Addresses, Conf, Corosync, Known, Site, cmap_without_lookup};
+use crate::site::{Addresses, Conf, Corosync, Known, Pacemaker, Site, cmap_without_lookup};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::client::{self, ClientConfig, CmapSnapshot, ConfigFault};
 use libqdevice::corosync_conf::CorosyncConf;
@@ -21,6 +21,8 @@ pub(crate) struct Situation {
     pub(crate) heuristics: Option<HeuristicsRun>,
     pub(crate) machine: Machine,
     pub(crate) network: Network,
+    /// Names the sources that did not answer in time. Their facts are unknown, or have the value that raises no finding.
+    pub(crate) late: Option<Finding>,
 }
 
 /// Facts about this machine that need no network.
@@ -41,10 +43,7 @@ pub(crate) struct Machine {
     pub(crate) is_daemon_masked: bool,
     /// The `config_version` that each node has last sent.
     pub(crate) last_versions: BTreeMap<NodeId, u64>,
-    pub(crate) is_conf_newer_than_sbd: bool,
-    /// The key file of corosync, if it has changed since corosync has last read it.
-    pub(crate) changed_key_file: Option<String>,
-    pub(crate) is_pacemaker_stopped: bool,
+    pub(crate) pacemaker: Known<Pacemaker>,
     /// Whether Proxmox VE manages guests with HA.
     pub(crate) has_proxmox_ha: bool,
     /// Results of the checks of heuristics commands, hooks and option files.
@@ -90,6 +89,15 @@ impl Situation {
     pub(super) fn config(&self) -> Option<Result<ClientConfig, ConfigFault>> {
         let settings = &self.site.daemon.settings;
         Some(ClientConfig::from_cmap(&self.cmap()?, settings))
+    }
+
+    /// Whether node ids that follow from host names are missing, because a source was late.
+    pub(super) fn lacks_node_ids(&self) -> bool {
+        self.late.is_some()
+            && self.conf().is_none()
+            && self
+                .cmap()
+                .is_some_and(|cmap| !client::unresolved_names(&cmap).is_empty())
     }
 
     pub(super) fn edit(&self) -> Edit {

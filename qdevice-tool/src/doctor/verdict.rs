@@ -4,6 +4,7 @@ use super::machines::arbiters_on_nodes;
 use super::proxmox::has_device_only_in_copy;
 use super::situation::Situation;
 use super::state::prevents_connection;
+use crate::site::Pacemaker;
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::forecast;
@@ -77,6 +78,7 @@ impl Verdict {
             }
             None => {
                 risks.extend(lacks_leases(situation).then(|| NO_LEASES.to_owned()));
+                risks.extend(lacks_fencing(situation).then(|| NO_FENCING.to_owned()));
                 (
                     Some(true),
                     [vec![format!("{SURVIVES}.")], risks.clone()].concat(),
@@ -113,7 +115,8 @@ impl Verdict {
     }
 }
 
-const SURVIVES: &str = "The cluster survives any single failure";
+const SURVIVES: &str = "The cluster keeps its quorum after any single failure";
+const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly can still run a service without quorum.";
 const NO_LEASES: &str = "But both halves can be quorate for some seconds: the arbiter is the C program, or has vote_handover=c.";
 
 fn unknown(why: &str) -> String {
@@ -122,6 +125,10 @@ fn unknown(why: &str) -> String {
 
 fn has_flag(view: &QuorumView, wanted: &str) -> bool {
     view.flags.iter().any(|flag| flag == wanted)
+}
+
+fn lacks_fencing(situation: &Situation) -> bool {
+    matches!(&situation.machine.pacemaker, Ok(Pacemaker::Running(settings)) if !settings.has_fencing)
 }
 
 fn lacks_leases(situation: &Situation) -> bool {
@@ -267,6 +274,10 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     let report = situation.report();
     Some(match finding.code {
         Code::Watchdog => Effect::Harm("SBD can RESET this node although it is quorate."),
+        Code::QuorumIgnored => {
+            Effect::Harm("After a split, Pacemaker does NOT STOP the half without quorum.")
+        }
+        Code::StandbyWins => Effect::Harm("After a split, only nodes in STANDBY have quorum."),
         Code::NotEnabled if situation.site.is_corosync_masked => NO_START,
         Code::NotEnabled | Code::OptionsInvalid => NO_VOTE,
         Code::NoConf | Code::ConfSyntax | Code::NotANode => NO_START,
@@ -278,7 +289,6 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
             "After a reboot, corosync does NOT START on a node with an outdated corosync.conf.",
         ),
         Code::ConfValue if is_error => NO_VOTE,
-        Code::ConfNotLoaded if !is_error => Effect::Doubt("the key file of corosync has changed"),
         Code::ConfNotLoaded if report.is_some() && !file.is_some_and(CorosyncConf::has_device) => {
             NO_DEVICE
         }
@@ -318,7 +328,9 @@ pub(crate) fn is_risk(finding: &Finding) -> bool {
         Code::NotEnabled,
         Code::OddNodes,
         Code::ProxmoxCopy,
+        Code::QuorumIgnored,
         Code::SharedMachine,
+        Code::StandbyWins,
         Code::Watchdog,
     ];
     codes.contains(&finding.code)

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
-use std::process::Command;
+use tool_common::deadline::ask;
+use tool_common::program;
 use tool_common::service::{Service, output_of};
 
 pub(crate) const COROSYNC: Service = Service("corosync");
@@ -60,8 +61,17 @@ impl Corosync {
         let loaded = if matches!(votequorum, Votequorum::Simulated(_)) {
             file.iter().flat_map(keys_of).collect()
         } else {
-            let cmap = output_of("corosync-cmapctl", &[]);
-            parse_cmap(&cmap.map_err(|error| silent(format!("{error:#}")))?)
+            match output_of("corosync-cmapctl", &[]) {
+                Ok(cmap) => parse_cmap(&cmap),
+                // Only the diagnosis has a time limit, and it reports the late source. The votes are still worth showing.
+                Err(error)
+                    if error.downcast_ref().map(io::Error::kind)
+                        == Some(io::ErrorKind::TimedOut) =>
+                {
+                    file.iter().flat_map(keys_of).collect()
+                }
+                Err(error) => return Err(silent(format!("{error:#}"))),
+            }
         };
         Ok(Some(Self {
             view,
@@ -166,7 +176,8 @@ fn is_started() -> bool {
 
 /// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.
 pub(crate) fn corosync_log(file: Option<&str>) -> String {
-    let mut text = file.and_then(|file| end_of(file).ok()).unwrap_or_default();
+    let file = file.map(str::to_owned);
+    let of_file = ask("the log file of corosync", || end_of(&file?).ok());
     // journald does not find the unit of a process that has already ended.
     let options = [
         "--identifier=corosync",
@@ -174,7 +185,9 @@ pub(crate) fn corosync_log(file: Option<&str>) -> String {
         "--output=cat",
         "--quiet",
     ];
-    if let Ok(journal) = Command::new("journalctl").args(options).output() {
+    let journal = program::run("journalctl", &options, &[]);
+    let mut text = of_file.answer().ok().flatten().unwrap_or_default();
+    if let Ok(journal) = journal {
         text.extend(journal.stdout);
     }
     String::from_utf8_lossy(&text).into_owned()

@@ -2,7 +2,7 @@
 
 use super::corosync::COROSYNC;
 use super::outdated::{old_settings, started_hosts};
-use super::{Known, Unknown};
+use super::{Known, known};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::NodeId;
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
@@ -11,6 +11,7 @@ use libqdevice::report::{AwaitedFor, DeviceReport};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use tool_common::answer::{Failed, Source, TextRequest};
+use tool_common::deadline::{Question, ask};
 use tool_common::doctor::DaemonOptions;
 use tool_common::service::{Service, Start};
 
@@ -65,14 +66,23 @@ impl Process {
     }
 }
 
-impl Daemon {
-    /// Also returns why the daemon has sent no report. `read_record` reads its `server_file`.
-    pub(super) fn look(
-        socket: &Path,
-        read_record: impl FnOnce(&Path) -> LastServers,
-    ) -> (Self, Option<Failed>) {
-        let source = Source::at(socket);
-        let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
+/// The questions about the daemon, while they run.
+pub(super) struct DaemonQuestions {
+    socket: PathBuf,
+    state: Question<State>,
+    start: Question<anyhow::Result<Start>>,
+}
+
+/// The replies of the daemon.
+struct State {
+    process: Process,
+    /// The status of a daemon that sends no report.
+    text: Option<String>,
+    silence: Option<Failed>,
+}
+
+impl State {
+    fn read(source: Source<'_>) -> Self {
         let reply: Result<Box<DeviceReport>, Failed> = source.read(&QdeviceJson::Status.line());
         let process = match &reply {
             Ok(report) => Process::Running(report.clone()),
@@ -81,17 +91,57 @@ impl Daemon {
             Err(Failed::Connect(_)) => Process::Stopped,
             Err(_) => Process::WithoutReport,
         };
-        let status = || source.text(&TextRequest::brief(Command::Status)).ok();
-        let text = matches!(process, Process::WithoutReport)
-            .then(status)
-            .flatten();
-        let stored = read_record(Path::new(&settings.server_file));
+        let text = if matches!(process, Process::WithoutReport) {
+            source.text(&TextRequest::brief(Command::Status)).ok()
+        } else {
+            None
+        };
+        Self {
+            process,
+            text,
+            silence: reply.err(),
+        }
+    }
+}
+
+impl Daemon {
+    pub(super) fn ask(socket: &Path) -> DaemonQuestions {
+        let socket = socket.to_owned();
+        DaemonQuestions {
+            socket: socket.clone(),
+            state: ask(QDEVICE.0, move || State::read(Source::at(&socket))),
+            start: ask("the unit of corosync-qdevice", || {
+                QDEVICE.start_beside(COROSYNC)
+            }),
+        }
+    }
+
+    /// Also returns why the daemon has sent no report. `read_record` reads its `server_file`.
+    pub(super) fn look(
+        questions: DaemonQuestions,
+        read_record: impl FnOnce(&Path) -> LastServers + Send + 'static,
+    ) -> (Self, Option<Failed>) {
+        let source = Source::at(&questions.socket);
+        let settings: QdeviceSettings = DaemonOptions::of(source, QDEVICE.0).settings();
+        let file = PathBuf::from(&settings.server_file);
+        let stored = ask(&settings.server_file, move || read_record(&file))
+            .answer()
+            .unwrap_or_default();
+        let State {
+            process,
+            text,
+            silence,
+        } = questions.state.answer().unwrap_or(State {
+            process: Process::WithoutReport,
+            text: None,
+            silence: Some(Failed::Late),
+        });
         let daemon = Self {
             arbiter_in_text: text.as_deref().and_then(arbiter_in),
             has_agreement: keeps_agreement(&process, &stored),
             process,
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
-            start: QDEVICE.start_beside(COROSYNC).map_err(Unknown::from),
+            start: known(questions.start),
             has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
             knows_arbiters: stored.knows_servers(),
@@ -100,7 +150,7 @@ impl Daemon {
             has_certificates: certificates(&settings).exist(),
             settings,
         };
-        (daemon, reply.err())
+        (daemon, silence)
     }
 
     pub(crate) fn report(&self) -> Option<&DeviceReport> {

@@ -2,10 +2,11 @@
 //!
 //! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as most are from their target.
 
+use super::pacemaker::CIB;
 use super::{Known, Unknown};
 use std::collections::BTreeMap;
 use std::path::Path;
-use tool_common::service::{Service, output_of};
+use tool_common::service::output_of;
 
 /// The devices that can switch off a quorate node. A watchdog is not one.
 #[derive(Debug, Clone, Default)]
@@ -107,18 +108,6 @@ impl Fencing {
         if named.is_empty() { selecting } else { named }
     }
 }
-
-/// Whether Pacemaker has run on this node, and is still installed, but does not run now.
-pub(crate) fn is_pacemaker_stopped() -> bool {
-    let unit = Service("pacemaker");
-    Path::new("/usr/sbin/pacemakerd").exists()
-        && Path::new(CIB).exists()
-        && unit.is_started().is_ok_and(|is_started| !is_started)
-        && !unit.is_masked()
-        && Fencing::look().is_err()
-}
-
-const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
 /// Whether one of these options has another value than true, which is their default.
 fn is_off(configuration: &str, options: &[&str]) -> bool {

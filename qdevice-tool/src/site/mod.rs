@@ -8,12 +8,12 @@
 //! other_file the file that corosync reads instead, with its option -c
 //! corosync   votequorum with the other nodes, and the keys that corosync has loaded
 //! unloaded   the keys in which the file differs from those
-//! key_file   whether corosync has read its present authkey
 //! daemon     corosync-qdevice: its report, its files, and when it starts
 //! record     the arbiters that the next daemon will remember
 //! outdated   the settings in which the file differs from that daemon
 //! sbd        the watchdog of the running sbd, and of the next one
 //! fencing    the fence devices in the cluster-wide configuration of Pacemaker
+//! pacemaker  the settings with which Pacemaker can defeat the vote
 //! names      resolves host names
 //! votequorum asks votequorum, with a time limit
 //! ```
@@ -22,10 +22,10 @@ mod conf;
 mod corosync;
 mod daemon;
 mod fencing;
-mod key_file;
 mod names;
 mod other_file;
 mod outdated;
+mod pacemaker;
 mod record;
 mod sbd;
 mod unloaded;
@@ -38,11 +38,11 @@ pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, RESTORE_DEVICE,
 pub(crate) use daemon::{
     Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
 };
-pub(crate) use fencing::{Fencing, is_pacemaker_stopped};
-pub(crate) use key_file::{AUTHKEY, changed_key_file};
-pub(crate) use names::{Addresses, RESOLVE_TIMEOUT, resolve};
+pub(crate) use fencing::Fencing;
+pub(crate) use names::{Addresses, resolve};
 pub(crate) use outdated::{OldSetting, old_settings};
-pub(crate) use sbd::{Sbd, SbdFiles, Watchdog, has_changed_since};
+pub(crate) use pacemaker::{Pacemaker, PacemakerSettings, QuorumPolicy};
+pub(crate) use sbd::{Sbd, SbdFiles, Watchdog};
 pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
@@ -53,6 +53,7 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
 use std::path::Path;
 use tool_common::answer::Failed;
+use tool_common::deadline::{Question, ask};
 use tool_common::service::Start;
 
 /// Advice for a node whose corosync is masked.
@@ -70,6 +71,14 @@ pub(crate) struct Unknown(pub(crate) String);
 impl From<anyhow::Error> for Unknown {
     fn from(error: anyhow::Error) -> Self {
         Self(format!("{error:#}"))
+    }
+}
+
+/// Waits for a fact. It is unknown if its source fails or is late.
+pub(crate) fn known<T>(question: Question<Result<T, impl Into<Unknown>>>) -> Known<T> {
+    match question.answer() {
+        Ok(answer) => answer.map_err(Into::into),
+        Err(late) => Err(Unknown(late.to_string())),
     }
 }
 
@@ -101,29 +110,35 @@ impl Site {
         socket: &Path,
         votequorum: Votequorum,
     ) -> (Self, Option<Failed>) {
-        let corosync = Corosync::look(votequorum);
-        let view = corosync.iter().flatten().next().map(|one| &one.view);
-        let conf = Conf::look(view);
+        let daemon = Daemon::ask(socket);
+        let is_masked = ask("the unit of corosync", || COROSYNC.is_masked());
+        let sbd = ask("sbd", || Sbd::look(&SbdFiles::default()));
+        let corosync = known(ask("corosync", move || Corosync::look(votequorum)));
+        let running = corosync.clone().ok().flatten();
+        let view = running.as_ref().map(|one| one.view.clone());
+        let conf = known(ask("the file system of corosync.conf", move || {
+            Conf::look(view.as_ref())
+        }));
         let cluster = conf
             .iter()
             .flatten()
             .find_map(|conf| conf.text.text("totem.cluster_name"))
             .unwrap_or_default();
-        let running = corosync.iter().flatten().next();
-        let (daemon, silence) = Daemon::look(socket, |file| {
+        let usable = conf.clone().ok().flatten();
+        let (daemon, silence) = Daemon::look(daemon, move |file| {
             record::read(
                 file,
                 &cluster.as_str().into(),
-                conf.iter().flatten().next(),
-                running,
+                usable.as_ref(),
+                running.as_ref(),
             )
         });
         let site = Self {
             conf,
             corosync,
-            is_corosync_masked: COROSYNC.is_masked(),
+            is_corosync_masked: is_masked.answer() == Ok(true),
             daemon,
-            sbd: Sbd::look(&SbdFiles::default()),
+            sbd: sbd.answer().ok().flatten(),
             fencing: Err(Unknown("Pacemaker was not asked".to_owned())),
         };
         (site, silence)

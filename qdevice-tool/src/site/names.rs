@@ -2,45 +2,42 @@
 
 use super::{Known, Unknown};
 use libqdevice::base::Millis;
-use libqdevice::io::clock;
 use libqdevice::io::os_error::Plain;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs as _};
-use std::sync::mpsc;
-use std::thread;
-use std::time::Duration;
+use tool_common::deadline::{ask, within};
 
 /// Results of the look-ups. Names without a reply in time are missing.
 pub(crate) type Addresses = BTreeMap<String, Known<Vec<IpAddr>>>;
 
 /// Resolves all names at the same time.
 pub(crate) fn resolve(names: BTreeSet<String>) -> Addresses {
-    let (sender, replies) = mpsc::channel();
-    let mut missing = names.len();
-    for name in names {
-        let sender = sender.clone();
-        // Not a scoped thread: a look-up cannot be cancelled.
-        thread::spawn(move || {
-            let found = (name.as_str(), 0)
-                .to_socket_addrs()
-                .map(|found| found.map(|address| address.ip()).collect())
-                .map_err(|error| Unknown(Plain(&error).to_string()));
-            // After a timeout nobody receives it.
-            let _ = sender.send((name, found));
-        });
-    }
-    let end = clock::now().after(RESOLVE_TIMEOUT);
-    let mut addresses = Addresses::new();
-    while missing > 0 {
-        let left = Duration::from_millis(end.since(clock::now()));
-        let Ok((name, found)) = replies.recv_timeout(left) else {
-            break;
-        };
-        addresses.insert(name, found);
-        missing -= 1;
-    }
-    addresses
+    within(RESOLVE_TIMEOUT, || {
+        let mut addresses = Addresses::new();
+        let mut questions = Vec::new();
+        for name in names {
+            if let Ok(address) = name.parse() {
+                addresses.insert(name, Ok(vec![address]));
+            } else {
+                let source = format!("the name server, for {}", name.escape_debug());
+                questions.push((name.clone(), ask(&source, move || look_up(&name))));
+            }
+        }
+        for (name, question) in questions {
+            if let Ok(found) = question.answer() {
+                addresses.insert(name, found);
+            }
+        }
+        addresses
+    })
+}
+
+fn look_up(name: &str) -> Known<Vec<IpAddr>> {
+    (name, 0)
+        .to_socket_addrs()
+        .map(|found| found.map(|address| address.ip()).collect())
+        .map_err(|error| Unknown(Plain(&error).to_string()))
 }
 
 /// Time limit for all look-ups. Each may ask several name servers several times.
-pub(crate) const RESOLVE_TIMEOUT: Millis = Millis(10_000);
+const RESOLVE_TIMEOUT: Millis = Millis(10_000);

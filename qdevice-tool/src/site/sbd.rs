@@ -47,6 +47,8 @@ pub(crate) struct Sbd {
     pub(crate) file: PathBuf,
     /// Watchdog of the sbd that runs. `None` if none does.
     pub(crate) running: Option<Known<Watchdog>>,
+    /// Whether `running` is unknown only because the file was written after the start of sbd. That is not a sign of a fault.
+    pub(crate) is_file_newer: bool,
     /// Watchdog after the next start.
     pub(crate) configured: Known<Watchdog>,
 }
@@ -85,6 +87,7 @@ impl Sbd {
             return None;
         }
         let configured = text.and_then(|text| configured(&text));
+        let mut is_file_newer = false;
         let running = watchers.map(|watchers| {
             let disk_watchers = watchers
                 .iter()
@@ -92,7 +95,8 @@ impl Sbd {
             if let Some(oldest) = disk_watchers.min_by_key(|watcher| watcher.delay) {
                 return of_watched_disk(oldest);
             }
-            if has_changed_since(file, &files.pid) {
+            is_file_newer = has_changed_since(file, &files.pid);
+            if is_file_newer {
                 let file = file.display();
                 return Err(Unknown(format!("{file} has changed since sbd has started")));
             }
@@ -106,6 +110,7 @@ impl Sbd {
         Some(Self {
             file: file.clone(),
             running,
+            is_file_newer,
             configured,
         })
     }
@@ -118,7 +123,7 @@ impl Sbd {
 }
 
 /// Whether a file, or a symbolic link that leads to it, has changed after another file.
-pub(crate) fn has_changed_since(file: &Path, other: &Path) -> bool {
+fn has_changed_since(file: &Path, other: &Path) -> bool {
     match (fs::metadata(file), fs::metadata(other)) {
         (Ok(content), Ok(other)) => {
             let since = time_of_change(&other);

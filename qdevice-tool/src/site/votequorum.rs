@@ -1,10 +1,9 @@
 //! Asks votequorum for its state.
 
+use libqdevice::base::Millis;
 use libqdevice::io::clock;
 use libqdevice::report::QuorumView;
-use std::sync::mpsc::channel;
-use std::thread;
-use std::time::Duration;
+use tool_common::deadline::{ask, within};
 
 /// The votequorum that the tool asks.
 #[derive(Debug, Clone, Copy)]
@@ -26,13 +25,13 @@ impl Votequorum {
             Self::Simulated(view) => return view(),
         }
         let heading = clock::heading("qdevice-quorum");
-        let (sender, answer) = channel();
-        // After a timeout nobody receives the answer, and the thread ends with the process.
-        thread::spawn(move || drop(sender.send(corosync_qdevice::quorum_view(heading))));
-        let late = |_| "votequorum did not answer in time".to_owned();
-        answer.recv_timeout(TIMEOUT).map_err(late)?
+        within(TIMEOUT, || {
+            ask("votequorum", || corosync_qdevice::quorum_view(heading))
+                .answer()
+                .map_err(|late| late.to_string())?
+        })
     }
 }
 
 /// Time limit for a reply of votequorum.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Millis = Millis(5_000);

@@ -17,6 +17,8 @@ use crate::links::Links;
 use crate::resolve::resolve_nodes;
 use crate::service_manager::report_ready;
 use crate::signals::Signals;
+use crate::stalls::Stalls;
+use crate::vote_log::VoteLog;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
     Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote,
@@ -44,6 +46,8 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) last_vote: LastVote,
     pub(crate) last_servers: LastServers,
     pub(crate) health_log: HealthLog,
+    pub(crate) vote_log: VoteLog,
+    pub(crate) stalls: Stalls,
     pub(crate) links: Links,
     pub(crate) heuristics: Heuristics,
     pub(crate) keys: Keys,
@@ -129,7 +133,10 @@ impl<C: Corosync> Hub<'_, C> {
     /// Handles events until the daemon ends.
     pub(crate) async fn run(&mut self) -> Ended {
         loop {
-            let ended = match self.next().await {
+            self.stalls.on_wait(clock::now(), self.node.next_deadline());
+            let wakeup = self.next().await;
+            self.stalls.on_step(clock::now());
+            let ended = match wakeup {
                 Wakeup::Signal if self.signals.is_restart => self.handle(Event::Restart).await,
                 Wakeup::Signal | Wakeup::Ipc(IpcEvent::ShutdownAnswered) => {
                     self.handle(Event::Shutdown).await

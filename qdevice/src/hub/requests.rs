@@ -22,12 +22,14 @@ impl<C: Corosync> Hub<'_, C> {
             certificates: &self.keys.certificates,
             server_file: &self.settings.server_file,
             store_error: self.last_servers.error(),
+            stalled_ms: self.stalls.longest(),
         }
     }
 
     /// Updates the log and the status line of the service manager. After `join`, that line says what the node waits for.
     pub(super) fn show_state(&mut self) {
         let report = ipc::report(self.state());
+        self.vote_log.update(&report);
         if let Some(health) = &report.health {
             self.health_log
                 .update(clock::now(), health, self.node.config().timeout);

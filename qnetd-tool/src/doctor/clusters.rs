@@ -33,7 +33,9 @@ pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
 
 /// Finds what keeps a cluster from its quorum, or from surviving the next failure. The most urgent problem comes first.
 pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Finding> {
-    let absent = earlier_server(cluster).or_else(|| missing_nodes(cluster));
+    let absent = earlier_server(cluster)
+        .or_else(|| joining(cluster))
+        .or_else(|| missing_nodes(cluster));
     let mut findings: Vec<Finding> = split(cluster).into_iter().chain(absent).collect();
     let name = cluster.name.escape_debug();
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
@@ -114,6 +116,25 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
     ))
 }
 
+/// Finds a cluster between its first and its last `join`.
+fn joining(cluster: &ClusterReport) -> Option<Finding> {
+    let missing = words::missing(cluster);
+    if missing.is_empty() || !cluster.nodes.iter().all(|node| node.joining) {
+        return None;
+    }
+    let nodes = words::nodes(&cluster.names(), &missing);
+    Some(Finding::warning(
+        Code::Joining,
+        format!(
+            "Cluster \"{}\" uses no vote until all nodes have joined. It waits for {nodes}",
+            cluster.name.escape_debug()
+        ),
+        format!(
+            "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that the first node has used"
+        ),
+    ))
+}
+
 /// Finds configured nodes that are not connected.
 fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
     let missing = words::missing(cluster);
@@ -161,6 +182,8 @@ fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
 fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
     let mut ends = cluster.counts.disconnects.clone();
     ends.remove("asked");
+    // Every clean stop and restart of a node closes its connection.
+    ends.remove("closed");
     let total: u64 = ends.values().sum();
     if total < MIN_RECONNECTS || uptime_ms / total > RECONNECT_INTERVAL_MS {
         return None;
@@ -392,5 +415,16 @@ mod tests {
             server.heading.at_ms = Moment(server.heading.at_ms.0 + RECENT_MS);
         });
         assert!(!text.contains("failed at"), "{text}");
+    }
+
+    #[test]
+    fn clean_stops_are_not_reconnects() {
+        let text = found(|_, clusters| {
+            clusters[0]
+                .counts
+                .disconnects
+                .insert("closed".to_owned(), 50);
+        });
+        assert!(!text.contains("keep reconnecting"), "{text}");
     }
 }

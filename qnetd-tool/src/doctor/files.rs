@@ -5,7 +5,7 @@ use libqdevice::certs::OpenTokens;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use rustix::fs::statvfs;
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -31,6 +31,19 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
             format!("User {} of corosync-qnetd cannot read {shown}", user.0),
             format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
         ));
+    }
+    for parent in database.ancestors().skip(1) {
+        if fs::metadata(parent).is_ok_and(|found| !may(&found, user, ENTER)) {
+            let parent = shell_word(&parent.to_string_lossy());
+            return Some(Finding::error(
+                Code::KeysUnreadable,
+                format!(
+                    "User {} of corosync-qnetd cannot enter {parent}, so it cannot read {shown}",
+                    user.0
+                ),
+                format!("run chmod o-rwx {shown} && chmod a+x {parent}"),
+            ));
+        }
     }
     let is_open = |file: &Metadata| file.mode() & READ != 0;
     if dir.mode() & ENTER == 0 || !keys.iter().any(is_open) {
@@ -64,10 +77,25 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
     ))
 }
 
+/// Finds a read-only file system. The mounts of the daemon's process decide, because this tool may run in a sandbox.
+pub(super) fn check_read_only(dir: &Path, process: Option<i32>) -> Option<Finding> {
+    let of_daemon =
+        process.and_then(|id| statvfs(format!("/proc/{id}/root{}", dir.display())).ok());
+    let mount = of_daemon.or_else(|| statvfs(dir).ok())?;
+    mount.f_flag.contains(StatVfsMountFlags::RDONLY).then(|| {
+        Finding::error(
+            Code::StateUnwritable,
+            format!("The file system of {} is read-only: {HARM}", shell_word(&dir.to_string_lossy())),
+            "look for errors of the disk in the log of the kernel. Then repair the file system, and mount it for writing",
+        )
+    })
+}
+
+const HARM: &str = "after a restart of the server, clusters may have to wait for their vote";
+
 /// Checks that the daemon can save the votes for its next start.
 pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
     let shown = shell_word(&dir.to_string_lossy());
-    let harm = "after a restart of the server, clusters may have to wait for their vote";
     let checked = fs::metadata(dir).and_then(|found| Ok((found, statvfs(dir)?)));
     let (found, space) = match checked {
         Ok(checked) => checked,
@@ -76,7 +104,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
             let owner = user.map_or_else(String::new, |(user, _)| format!("-o {user} "));
             return Finding::warning(
                 Code::StateUnwritable,
-                format!("Cannot save votes in {shown}: {}; {harm}", Plain(&error)),
+                format!("Cannot save votes in {shown}: {}; {HARM}", Plain(&error)),
                 format!("run install -d {owner}-m 750 {shown}"),
             );
         }
@@ -87,7 +115,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
     if free < MIN_FREE || !has_files {
         return Finding::error(
             Code::DiskFull,
-            format!("The file system of {shown} is full: {harm}"),
+            format!("The file system of {shown} is full: {HARM}"),
             "delete files that you do not need from this file system",
         );
     }
@@ -95,7 +123,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
         Some(user) if !may(&found, user, WRITE | ENTER) => Finding::warning(
             Code::StateUnwritable,
             format!(
-                "User {} of corosync-qnetd cannot save votes in {shown}: {harm}",
+                "User {} of corosync-qnetd cannot save votes in {shown}: {HARM}",
                 user.0
             ),
             format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
@@ -245,7 +273,33 @@ mod tests {
         assert_eq!(finding.code, Code::DiskFull);
         fs::remove_file(&file).unwrap();
         assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        assert_eq!(check_read_only(dir.path(), None), None);
+        let remounted = Command::new("mount")
+            .args(["-o", "remount,bind,ro"])
+            .arg(dir.path())
+            .status();
+        assert!(remounted.unwrap().success());
+        for process in [None, std::process::id().try_into().ok()] {
+            assert_eq!(
+                check_read_only(dir.path(), process).unwrap().code,
+                Code::StateUnwritable
+            );
+        }
         let unmounted = Command::new("umount").arg(dir.path()).status();
         assert!(unmounted.unwrap().success());
+    }
+
+    #[test]
+    fn proposed_mode_opens_the_parent_directory() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let parent = tempfile::tempdir().unwrap();
+        let database = parent.path().join("nssdb");
+        fs::create_dir(&database).unwrap();
+        chown(&database, Some(USER.0), None).unwrap();
+        fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o770)).unwrap();
+        apply(check_access(&database, USER).unwrap().remedy.as_deref());
+        assert_eq!(check_access(&database, USER), None);
     }
 }

@@ -23,11 +23,12 @@ mod verdict;
 pub(crate) use daemon::DAEMON;
 pub(crate) use verdict::{Verdict, has_vote};
 
+use crate::installed::QNETD;
 use corosync_net_certutil::{ServerCertificates, check_moved};
 use daemon::{check_daemon, check_tls, listens_on_loopback};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
-use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::cmp::Reverse;
@@ -35,15 +36,16 @@ use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tool_common::address::{self, is_own_address};
 use tool_common::answer::{Failed, Source};
 use tool_common::cli::Format;
+use tool_common::deadline::{self, Question, ask};
 use tool_common::doctor::{self, DaemonOptions};
+use tool_common::program;
 use tool_common::tool::Exit;
 
 /// Directories, program and port that the checks of the server use. Tests use other values.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Places {
     /// Directory of the NSS database. Its parent belongs to the user of the daemon.
     database: PathBuf,
@@ -76,9 +78,14 @@ impl Places {
 
 pub(super) fn run(socket: &Path, format: Format) -> Exit {
     doctor::run("qnetd-doctor", format, || {
-        let diagnosis = diagnose(socket);
+        let diagnosis = diagnose(socket, Checks::All);
         let of_clusters = diagnosis.clusters.into_iter().flat_map(|one| one.problems);
-        diagnosis.findings.into_iter().chain(of_clusters).collect()
+        diagnosis
+            .findings
+            .into_iter()
+            .chain(of_clusters)
+            .chain(diagnosis.late)
+            .collect()
     })
 }
 
@@ -88,6 +95,15 @@ pub(crate) struct Diagnosis {
     /// All findings that are not the problem of one cluster. Causes come before their effects.
     pub(crate) findings: Vec<Finding>,
     pub(crate) clusters: Vec<ClusterDiagnosis>,
+    /// Names the sources that did not answer in time.
+    pub(crate) late: Option<Finding>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Checks {
+    All,
+    /// Without the clock and the firewall. `status` does not show their findings, and their programs are slow.
+    OfStatus,
 }
 
 #[derive(Debug)]
@@ -117,26 +133,33 @@ impl Diagnosis {
         findings
             .filter(|one| one.severity == Severity::Error || risks.contains(&one.code))
             .min_by_key(|one| Reverse(one.severity))
+            .or(self.late.as_ref())
     }
 }
 
-/// Runs all checks. `socket` is that of the command line.
-pub(crate) fn diagnose(socket: &Path) -> Diagnosis {
+/// Runs the checks. `socket` is that of the command line.
+pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
     let socket = daemon_socket(socket);
     let daemon = Source::at(&socket);
     let places = Places::of(daemon);
-    let (server, reports) = match read(daemon) {
+    let (server, reports) = match deadline::within(deadline::DOCTOR_FIRST_PART, || read(daemon)) {
         Ok((server, list)) => (Ok(server), list.clusters),
         Err(fault) => (Err(fault), Vec::new()),
     };
-    let findings = match check_moved(&places.database) {
+    let database = places.database.clone();
+    let moved = ask("the directory of the database", move || {
+        check_moved(&database)
+    });
+    let findings = examine(&places, daemon, &server, &reports, checks);
+    let findings = match moved.answer().ok().flatten() {
         // All other fixes would start this server again.
         Some(moved) => vec![Finding::error(Code::NoDatabase, moved, STAY_OFF)],
-        None => examine(&places, daemon, &server, &reports),
+        None => findings,
     };
     Diagnosis {
         server,
         findings,
+        late: doctor::check_late_sources(),
         clusters: reports
             .into_iter()
             .map(|report| ClusterDiagnosis::of(report, is_own_address))
@@ -165,45 +188,116 @@ fn examine(
     daemon: Source<'_>,
     reply: &Result<ServerReport, Failed>,
     clusters: &[ClusterReport],
+    checks: Checks,
 ) -> Vec<Finding> {
     let status = reply.as_ref().ok();
-    let user = daemon.user().or_else(|| {
-        let home = fs::metadata(places.database.parent()?).ok()?;
-        Some((home.uid(), home.gid()))
+    let boot = ask("the unit of corosync-qnetd", daemon::check_boot);
+    let certificates = ServerCertificates::at(places.database.clone());
+    let owners = ask("the list of the certificates", move || {
+        certificates.owners().ok()
     });
-    let mut findings = Vec::from_iter(daemon::check_boot());
+    let of_machine = match checks {
+        Checks::All => ask_machine(places, status, clusters),
+        Checks::OfStatus => Vec::new(),
+    };
+    let of_files = ask_files(places, daemon, status);
+
+    let mut findings = Vec::from_iter(boot.answer().ok().flatten());
     findings.extend(doctor::check_options(DAEMON, qnetd::check_options));
     findings.extend(status.map(check_tls));
-    if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
-        findings.extend(user.and_then(|user| files::check_access(&places.database, user)));
-        findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
-        findings.extend(check_certificates(places));
-    }
-    findings.extend(check_clock());
-    if let Some(state) = &places.state {
-        findings.push(files::check_state(state, user));
-    }
-    findings.extend(doctor::check_hooks(&places.hooks));
-    // A forwarder may have any port.
-    if !status.is_some_and(listens_on_loopback) {
-        let listen = status.and_then(|status| address::split(&status.listen));
-        let port = listen.map_or(places.port, |(_, port)| port);
-        let mut nodes = clusters.iter().flat_map(|cluster| &cluster.nodes);
-        findings.extend(firewall::check(port, || {
-            nodes.any(|node| !verdict::is_local(node, is_own_address))
-        }));
+    for question in of_files.into_iter().chain(of_machine) {
+        findings.extend(question.answer().unwrap_or_default());
     }
     findings.push(check_daemon(reply, places.port));
+    // The check of the certificates reports a database that cannot be read.
+    let owners = owners.answer().ok().flatten();
     if let Some(status) = status {
         findings.extend(clusters::check(status, clusters));
-        // The check of the certificates reports a database that cannot be read.
-        if let Ok(owners) = ServerCertificates::at(places.database.clone()).owners() {
+        if let Some(owners) = owners {
             findings.extend(shared_keys::check(clusters, &owners));
         }
     }
     findings.extend(doctor::check_pending_options(daemon, DAEMON));
     findings.extend(daemon::check_handover(daemon));
     findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
+    findings
+}
+
+/// Starts the checks of the keys, the saved votes and the hooks.
+fn ask_files(
+    places: &Places,
+    daemon: Source<'_>,
+    status: Option<&ServerReport>,
+) -> Vec<Question<Vec<Finding>>> {
+    let (running, process) = (daemon.user(), daemon.process());
+    let mut questions = Vec::new();
+    if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
+        let places = places.clone();
+        questions.push(ask("the certificate database", move || {
+            check_keys(&places, running.or_else(|| next_user(&places.database)))
+        }));
+    }
+    let Places {
+        database,
+        state,
+        hooks,
+        ..
+    } = places.clone();
+    if let Some(state) = state {
+        questions.push(ask("the directory of the saved votes", move || {
+            let user = running.or_else(|| next_user(&database));
+            vec![
+                files::check_read_only(&state, process)
+                    .unwrap_or_else(|| files::check_state(&state, user)),
+            ]
+        }));
+    }
+    questions.push(ask("the directory of the hooks", move || {
+        doctor::check_hooks(&hooks)
+    }));
+    questions
+}
+
+/// Starts the checks of the clock and the firewall.
+fn ask_machine(
+    places: &Places,
+    status: Option<&ServerReport>,
+    clusters: &[ClusterReport],
+) -> Vec<Question<Vec<Finding>>> {
+    let mut questions = vec![ask("the clock", || Vec::from_iter(check_clock()))];
+    // A forwarder may have any port.
+    if !status.is_some_and(listens_on_loopback) {
+        let listen = status.and_then(|status| address::split(&status.listen));
+        let port = listen.map_or(places.port, |(_, port)| port);
+        let has_nodes = clusters
+            .iter()
+            .flat_map(|cluster| &cluster.nodes)
+            .any(|node| !verdict::is_local(node, is_own_address));
+        questions.push(ask("the firewall", move || {
+            Vec::from_iter(firewall::check(port, || has_nodes))
+        }));
+    }
+    questions
+}
+
+/// Returns the user and group of a daemon that does not run. Without systemd, these are the owners of its directory.
+fn next_user(database: &Path) -> Option<(u32, u32)> {
+    QNETD.user().or_else(|| {
+        let home = fs::metadata(database.parent()?).ok()?;
+        Some((home.uid(), home.gid()))
+    })
+}
+
+fn check_keys(places: &Places, user: Option<(u32, u32)>) -> Vec<Finding> {
+    let mut findings =
+        Vec::from_iter(user.and_then(|user| files::check_access(&places.database, user)));
+    let is_unreadable = worst(&findings) == Severity::Error;
+    findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
+    findings.extend(check_certificates(places));
+    if is_unreadable {
+        // The certificate program has read the database with other rights than the daemon has.
+        findings.retain(|finding| finding.severity != Severity::Ok);
+    }
     findings
 }
 
@@ -233,7 +327,7 @@ fn check_certificates(places: &Places) -> Vec<Finding> {
 /// Checks that the clock is synchronised. `None` if systemd does not know.
 fn check_clock() -> Option<Finding> {
     let asked = ["show", "--property=NTPSynchronized", "--value"];
-    let output = Command::new("timedatectl").args(asked).output().ok()?;
+    let output = program::run("timedatectl", &asked, &[]).ok()?;
     judge_clock(&output.stdout)
 }
 

@@ -4,7 +4,7 @@ use crate::keys::{Keys, fingerprint_of};
 use crate::support::{Client, Daemon, PROGRAM, TestEnv, is_installed, output, stderr};
 use chrono::{TimeDelta, Utc};
 use libqdevice::certs::Credential;
-use libqdevice::wire::{Message, Plain, PreInit};
+use libqdevice::wire::{Echo, Message, Plain, PreInit};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslStream, SslVerifyMode};
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -118,7 +118,7 @@ fn rejects_certificate_of_another_cluster() {
     let daemon = env.start_tls("on");
     let certificate = keys.cluster("alpha");
     let mut client = env.tls_client("beta", Some(&certificate));
-    client.send(&Message::EchoRequest(libqdevice::wire::Echo::new(1)));
+    client.send(&Message::EchoRequest(Echo::new(1)));
     assert!(is_closed(&mut client));
     daemon.wait_for_log("Client doesn't sent certificate with valid CN. Disconnecting client");
     daemon.wait_for_log("(cluster beta)");
@@ -157,7 +157,7 @@ fn required_tls_rejects_plain_text() {
     }
     let _daemon = env.start_tls("req");
     let mut client = env.client();
-    let result = client.ask(&Message::EchoRequest(libqdevice::wire::Echo::new(1)));
+    let result = client.ask(&Message::EchoRequest(Echo::new(1)));
     let Some(Message::ServerError(result)) = result else {
         panic!("{result:?}");
     };
@@ -240,6 +240,62 @@ fn new_database_is_explained_to_old_nodes() {
         "{history}"
     );
     assert_eq!(failure["address"], "127.0.0.1", "{history}");
+}
+
+#[test]
+fn reloads_leak_no_memory() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if !keys.install(&env.database()) {
+        return;
+    }
+    let mut command = env.command();
+    // Otherwise each further thread gets a heap of its own.
+    command
+        .args(env.with_tls("req"))
+        .env("MALLOC_ARENA_MAX", "1");
+    let daemon = env.start_with(command);
+    let mut sizes: Vec<i64> = Vec::new();
+    for count in 1..=120 {
+        daemon.signal("HUP");
+        while daemon.log().matches("Certificates reloaded").count() < count {
+            assert!(!daemon.log().contains("Cannot reload"));
+            // Fails if the daemon has ended.
+            env.ask("status\n");
+        }
+        let usage =
+            fs::read_to_string(format!("/proc/{}/smaps_rollup", daemon.child.id())).unwrap();
+        let (_, rest) = usage.split_once("Anonymous:").unwrap();
+        sizes.push(rest.split_whitespace().next().unwrap().parse().unwrap());
+    }
+    // A further thread adds one step. A leak shows in every stretch: unloading NSS cost over 200 KiB in 30 reloads.
+    let growth = sizes
+        .windows(31)
+        .map(|stretch| stretch[30] - stretch[0])
+        .min();
+    assert!(growth.unwrap() < 60, "{sizes:?}");
+}
+
+#[test]
+fn unread_reply_is_no_error() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if !keys.install(&env.database()) {
+        return;
+    }
+    let mut command = env.command();
+    command.args(env.with_tls("req")).arg("-d");
+    let daemon = env.start_with(command);
+    let mut node = env
+        .tls_client("alpha", Some(&keys.cluster("alpha")))
+        .admitted("alpha", 1, 10_000);
+    node.send(&Message::EchoRequest(Echo::new(9)));
+    node.stream.get_ref().peek(&mut [0]).unwrap();
+    drop(node);
+    daemon.wait_for_log(" disconnected");
+    assert!(
+        !daemon.log().contains("Unhandled error"),
+        "{}",
+        daemon.log()
+    );
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn journal_entries_have_structured_fields() {
         &[&server[..], &bad].concat(),
     );
     let failed = [
-        ("PRIORITY", "3"),
+        ("PRIORITY", "5"),
         ("COROSYNC_NODE_ID", "1"),
         ("COROSYNC_REASON", "unreachable"),
     ];

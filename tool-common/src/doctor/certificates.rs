@@ -3,8 +3,8 @@ use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use serde::Deserialize;
+use std::io::ErrorKind;
 use std::path::Path;
-use std::process::Command;
 
 /// Runs a certificate program with `--check`. The program checks the database, the certificates,
 /// the names and, on a node, a TLS handshake.
@@ -19,16 +19,22 @@ pub fn check_certificates(program: &Path, database: &str) -> Vec<Finding> {
             "install the certificate program of the same version",
         )]
     };
-    let mut command = Command::new(program);
-    command.args(["--check", "--json", "--database", database]);
-    let output = match command.output() {
+    let args = ["--check", "--json", "--database", database];
+    let output = match crate::program::run(&program.to_string_lossy(), &args, &[]) {
         Ok(output) => output,
+        // The late sources have a finding of their own.
+        Err(error) if error.kind() == ErrorKind::TimedOut => return Vec::new(),
         Err(error) => return unchecked(format!(": {}", Plain(&error))),
     };
-    let Ok(Report { mut findings }) = serde_json::from_slice(&output.stdout) else {
+    let Ok(Report { findings }) = serde_json::from_slice(&output.stdout) else {
         // The script of the C package has no --check.
         return unchecked(" does not support --check".to_owned());
     };
+    of_certificate_check(findings, database)
+}
+
+/// Converts the results of `--check` to findings of a doctor.
+pub fn of_certificate_check(mut findings: Vec<Finding>, database: &str) -> Vec<Finding> {
     if findings.iter().any(|one| one.code == Code::NoPermission) {
         return vec![no_permission(format_args!(
             "the certificates in {database}"

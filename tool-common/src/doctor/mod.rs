@@ -6,10 +6,10 @@ mod options;
 mod output;
 mod unknown;
 
-pub use certificates::check_certificates;
+pub use certificates::{check_certificates, of_certificate_check};
 pub use hooks::check_hooks;
 pub use options::{
     DaemonOptions, check_option_files, check_options, check_pending_options, options_file, socket,
 };
 pub use output::{Report, describe, run};
-pub use unknown::{is_denied, is_stopped, no_permission, without_report};
+pub use unknown::{check_late_sources, is_denied, is_stopped, no_permission, without_report};

@@ -1,6 +1,7 @@
 //! Prints the findings of a doctor: errors first, and a summary last.
 
 use crate::cli::Format;
+use crate::deadline;
 use crate::screen::Screen;
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
@@ -17,7 +18,7 @@ pub fn run(name: &str, format: Format, examine: impl FnOnce() -> Vec<Finding>) -
     if shows_progress {
         let _ = write!(io::stderr(), "{PROGRESS}");
     }
-    let findings = examine();
+    let findings = deadline::within(deadline::DOCTOR, examine);
     if shows_progress {
         let _ = write!(io::stderr(), "\r{:1$}\r", "", PROGRESS.len());
     }

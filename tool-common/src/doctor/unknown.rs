@@ -1,6 +1,7 @@
 //! Findings for checks that could not look at their subject.
 
 use crate::answer::Failed;
+use crate::deadline::late_sources;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
@@ -14,6 +15,21 @@ pub fn no_permission(what: impl Display) -> Finding {
         format!("Cannot check {what}: permission denied"),
         "run this command as root",
     )
+}
+
+/// Names the sources that have not answered within the current time limit.
+pub fn check_late_sources() -> Option<Finding> {
+    let sources = late_sources();
+    (!sources.is_empty()).then(|| {
+        Finding::warning(
+            Code::CheckFailed,
+            format!(
+                "Some checks were not made, because there was no answer in time from: {}",
+                sources.join("; ")
+            ),
+            "run this command again. If the answer stays away, find out why that source hangs",
+        )
+    })
 }
 
 pub fn is_denied(error: &io::Error) -> bool {

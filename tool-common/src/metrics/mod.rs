@@ -11,6 +11,7 @@ pub use page::{Family, Page, Seconds};
 
 use crate::answer::{Failed, Source};
 use crate::cli::{Context, Format};
+use crate::deadline;
 use crate::metrics_output::{MetricsOutput, loopback};
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
@@ -75,7 +76,8 @@ impl<R: Fn(Source<'_>) -> Result<String, Failed>> Metrics<'_, R> {
 
     /// Returns metrics even if the daemon is down, so that the textfile collector always has a file.
     fn page(&self) -> String {
-        (self.read)(self.context.daemon()).unwrap_or_else(|fault| {
+        let page = deadline::within(deadline::STATUS, || (self.read)(self.context.daemon()));
+        page.unwrap_or_else(|fault| {
             self.context.tool.failed(&fault);
             // The daemon responds, but not in a way that this tool understands.
             let responds = matches!(fault, Failed::NoJson | Failed::NotRead(_));

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 /// A process can have only one open database. Opening another one blocks until the first is dropped.
 #[derive(Debug)]
 pub struct Database {
-    // Fields are dropped in this order: the session must end before the library is unloaded.
+    // Fields are dropped in this order: the session must end before the library is finalized.
     session: Session,
     _library: Softoken,
     dir: PathBuf,

@@ -27,7 +27,7 @@ pub enum Access {
 #[derive(Debug)]
 pub(super) struct Softoken {
     context: Pkcs11,
-    _lock: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, Option<Pkcs11>>,
 }
 
 impl Softoken {
@@ -35,8 +35,11 @@ impl Softoken {
     ///
     /// Only one instance per process is possible, so this blocks until another thread drops its own.
     pub(super) fn start(dir: &Path, access: Access) -> Result<Self, StartError> {
-        let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
-        let context = load().map_err(StartError::Failed)?;
+        let mut lock = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+        let context = match &*lock {
+            Some(context) => context.clone(),
+            None => lock.insert(load().map_err(StartError::Failed)?).clone(),
+        };
         let parameters = CString::new(parameters(dir, access)).map_err(|_| {
             StartError::Failed(CertError::File {
                 path: dir.to_owned(),
@@ -98,8 +101,10 @@ pub(super) enum StartError {
     Failed(CertError),
 }
 
-/// Lock that is held as long as a [`Softoken`] exists. A process can have only one at a time.
-static LOCK: Mutex<()> = Mutex::new(());
+/// The library. It stays loaded, because NSS leaks memory each time it is unloaded.
+///
+/// A [`Softoken`] holds the lock, because a process can have only one at a time.
+static LOADED: Mutex<Option<Pkcs11>> = Mutex::new(None);
 
 /// Return codes of NSS if it cannot open `cert9.db` or `key4.db`. [NSS pkcs11n.h, `CKR_NSS_*DB_FAILED`]
 const CERTDB_FAILED: std::ffi::c_ulong = 0xCE53_4351;

@@ -101,6 +101,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         other_node_list: with_other_node_list(&view),
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
+        stalled_ms: None,
         history: changes.collect(),
     }
 }

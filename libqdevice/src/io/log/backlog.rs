@@ -1,4 +1,4 @@
-use super::fields::Fields;
+use super::fields::{Fields, is_connection_to};
 use super::line::Line;
 use crate::base::{Level, LogRateLimit, Repeats, Time};
 use crate::io::clock;
@@ -54,6 +54,18 @@ impl Backlog {
         // Saves a system call if the thread checks the queue by itself.
         if has_work && queue.writer == Writer::Waiting {
             queue.writer = Writer::Pausing;
+            self.asked.notify_one();
+        }
+    }
+
+    /// Queues the counts of the failures of a peer that works again.
+    pub(super) fn end_counts(&self, peer: &str) {
+        let mut queue = self.lock();
+        for (last, count) in queue
+            .log_rate_limit
+            .release_subjects(|subject| is_connection_to(subject, peer))
+        {
+            queue.append(last.repeated(count));
             self.asked.notify_one();
         }
     }
@@ -185,7 +197,11 @@ mod tests {
     }
 
     fn texts(lines: &[Line]) -> Vec<String> {
-        lines.iter().map(|line| line.text.clone()).collect()
+        lines.iter().map(without_time).collect()
+    }
+
+    fn without_time(line: &Line) -> String {
+        line.text.split(", last at ").next().unwrap().to_owned()
     }
 
     fn failure(text: &str) -> Line {
@@ -209,14 +225,11 @@ mod tests {
         let lines: Vec<(String, Option<String>)> = queue
             .lines
             .into_iter()
-            .map(|line| (line.text, line.fields.repeated))
+            .map(|line| (without_time(&line), line.fields.repeated))
             .collect();
         let expected = [
             ("0".to_owned(), None),
-            (
-                "4 (last of 4 similar lines)".to_owned(),
-                Some("4".to_owned()),
-            ),
+            ("4 (repeated 4 times".to_owned(), Some("4".to_owned())),
         ];
         assert_eq!(lines, expected);
 
@@ -238,7 +251,7 @@ mod tests {
             backlog.push(failure(&number.to_string()));
         }
         backlog.flush(Duration::ZERO);
-        assert_eq!(texts(&backlog.take()), ["0", "2 (last of 2 similar lines)"]);
+        assert_eq!(texts(&backlog.take()), ["0", "2 (repeated 2 times"]);
     }
 
     #[test]

@@ -32,7 +32,9 @@ impl From<&Facts<'_>> for Fields {
             reason: facts.reason,
             peer: facts.peer.map(str::to_owned),
             program: facts.program.map(str::to_owned),
-            detail: facts.detail.map(str::to_owned),
+            detail: facts
+                .detail
+                .map(|detail| detail.replace(char::is_numeric, "")),
             repeated: None,
             repeats: facts.repeats,
         }
@@ -87,6 +89,10 @@ impl Origin {
         }
     }
 
+    pub(super) fn server(&self) -> &str {
+        &self.server
+    }
+
     /// Adds the node and its server to the fields of a line, unless the line already has them.
     pub(super) fn complete(&self, fields: &mut Fields) {
         for (field, value) in [
@@ -122,6 +128,13 @@ fn prefix(text: &str, max: usize) -> &str {
         end -= 1;
     }
     &text[..end]
+}
+
+/// Whether a [subject](Fields::subject) is the connection to this peer. The failures of a program do not end with it.
+pub(super) fn is_connection_to(subject: &str, peer: &str) -> bool {
+    let mut names = subject.rsplit('\n');
+    let (address, program) = (names.next(), names.nth(1));
+    address == Some(prefix(host(peer), NAME_MAX)) && program == Some("")
 }
 
 /// Returns an address without its port.
@@ -169,5 +182,18 @@ mod tests {
         assert_eq!(own.cluster.unwrap(), "K");
         assert_eq!(own.node.unwrap(), "3");
         assert_eq!(own.peer.unwrap(), "192.0.2.7:5403");
+    }
+
+    #[test]
+    fn numbers_make_no_other_kind() {
+        let subject = |detail| {
+            Fields::from(&Facts {
+                detail: Some(detail),
+                ..Facts::default()
+            })
+            .subject()
+        };
+        assert_eq!(subject("expired, now 10:01"), subject("expired, now 10:02"));
+        assert_ne!(subject("expired"), subject("revoked"));
     }
 }

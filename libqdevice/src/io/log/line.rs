@@ -32,11 +32,13 @@ impl Line {
 
     /// Returns the line as a summary of `count` similar lines, with the current time.
     pub(super) fn repeated(mut self, count: u64) -> Self {
+        let at = self.at.format("%H:%M:%S");
+        // Writing to a string cannot fail.
+        let _ = match count {
+            1 => write!(self.text, " (repeated once, at {at})"),
+            _ => write!(self.text, " (repeated {count} times, last at {at})"),
+        };
         self.at = clock::wall_now();
-        if count > 1 {
-            // Writing to a string cannot fail.
-            let _ = write!(self.text, " (last of {count} similar lines)");
-        }
         self.fields.repeated = Some(count.to_string());
         self
     }

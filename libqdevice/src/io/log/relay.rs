@@ -1,7 +1,7 @@
 use super::backlog::Backlog;
 use super::fields::{Fields, Origin};
 use super::line::Line;
-use crate::base::{Facts, Level};
+use crate::base::{Facts, Level, Repeats};
 use std::fmt::{self, Display, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,6 +22,10 @@ pub(super) struct Relay {
 impl Relay {
     /// Queues a line, unless it is a debug line and these are disabled.
     pub(super) fn log(&self, level: Level, facts: &Facts<'_>, text: &dyn Display) {
+        let peer = facts.peer.or(self.origin.get().map(Origin::server));
+        if let (Repeats::Ended, Some(peer)) = (facts.repeats, peer) {
+            self.backlog.end_counts(peer);
+        }
         if level == Level::Debug && !self.shows_debug.load(Ordering::Relaxed) {
             return;
         }
@@ -108,7 +112,7 @@ impl Visit for Text {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{NodeId, Repeats};
+    use crate::base::NodeId;
     use std::sync::mpsc;
     use std::time::Duration;
     use tracing_subscriber::layer::SubscriberExt;
@@ -197,5 +201,41 @@ mod tests {
             "x (cluster K, node_id 1, server arbiter:5403)"
         );
         assert_eq!(lines[0].fields.peer.as_deref(), Some("arbiter:5403"));
+    }
+
+    #[test]
+    fn count_precedes_the_recovery_of_its_peer() {
+        let lines = texts(|relay| {
+            for (peer, repeats, text) in [
+                ("a:1", Repeats::Counted, "a fails"),
+                ("b:1", Repeats::Counted, "b fails"),
+                ("a:2", Repeats::Counted, "a fails otherwise"),
+                ("b:2", Repeats::Counted, "b fails"),
+                ("a:3", Repeats::Ended, "a works"),
+                ("a:4", Repeats::Counted, "a fails anew"),
+            ] {
+                let facts = Facts {
+                    peer: Some(peer),
+                    repeats,
+                    ..Facts::default()
+                };
+                relay.log(Level::Error, &facts, &text);
+            }
+        });
+        let starts: Vec<_> = lines
+            .iter()
+            .filter_map(|(_, text)| text.split(',').next())
+            .collect();
+        assert_eq!(
+            starts,
+            [
+                "a fails",
+                "b fails",
+                "a fails otherwise (repeated once",
+                "a works",
+                "a fails anew",
+                "b fails (repeated once"
+            ]
+        );
     }
 }

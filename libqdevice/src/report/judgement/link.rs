@@ -31,6 +31,17 @@ impl Case<'_> {
                 round_trip.saturating_mul(4).next_multiple_of(1_000)
             ),
         );
+        if let Some(stalled) = self
+            .report
+            .stalled_ms
+            .filter(|stalled| round_trip.saturating_sub(*stalled) <= limit)
+        {
+            finding.text = format!(
+                "corosync-qdevice has stood still for {stalled} ms, so it has read the replies of {} too late for the vote",
+                self.hosts(is_slow)
+            );
+            finding.remedy = Some(STALL_FIX.to_owned());
+        }
         let counting = self.servers.iter().filter(|one| one.counts);
         let fast = counting
             .clone()
@@ -95,6 +106,9 @@ impl Case<'_> {
         })
     }
 }
+
+const STALL_FIX: &str = "find out what halts this node: a lack of memory or processor time, a paused virtual machine, or a \
+    corosync that does not answer";
 
 fn differs(host: &str, key: &str) -> Lost {
     Lost {

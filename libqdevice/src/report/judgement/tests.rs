@@ -345,3 +345,17 @@ fn late_alert_is_not_a_stopped_server() {
     let changes = json!({"link": lost, "cast": cast("nack")});
     expect(&changes, HealthState::NoArbiter, "checks the certificates");
 }
+
+#[test]
+fn stall_of_the_daemon_is_not_a_slow_network() {
+    let link = json!({"state": "connected", "connects": 1, "round_trip_ms": 6_000, "round_trip_limit_ms": 4_000});
+    for (stalled, blames_network) in [(None, true), (Some(1_999), true), (Some(2_000), false)] {
+        let text = judge(&report(&json!({"link": link, "stalled_ms": stalled})), None).to_string();
+        assert_eq!(
+            text.contains("relieve the network"),
+            blames_network,
+            "{text}"
+        );
+        assert_eq!(text.contains("stood still"), !blames_network, "{text}");
+    }
+}

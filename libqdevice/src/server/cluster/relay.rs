@@ -1,6 +1,6 @@
 //! Passes texts between the nodes of a cluster. With them, the nodes agree on their arbiters.
 //!
-//! The server does not read them, except for the question whether a take-over is safe.
+//! The server does not read them, except for its reports and the question whether a take-over is safe.
 
 use super::candidate::{Candidate, lists_relay};
 use crate::base::{Millis, NodeId, Time};
@@ -90,6 +90,22 @@ impl ClusterRelay {
 
     fn speaker(&self, node: NodeId) -> Option<&Speaker> {
         self.nodes.get(&node)?.speaker.as_deref()
+    }
+
+    /// Whether a node says that it waits for the others after `join`. Diagnostic only.
+    pub(in crate::server) fn is_joining(&self, node: NodeId) -> bool {
+        self.speaker(node)
+            .and_then(|speaker| Announcement::from_text(&speaker.text))
+            .is_some_and(|announcement| announcement.is_joining)
+    }
+
+    /// Whether an INIT comes from a process that is connected under another name of this server. Diagnostic only.
+    pub(in crate::server) fn is_second_name(&self, init: &Init) -> bool {
+        init.node
+            .and_then(|node| self.speaker(node))
+            .is_some_and(|known| {
+                init.run.is_some() && init.run == known.run && init.server_name != known.server_name
+            })
     }
 
     /// Compares an INIT with that of the connected `node`.

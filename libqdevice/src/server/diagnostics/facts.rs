@@ -34,10 +34,19 @@ impl Notice {
                 )
             }
             Self::Connected { address } => (Level::Debug, of_address(address)),
-            Self::Admitted { client, .. }
-            | Self::Left { client, .. }
-            | Self::Tested(client)
-            | Self::Confirmed { client, .. } => (Level::Debug, of_client(client)),
+            Self::Admitted { client, .. } => {
+                let repeats = Repeats::Ended;
+                (
+                    Level::Debug,
+                    Facts {
+                        repeats,
+                        ..of_client(client)
+                    },
+                )
+            }
+            Self::Left { client, .. } | Self::Tested(client) | Self::Confirmed { client, .. } => {
+                (Level::Debug, of_client(client))
+            }
             Self::TestAlgorithm(client) | Self::Unprotected(client, _) => {
                 (Level::Warning, of_client(client))
             }
@@ -50,6 +59,7 @@ impl Notice {
                     Level::Notice,
                     Facts {
                         peer,
+                        repeats: Repeats::Ended,
                         ..of_cluster(cluster)
                     },
                 )

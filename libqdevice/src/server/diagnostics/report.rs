@@ -234,6 +234,7 @@ impl Server {
             ruling: shown.votes.ruling,
             current_vote: shown.votes.current,
             may_cast: false,
+            joining: cluster.relay().is_joining(id),
         })
     }
 }

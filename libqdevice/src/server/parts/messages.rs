@@ -173,7 +173,14 @@ impl Parts {
         if let (Err(refusal), Some(client)) = (result, self.client(id)) {
             // A tool asks in this way for the number of this process.
             let is_test = request.node.is_none() && lists_relay(request);
-            turn.tell(if is_test {
+            // A node finds out in this way that two names lead to this server.
+            let cluster = client
+                .cluster
+                .as_ref()
+                .and_then(|name| self.clusters.named(name));
+            let is_second_name = refusal == Refusal::DuplicateNodeId
+                && cluster.is_some_and(|cluster| cluster.relay().is_second_name(request));
+            turn.tell(if is_test || is_second_name {
                 Notice::Tested(client)
             } else {
                 Notice::Refused(client, refusal)

@@ -199,3 +199,26 @@ fn sends_new_identity_to_nodes_with_relay() {
         )]
     );
 }
+
+#[test]
+fn second_name_of_the_server_is_no_failure() {
+    let named = |name: &str, run| Init {
+        server_name: Some(name.into()),
+        run,
+        ..relaying(1)
+    };
+    for (first, second, is_failure) in [
+        (Some(7), Some(7), false),
+        (Some(7), Some(8), true),
+        (None, None, true),
+    ] {
+        let mut bench = Bench::new();
+        connect(&mut bench, 1, named("192.0.2.9", first));
+        bench.connect_named(2, "K");
+        let out = bench.send(2, Message::Init(named("arbiter", second)));
+        let has_failure = out
+            .iter()
+            .any(|action| matches!(action, Action::Tell(notice) if notice.failure().is_some()));
+        assert_eq!(has_failure, is_failure, "{second:?}");
+    }
+}

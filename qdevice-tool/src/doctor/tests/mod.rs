@@ -4,9 +4,8 @@ mod verdicts;
 
 use super::situation::{Machine, Network};
 use super::*;
-use crate::site::{Conf, Corosync, Daemon, Fencing, Process, Sbd, SbdFiles, Site};
+use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
 use libqdevice::base::{NodeId, NodeState};
-use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::text;
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
 use serde_json::{from_value, json};
@@ -35,13 +34,12 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
             starts_corosync_at_boot: Ok(true),
             is_daemon_masked: false,
             last_versions: BTreeMap::new(),
-            is_conf_newer_than_sbd: false,
-            changed_key_file: None,
-            is_pacemaker_stopped: false,
+            pacemaker: Ok(Pacemaker::Unused),
             has_proxmox_ha: false,
             file_tests: Vec::new(),
         },
         network: Network::default(),
+        late: None,
     }
 }
 

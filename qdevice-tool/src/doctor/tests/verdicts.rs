@@ -1,6 +1,7 @@
 //! The verdict and the worst finding, as `status` shows them.
 
 use super::*;
+use crate::site::{PacemakerSettings, QuorumPolicy};
 
 #[test]
 fn verdict_includes_reboot_and_reset() {
@@ -8,7 +9,7 @@ fn verdict_includes_reboot_and_reset() {
     let healthy = node.running(|_, _| {});
     assert_eq!(
         status(&healthy),
-        "The cluster survives any single failure.\n"
+        "The cluster keeps its quorum after any single failure.\n"
     );
 
     let mut disabled = healthy.clone();
@@ -134,7 +135,7 @@ fn masked_node_gets_no_other_fix() {
 #[test]
 fn stopped_pacemaker_is_not_called_safe() {
     let mut situation = Node::new(&conf()).running(|_, _| {});
-    situation.machine.is_pacemaker_stopped = true;
+    situation.machine.pacemaker = Ok(Pacemaker::Stopped);
     let text = status(&situation);
     assert!(
         text.starts_with("It is unknown") && text.contains("start pacemaker"),
@@ -158,7 +159,7 @@ fn finds_unloaded_edit_without_a_device() {
     healthy.site.corosync = Ok(Some(Corosync::with(view, healthy.file.as_ref().unwrap())));
     assert_eq!(
         status(&healthy),
-        "The cluster survives any single failure.\n"
+        "The cluster keeps its quorum after any single failure.\n"
     );
     for file in [
         three.replace(
@@ -253,12 +254,71 @@ fn edit_of_a_link_is_not_reloaded() {
 }
 
 #[test]
-fn changed_key_is_a_doubt_but_no_error() {
-    let mut situation = Node::new(&conf()).running(|_, _| {});
-    situation.machine.changed_key_file = Some("/key".to_owned());
-    let diagnosis = diagnose(&situation);
-    assert_eq!(diagnosis.verdict.survives, None);
-    assert_eq!(worst(&diagnosis.findings), Severity::Warning);
+fn unknown_watchdog_is_no_harm() {
+    for (seconds, is_file_newer, survives) in [
+        (35, true, Some(true)),
+        (35, false, None),
+        (5, true, Some(false)),
+    ] {
+        let node = Node::new(&conf());
+        node.enable_sbd(&format!("SBD_WATCHDOG_TIMEOUT={seconds}"));
+        let mut situation = node.running(|_, _| {});
+        let sbd = situation.site.sbd.as_mut().unwrap();
+        sbd.running = Some(Err(Unknown("it cannot be read".to_owned())));
+        sbd.is_file_newer = is_file_newer;
+        assert_eq!(
+            diagnose(&situation).verdict.survives,
+            survives,
+            "{seconds} {is_file_newer}"
+        );
+    }
+}
+
+#[test]
+fn pacemaker_can_defeat_the_vote() {
+    for (policy, has_fencing, standby, survives, words) in [
+        (
+            QuorumPolicy::Ignore,
+            false,
+            &[][..],
+            false,
+            "both halves run",
+        ),
+        (
+            QuorumPolicy::Ignore,
+            true,
+            &[],
+            false,
+            "can fence the other",
+        ),
+        (
+            QuorumPolicy::Freeze,
+            false,
+            &[],
+            false,
+            "both halves can run",
+        ),
+        (QuorumPolicy::Freeze, true, &[], true, "keeps its quorum"),
+        (QuorumPolicy::Stop, false, &[], true, "has no fencing"),
+        (QuorumPolicy::Stop, true, &[1], false, "prefer-active"),
+        (QuorumPolicy::Stop, true, &[2], true, "keeps its quorum"),
+        (QuorumPolicy::Stop, true, &[1, 2], true, "keeps its quorum"),
+    ] {
+        let mut situation = Node::new(&conf()).running(|_, _| {});
+        let standby = standby.iter().copied().map(NodeId).collect();
+        situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
+            policy,
+            has_fencing,
+            standby,
+        }));
+        let text = status(&situation);
+        assert!(text.contains(words), "{words}: {text}");
+        assert_eq!(
+            diagnose(&situation).verdict.survives,
+            Some(survives),
+            "{text}"
+        );
+    }
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn diagnoses(world: &World, index: usize) -> (Diagnosis, Diagnosis) {
     );
     model_test_connection(&mut situation, is_up, has_certificate);
     let whole = diagnose(&situation);
-    let status = if quick.needs_test_connections() {
+    let status = if quick.seems_safe() {
         whole.clone()
     } else {
         quick

@@ -243,6 +243,7 @@ impl World {
             },
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),
+                is_file_newer: false,
                 running: node
                     .loaded
                     .as_ref()

@@ -63,9 +63,7 @@ fn read_rule(mut words: &[&str], port: u16) -> Option<Rule> {
                 return Some(Rule { scope, action });
             }
             ["-p", protocol, rest @ ..] => (Scope::when(*protocol == "tcp"), rest),
-            ["-s", _, rest @ ..] | ["--match-set", _, "src", rest @ ..] => (Scope::SomeNodes, rest),
             ["-i", "lo", rest @ ..] => (Scope::Never, rest),
-            ["-i" | "-d", _, rest @ ..] => (Scope::SomeRoutes, rest),
             ["--dport" | "--dports", ports, rest @ ..] => {
                 (Scope::when(includes(ports, port)), rest)
             }
@@ -82,17 +80,6 @@ fn read_rule(mut words: &[&str], port: u16) -> Option<Rule> {
                 rest,
             ),
             ["--dst-type", kind, rest @ ..] => (Scope::when(*kind == "LOCAL"), rest),
-            [
-                "-m",
-                "limit" | "hashlimit" | "connlimit" | "recent" | "mac" | "geoip",
-                rest @ ..,
-            ] => {
-                // Their options do not matter.
-                let end = rest
-                    .iter()
-                    .position(|word| ["-m", "-j", "-g"].contains(word));
-                (Scope::SomeNodes, &rest[end.unwrap_or(rest.len())..])
-            }
             ["-m" | "--comment", _, rest @ ..] => (Scope::Always, rest),
             [_, rest @ ..] => (Scope::Unknown, rest),
             [] => return None,

@@ -8,8 +8,8 @@ use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use rules::{Chain, Outcome, outcome};
 use std::fs;
-use std::process::Command;
 use tool_common::doctor::no_permission;
+use tool_common::service::output_of;
 
 /// Checks the rules of `nft` and `iptables`, which firewalld and ufw use, too.
 ///
@@ -74,17 +74,23 @@ impl Firewall {
                 self.fix(table, name, port),
             ));
         }
-        let accepts = format!("The firewall of this host does not block port {port}");
         let finding = match first(Outcome::Unknown) {
-            None => Finding::ok(accepts),
-            Some(_) if has_nodes() => Finding::ok(format!("{accepts}: nodes are connected")),
+            None => Finding::ok(format!(
+                "The firewall of this host does not block port {port}"
+            )),
+            Some(_) if has_nodes() => Finding::ok(format!(
+                "Nodes are connected to port {port}. The firewall may block other hosts"
+            )),
             Some((Chain { table, name, .. }, _)) => Finding::warning(
                 Code::CheckFailed,
                 format!(
-                    "Unknown whether the firewall blocks port {port}: chain {name} of table {table} has rules that \
-                     this check does not understand"
+                    "The firewall may block port {port} for the nodes: chain {name} of table {table} accepts only some \
+                     connections, and no node is connected"
                 ),
-                "run corosync-qdevice-tool doctor on a node, which connects to the port",
+                format!(
+                    "run corosync-qdevice-tool doctor on a node. If it cannot connect, {}",
+                    self.fix(table, name, port)
+                ),
             ),
         };
         self.is_complete.then_some(finding)
@@ -97,45 +103,45 @@ impl Firewall {
             .any(|chain| chain.name.starts_with("ufw-"));
         let by_iptables = |program| {
             format!(
-                "run {program} -I {chain} -p tcp --dport {port} -j ACCEPT, and save the rule for the next boot"
+                "run {program} -I {chain} -s ADDRESS -p tcp --dport {port} -j ACCEPT, {EACH_NODE}, and save the rules for the next boot"
             )
         };
         if self.has_firewalld {
             format!(
-                "run firewall-cmd --add-port={port}/tcp, then firewall-cmd --runtime-to-permanent"
+                "run firewall-cmd --add-rich-rule='rule family=ipv4 source address=ADDRESS port port={port} protocol=tcp accept', \
+                 {EACH_NODE}, then firewall-cmd --runtime-to-permanent"
             )
         } else if has_ufw {
-            format!("run ufw allow {port}/tcp")
+            format!("run ufw allow from ADDRESS to any port {port} proto tcp, {EACH_NODE}")
         } else if let Some(table) = table.strip_prefix(LEGACY) {
             by_iptables(format!("iptables-legacy -t{table}"))
         } else if table == "ip filter" {
             by_iptables("iptables".to_owned())
         } else {
             format!(
-                "run nft insert rule {table} {chain} tcp dport {port} accept, and add the rule to /etc/nftables.conf"
+                "run nft insert rule {table} {chain} ip saddr ADDRESS tcp dport {port} accept, {EACH_NODE}, and add the rules to /etc/nftables.conf"
             )
         }
     }
 }
+
+const EACH_NODE: &str = "once with the address of each node";
 
 /// Prefix of the tables that only `iptables-legacy` shows.
 const LEGACY: &str = "legacy";
 
 /// Returns the output of a program. `None` if the program is missing or fails.
 fn output(program: &str, args: &[&str]) -> Option<String> {
-    let output = Command::new(program)
-        .args(args)
-        .output()
-        .ok()
-        .filter(|output| output.status.success())?;
-    Some(String::from_utf8_lossy(&output.stdout).into_owned())
+    output_of(program, args).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use libqdevice::report::checks::Severity;
-    use std::process::Stdio;
+    use std::net::{TcpListener, TcpStream};
+    use std::process::{Command, Stdio};
+    use std::time::Duration;
     use test_support::namespaces::IsolatedTest;
     use test_support::script::apply;
 
@@ -167,7 +173,13 @@ mod tests {
     fn is_isolated(name: &str) -> bool {
         let isolated = IsolatedTest {
             options: &["--net"],
-            programs: &["nft", "iptables", "iptables-legacy", "iptables-restore"],
+            programs: &[
+                "ip",
+                "nft",
+                "iptables",
+                "iptables-legacy",
+                "iptables-restore",
+            ],
         };
         isolated.is_inside(&format!("doctor::firewall::tests::{name}"))
     }
@@ -185,8 +197,8 @@ mod tests {
                 "accepts",
                 "tcp dport { 22, 5400-5410 } counter accept comment \"a, drop\"",
             ),
-            ("accepts", "ip saddr 10.0.0.0/8 accept"),
-            ("accepts", "iifname \"eth1\" accept"),
+            ("unknown", "ip saddr 10.0.0.0/8 accept"),
+            ("unknown", "iifname \"eth1\" accept"),
             ("accepts", "tcp dport @open ct state new accept"),
             (
                 "accepts",
@@ -202,11 +214,11 @@ mod tests {
                 "tcp flags & (fin|syn|rst|ack) == syn tcp dport 5403 log prefix \"x\" accept",
             ),
             (
-                "accepts",
+                "unknown",
                 "tcp dport 5403 ip daddr 10.0.0.1 limit rate 3/second accept",
             ),
             (
-                "accepts",
+                "unknown",
                 "ip saddr 10.6.6.6 drop; ct state invalid drop; tcp dport != 22 jump nodes",
             ),
             ("accepts", "accept"),
@@ -225,6 +237,11 @@ mod tests {
             ("blocks", "tcp dport 5403 drop; tcp dport 5403 accept"),
             ("blocks", "tcp dport 5403 reject with tcp reset; accept"),
             ("unknown", "meta mark 7 accept"),
+            ("unknown", "ip saddr != 10.0.0.1 drop; accept"),
+            (
+                "accepts",
+                "ip saddr 10.0.0.1 accept; ct state invalid drop; tcp dport != 22 jump nodes",
+            ),
             ("unknown", "meta mark 7 drop; accept"),
             ("unknown", "iifname \"eth0\" tcp dport 5403 drop; accept"),
         ];
@@ -260,11 +277,11 @@ mod tests {
                     "-p tcp --syn --dport 5403 -m comment --comment 'a -j DROP' -j ACCEPT",
                 ),
                 (
-                    "accepts",
+                    "unknown",
                     "-s 10.0.0.0/8 -d 10.0.0.1 -p tcp -m multiport --dports 22,5400:5410 -j ACCEPT",
                 ),
                 (
-                    "accepts",
+                    "unknown",
                     "-p tcp -m state --state NEW -m limit --limit 9/s --limit-burst 2 -j ACCEPT",
                 ),
                 ("accepts", "-m addrtype --dst-type LOCAL ! -i lo -j ACCEPT"),
@@ -328,7 +345,10 @@ mod tests {
         }
         run("iptables -P INPUT DROP");
         let fix = examined().remedy;
-        assert_eq!(fix.as_deref(), Some("run ufw allow 5403/tcp"));
+        assert!(
+            fix.unwrap()
+                .starts_with("run ufw allow from ADDRESS to any port 5403 proto tcp,")
+        );
     }
 
     #[test]
@@ -355,12 +375,25 @@ mod tests {
         assert_eq!(severity(false), Severity::Warning);
     }
 
-    /// Each proposed command opens the port of a real firewall.
+    const NODE: &str = "192.0.2.1";
+    const STRANGER: &str = "192.0.2.2";
+
+    /// A connection to an address of this host comes from that address.
+    fn connects(address: &str) -> bool {
+        let address = format!("{address}:{PORT}").parse().unwrap();
+        TcpStream::connect_timeout(&address, Duration::from_millis(300)).is_ok()
+    }
+
+    /// Each proposed command opens the port of a real firewall, and only for the node.
     #[test]
     fn proposed_rule_opens_the_port() {
         if !is_isolated("proposed_rule_opens_the_port") {
             return;
         }
+        run(&format!(
+            "ip link set lo up && ip address add {NODE} dev lo && ip address add {STRANGER} dev lo"
+        ));
+        let _listener = TcpListener::bind(("0.0.0.0", PORT)).unwrap();
         for block in [
             "nft add table inet own && nft add chain inet own first '{ type filter hook input priority 0; policy drop; }'",
             "nft add table inet own && nft add chain inet own first '{ type filter hook input priority 0; }' && \
@@ -371,8 +404,15 @@ mod tests {
         ] {
             run(block);
             assert_eq!(result(), "blocks", "{block}");
-            apply(examined().remedy.as_deref());
-            assert_eq!(result(), "accepts", "{block}");
+            let fix = examined().remedy.unwrap();
+            // Both ends are on this host, so the replies need a rule too.
+            apply(Some(
+                &fix.replace("dport", "sport")
+                    .replace("ADDRESS", "192.0.2.0/24"),
+            ));
+            assert!(!connects(NODE), "{block}");
+            apply(Some(&fix.replace("ADDRESS", NODE)));
+            assert!(connects(NODE) && !connects(STRANGER), "{block}");
             run("nft flush ruleset");
         }
     }

@@ -80,7 +80,6 @@ impl Reader<'_> {
             scope = scope.min(match kind.as_str() {
                 "counter" | "log" | "notrack" | "mangle" => Scope::Always,
                 "match" => self.scope_of_match(content),
-                "limit" | "ct count" => Scope::SomeNodes,
                 "vmap" => {
                     for entry in self.elements(&content["data"]) {
                         let entry_scope = scope.min(self.scope(&content["key"], &entry[0]));
@@ -159,8 +158,6 @@ impl Reader<'_> {
                 (Some("tcp" | "th"), Some("dport")) => self.scope_of_port(value),
                 (Some("tcp"), Some("flags")) => Scope::when(value == "syn"),
                 (Some("ip"), Some("protocol")) => Scope::when(value == "tcp" || value == 6),
-                (Some("ip" | "ether"), Some("saddr")) => Scope::SomeNodes,
-                (Some("ip"), Some("daddr")) => Scope::SomeRoutes,
                 (Some("tcp" | "th" | "ip" | "ether") | None, _) => Scope::Unknown,
                 // Another protocol, such as UDP or IPv6.
                 (Some(_), _) => Scope::Never,
@@ -171,7 +168,6 @@ impl Reader<'_> {
             (Some("nfproto"), _) => Scope::when(value == "ipv4"),
             (Some("protocol"), _) => Scope::when(value == "ip"),
             (Some("iifname" | "iif"), _) if value == "lo" => Scope::Never,
-            (Some("iifname" | "iif"), _) => Scope::SomeRoutes,
             (_, Some("state")) => Scope::when(value == "new"),
             // Set by address translation.
             (_, Some("status")) => Scope::Never,

@@ -38,12 +38,8 @@ pub(super) enum Action {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
     Never,
-    /// The condition is not understood.
+    /// The condition is not understood, or selects sources, interfaces or a rate. The nodes may or may not meet it.
     Unknown,
-    /// Connections to one address or interface of this host.
-    SomeRoutes,
-    /// Connections from some hosts, or a limited number.
-    SomeNodes,
     Always,
 }
 
@@ -57,7 +53,7 @@ impl Scope {
         match self {
             Self::Never => Self::Always,
             Self::Always => Self::Never,
-            Self::Unknown | Self::SomeRoutes | Self::SomeNodes => self,
+            Self::Unknown => self,
         }
     }
 }
@@ -65,7 +61,7 @@ impl Scope {
 /// Result for one chain that the kernel calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// At least some hosts can connect.
+    /// Every host can connect.
     Accepts,
     Blocks,
     Unknown,
@@ -129,13 +125,9 @@ fn decide(chains: &[Chain], chain: &Chain, doubts: &mut Doubts, depth: usize) ->
                     drop: true,
                 }
             }
-            // A rule may drop connections of some nodes, for example of banned hosts.
-            (_, None) | (Scope::SomeNodes, Some(Decision::Drop)) => {}
+            (_, None) => {}
             (Scope::Always, Some(decision)) => return Some(decision),
-            (Scope::SomeNodes | Scope::SomeRoutes, Some(Decision::Accept)) => {
-                return Some(Decision::Accept);
-            }
-            (Scope::SomeRoutes | Scope::Unknown | Scope::Never, Some(decision)) => {
+            (Scope::Unknown | Scope::Never, Some(decision)) => {
                 doubts.add(decision);
             }
         }

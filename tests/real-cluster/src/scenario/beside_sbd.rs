@@ -32,7 +32,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "sbd-deleted-two-node",
-            "two_node was deleted under a running sbd; the doctor finds that, and its fix saves the last node",
+            "two_node was deleted under a running sbd; a further join saves the last node",
             deleted_two_node,
         ),
         scenario(
@@ -172,16 +172,7 @@ fn deleted_two_node(stage: &Stage<'_>) -> Result<Outcome> {
             "cp /run/sbd.pid /run/hidden; rm /run/sbd.pid",
         )?;
         join_both(cluster, join)?;
-        run_tool(
-            cluster,
-            host,
-            "mv /run/hidden /run/sbd.pid; sleep 1; touch corosync.conf",
-        )?;
-        let findings = doctor(cluster)?;
-        ensure!(
-            findings.contains("run corosync-qdevice-tool join on every node"),
-            "{findings}"
-        );
+        run_tool(cluster, host, "mv /run/hidden /run/sbd.pid")?;
         join_both(cluster, "join")?;
         let findings = doctor(cluster)?;
         ensure!(

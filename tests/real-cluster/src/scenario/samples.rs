@@ -22,13 +22,20 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     )]
 }
 
-const SITUATIONS: [&str; 5] = [
+const SITUATIONS: [&str; 6] = [
     "healthy",
     "device-stopped",
     "arbiter-stopped",
+    "failover",
     "split",
     "node-down",
 ];
+
+/// Stand-in that prints the messages of the host's daemon since the split.
+const JOURNALCTL: &str = r#"journalctl() {
+    case "$*" in *'-p notice') hidden=info ;; *) hidden=debug ;; esac
+    journal | tail -n +$(($(cat /run/earlier) + 1)) | grep -v "^$hidden" | cut -c 9-
+}"#;
 
 fn compare_all(stage: &Stage<'_>) -> Result<Outcome> {
     for sample in samples()? {
@@ -55,6 +62,9 @@ fn compare_all(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("n1", "systemctl start corosync-qdevice")?;
         machines.until_healthy()?;
 
+        for machine in ["nodes", "server"] {
+            machines.run(machine, "journal | wc -l >/run/earlier")?;
+        }
         cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
         cluster
             .votes()
@@ -62,6 +72,7 @@ fn compare_all(stage: &Stage<'_>) -> Result<Outcome> {
                 now.node(1).in_service()
                     && now.all(&[1, 2], |node| node.members.len() == 1 && !node.syncing)
             })?;
+        compare(machines, "failover")?;
         compare(machines, "split")?;
 
         machines.run("n2", "systemctl stop corosync")?;
@@ -123,7 +134,10 @@ fn compare(machines: Machines<'_>, situation: &str) -> Result<()> {
         let limit = Duration::from_secs(if writes { 2 } else { 30 });
         let mut output = String::new();
         let is_same = interrupt::until("the sample", limit, || {
-            output = machines.run(machine, &format!("COLUMNS=100 {command} || true"))?;
+            output = machines.run(
+                machine,
+                &format!("{JOURNALCTL}; COLUMNS=100 {command} || true"),
+            )?;
             Ok((without_times(&output) == without_times(&sample.output)).then_some(()))
         });
         if writes && is_same.is_err() {

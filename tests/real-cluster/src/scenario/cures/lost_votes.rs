@@ -57,7 +57,7 @@ fn revoked(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("server", &revoke)?;
         let words = [
             "does NOT survive the failure of n1",
-            "Code: wrong-certificate",
+            "Fix: run corosync-qdevice-tool doctor",
         ];
         says(machines, "n2", &words)?;
         lose_first_node(machines.0, &[])?;

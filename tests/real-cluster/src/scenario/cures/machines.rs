@@ -19,6 +19,14 @@ impl<'a> Machines<'a> {
     /// Starts corosync without a device, and lets all nodes join the server with the name `arbiter`.
     pub(in crate::scenario) fn set_up(cluster: &'a Cluster) -> Result<Self> {
         let machines = Self(cluster);
+        machines.run("nodes", &machines.prepare_join()?)?;
+        machines.run("nodes", "cp corosync.conf joined.conf")?;
+        Ok(machines)
+    }
+
+    /// Starts corosync without a device, and the server. Returns the command with which a node joins.
+    pub(super) fn prepare_join(self) -> Result<String> {
+        let (machines, cluster) = (self, self.0);
         let device = cluster.conf().device.to_string();
         for id in cluster.ids() {
             edit(cluster, id, |text| text.replace(&device, ""))?;
@@ -46,12 +54,10 @@ impl<'a> Machines<'a> {
             "server",
             &format!("corosync-qnetd-tool token {CLUSTER} --host arbiter"),
         )?;
-        machines.run(
-            "nodes",
-            &format!("{} --algorithm ffsplit", printed_command(&printed)?),
-        )?;
-        machines.run("nodes", "cp corosync.conf joined.conf")?;
-        Ok(machines)
+        Ok(format!(
+            "{} --algorithm ffsplit",
+            printed_command(&printed)?
+        ))
     }
 
     /// Runs a shell command that must succeed, in `/etc/corosync`. Returns the output of the last machine.
@@ -167,5 +173,6 @@ pub(super) const PRIVATE_ETC: &str = "mkdir /run/etc /run/upper /run/work
 const FUNCTIONS: &str = r#"set -e; export EDITOR='sed -i d'
 add() { after=$1; shift; sed -i "/$after/a $*" corosync.conf; }
 options() { echo "COROSYNC_QNETD_OPTIONS=\"$*\"" >/etc/default/corosync-qnetd; }
+journal() { awk '$4 != "debug"' /var/log/corosync/corosync-q*.out | cut -c 17-; }
 link() { ip -o link | awk -F '[:@] *' '$2 != "lo" && /LOWER_UP/ { print $2 }'; }
 "#;

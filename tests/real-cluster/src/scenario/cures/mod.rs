@@ -2,10 +2,14 @@
 //!
 //! `tests/data/cures.txt` has the situations.
 
+mod evidence;
 mod follow;
 mod list;
+mod looking;
 mod lost_votes;
 mod machines;
+mod pacemaker;
+mod routine;
 mod server;
 mod status;
 mod two_halves;
@@ -61,6 +65,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         unloaded::scenarios(),
         lost_votes::scenarios(),
         watchdog::scenarios(),
+        looking::scenarios(),
+        evidence::scenarios(),
+        pacemaker::scenarios(),
+        routine::scenarios(),
     ];
     groups.chain(verdicts.into_iter().flatten()).collect()
 }

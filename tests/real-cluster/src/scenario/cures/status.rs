@@ -11,7 +11,7 @@ use crate::scenario::{Outcome, Stage};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::report::Code;
 
-pub(super) const SURVIVES: &str = "The cluster survives any single failure.";
+pub(super) const SURVIVES: &str = "The cluster keeps its quorum after any single failure.";
 pub(super) const KEEPS_VOTE: &str = "keeps the vote of this arbiter if any one node fails.";
 
 /// Waits until `status` on a node has all these words. Returns its output.

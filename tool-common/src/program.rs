@@ -1,0 +1,103 @@
+//! Finds and runs the programs of the system, within the current [time limit](crate::deadline).
+//!
+//! A late program keeps running, because no signal ends a process that waits for a disk. Its standard input is a locked file.
+//! So no tool starts the same command again before it has ended.
+
+use crate::deadline::{ask, time_left};
+use rustix::fs::{FlockOperation, MemfdFlags, flock, memfd_create};
+use rustix::io::Errno;
+use std::env;
+use std::fs::{DirBuilder, File};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+/// Runs a program with this input. The error of a late program has the kind `TimedOut`.
+pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
+    let path = find(program).ok_or(Errno::NOENT)?;
+    let is_limited = time_left().is_some();
+    let mut command = match find("timeout") {
+        Some(timeout) if is_limited => {
+            let mut command = Command::new(timeout);
+            command.args(["-s", "KILL", LONGEST_RUN]).arg(&path);
+            command
+        }
+        Some(_) | None => Command::new(&path),
+    };
+    command.args(args);
+    if let Ok(search) = env::join_paths(directories()) {
+        command.env("PATH", search);
+    }
+    let lock = if is_limited {
+        // Only root can create the file. The programs of other users have only the longest run.
+        lock_file(&path, args).ok()
+    } else {
+        None
+    };
+    let input = input.to_vec();
+    let line = [&[program], args].concat().join(" ");
+    ask(&line, move || output(command, lock, &input))
+        .answer()
+        .map_err(|late| io::Error::new(io::ErrorKind::TimedOut, late))?
+}
+
+fn output(mut command: Command, lock: Option<File>, input: &[u8]) -> io::Result<Output> {
+    let file = match lock {
+        Some(file) => file,
+        None => memfd_create("input", MemfdFlags::CLOEXEC)?.into(),
+    };
+    flock(&file, FlockOperation::LockExclusive)?;
+    file.set_len(0)?;
+    file.write_all_at(input, 0)?;
+    let output = command.stdin(file.try_clone()?).output();
+    file.set_len(0)?;
+    // A process that the program has left behind must not keep the lock.
+    flock(&file, FlockOperation::Unlock)?;
+    output
+}
+
+fn lock_file(program: &Path, args: &[&str]) -> io::Result<File> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(LOCKS)?;
+    let mut hasher = DefaultHasher::new();
+    (program, args).hash(&mut hasher);
+    File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(format!("{LOCKS}/{:016x}", hasher.finish()))
+}
+
+fn find(program: &str) -> Option<PathBuf> {
+    directories()
+        .into_iter()
+        .map(|directory| directory.join(program))
+        .find(|path| {
+            path.metadata()
+                .is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
+        })
+}
+
+/// Returns the directories of `PATH`, of this tool, and of the system. Under cron or `su`, `PATH` lacks some of them.
+fn directories() -> Vec<PathBuf> {
+    let mut directories = Vec::new();
+    if let Some(path) = env::var_os("PATH") {
+        directories.extend(env::split_paths(&path).filter(|one| !one.as_os_str().is_empty()));
+    }
+    if let Ok(tool) = env::current_exe() {
+        directories.extend(tool.parent().map(Path::to_owned));
+    }
+    directories.extend(env::split_paths(SYSTEM));
+    directories
+}
+
+const SYSTEM: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const LOCKS: &str = "/run/corosync-tools";
+
+/// Seconds after which a late program is killed. It might otherwise keep its lock after the fault is over.
+const LONGEST_RUN: &str = "60";
