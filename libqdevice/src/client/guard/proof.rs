@@ -21,7 +21,8 @@
 //! 2. A node withdraws its vote when its grants end. Outside a ring of all nodes, that rules out a proof until all have met.
 //! 3. That leaves a node which has lost its servers in the ring of all nodes, and notices the split late. It withdraws the vote in
 //!    its next ring, unless it has reconnected and a majority has told it to wait. But a server that has granted the vote to the
-//!    absent node answers the report of the old ring with a NACK: see `is_left_behind` in `vote/lms/judge.rs`.
+//!    absent node answers the report of the old ring with a NACK, unless the absent node says that it cannot use the vote. See
+//!    `is_left_behind` in `vote/lms/judge.rs`.
 //!
 //! Step 3 is policy, and needs a server that still knows that grant. A server forgets it in a crash, and about 44 s after it has
 //! lost the holder. The late node can then get the vote and a proof, and the ring that has served can later serve beside it. That

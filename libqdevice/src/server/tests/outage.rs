@@ -87,21 +87,44 @@ fn lasting_split_is_decided_after_half_a_heartbeat() {
     );
 }
 
+/// Splits two nodes, of which node 1 has been silent for this many milliseconds. Returns the votes that the server pushes.
+fn split_after_silence(
+    algorithm: Algorithm,
+    keep: KeepActivePartition,
+    silence: u64,
+) -> Vec<(u64, Option<Vote>)> {
+    let mut bench = one_ring(&[1, 2], |node| Init {
+        algorithm: Some(algorithm_number(algorithm)),
+        ..ours(node, 1)
+    });
+    for peer in [1, 2] {
+        let options = Options {
+            keep_active_partition: Some(keep),
+            ..Options::default()
+        };
+        bench.send(peer, Message::SetOption(options));
+    }
+    alone(&mut bench, 1, 1);
+    bench.advance(1_000);
+    echo(&mut bench, 2);
+    bench.advance(silence - 1_000);
+    alone(&mut bench, 2, 2)
+}
+
 #[test]
 fn silent_partition_loses_tie() {
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
         for (silence, loser) in [(2_000, 2), (2_001, 1)] {
-            let mut bench = one_ring(&[1, 2], |node| Init {
-                algorithm: Some(algorithm_number(algorithm)),
-                ..ours(node, 1)
-            });
-            alone(&mut bench, 1, 1);
-            bench.advance(1_000);
-            echo(&mut bench, 2);
-            bench.advance(silence - 1_000);
-            assert_eq!(alone(&mut bench, 2, 2), [(loser, Some(Vote::Nack))]);
+            let votes = split_after_silence(algorithm, KeepActivePartition::Enabled, silence);
+            assert_eq!(votes, [(loser, Some(Vote::Nack))]);
         }
     }
+}
+
+#[test]
+fn strict_tie_breaker_ignores_silence() {
+    let votes = split_after_silence(Algorithm::FfSplit, KeepActivePartition::Disabled, 2_001);
+    assert_eq!(votes, NACK_2);
 }
 
 #[test]
@@ -115,20 +138,29 @@ fn silence_moves_no_vote() {
     assert_eq!(bench.granted(), [1]);
 }
 
-/// Node 1 returns to the server before it has noticed the split, or with the news of a merge.
+/// Node 1 returns to the server before it has noticed the split, or with the news of a merge. Node 2 may wait for all nodes.
 #[test]
 fn lms_refuses_ring_that_the_winner_has_left() {
     let lms = |node| Init {
         algorithm: Some(algorithm_number(Algorithm::Lms)),
         ..ours(node, 1)
     };
-    for (seq, vote) in [(8, Vote::Nack), (16, Vote::WaitForReply)] {
+    for (seq, lease_of_winner, vote) in [
+        (8, None, Vote::Nack),
+        (16, None, Vote::WaitForReply),
+        (8, Some(LeaseUpdate::CannotUse), Vote::WaitForReply),
+    ] {
         let mut bench = one_ring(&[1, 2], lms);
         for _ in 0..13 {
             bench.advance(1_000);
             echo(&mut bench, 2);
         }
-        assert_eq!(alone(&mut bench, 2, 2), [(2, Some(Vote::Ack))]);
+        let report = NodeListReport {
+            lease: lease_of_winner,
+            ..NodeListReport::membership(4, RingId::new(2, 12), NodeList::of_ids([2]))
+        };
+        let actions = bench.send(2, Message::NodeList(report));
+        assert_eq!(announced(&actions), [(2, Some(Vote::Ack))]);
         bench.connect_named(3, "K");
         bench.send(3, Message::Init(lms(1)));
         bench.send(3, config(&[1, 2]));

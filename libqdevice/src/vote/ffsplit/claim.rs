@@ -32,6 +32,9 @@ struct Half {
     /// `keep_active_partition_tie_breaker` is off.
     active: bool,
     /// Number of members that still answer. A silent one may be dead, although its connection has not timed out yet.
+    ///
+    /// 0 if `keep_active_partition_tie_breaker` is off. The next decision would then move the vote back, and servers that
+    /// have decided at different times would never agree.
     answering: usize,
     /// Whether the partition has the node that the tie-breaker names.
     preferred: bool,
@@ -125,11 +128,15 @@ fn rank(partition: &Partition<'_>, view: View<'_>, rules: Rules<'_>) -> Option<R
             let active = rules
                 .active
                 .and_then(|active| connected.iter().find(|id| active.contains(id)));
+            let answering = match rules.active {
+                Some(_) => partition.answering(view, rules.now),
+                None => 0,
+            };
             Some(Rank::Half(Half {
                 score: partition.score(view),
                 connected: connected.len(),
                 active: active.is_some(),
-                answering: partition.answering(view, rules.now),
+                answering,
                 preferred: rules.prefers(partition),
                 lowest: Reverse(*active.or(connected.first())?),
             }))

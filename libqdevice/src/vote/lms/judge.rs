@@ -234,11 +234,16 @@ impl LastMan {
 /// Whether our node reports a ring of which another member has already got the vote without it.
 ///
 /// That node must not wait for the vote in its next ring. It could later keep that vote without a lease, while the other member
-/// ends its wait for all nodes: see [`Proof`](crate::client::guard::Proof).
+/// ends its wait for all nodes: see [`Proof`](crate::client::guard::Proof). A member that has no use for the vote has not served,
+/// and keeps waiting.
 fn is_left_behind(access: &Access<'_>) -> bool {
     let (guard, node) = (access.guard(), access.view().subject());
     let (Some(member), Some(expiry)) = (access.view().member(node), guard.expiry(node)) else {
         return false;
+    };
+    let may_have_served = |other| {
+        let member = access.view().member(other);
+        member.is_none_or(|member| !member.cannot_use_vote)
     };
     expiry.is_leased()
         && guard.renewed_grant(node).is_none()
@@ -246,6 +251,7 @@ fn is_left_behind(access: &Access<'_>) -> bool {
             member.membership.contains(other)
                 && holder.grant.ring.seq > member.ring.seq
                 && !holder.grant.nodes.contains(&node)
+                && may_have_served(other)
         })
 }
 
