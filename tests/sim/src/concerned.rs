@@ -344,11 +344,17 @@ impl World {
         has_member_left || has_forgotten || (is_delayed || has_member_moved) && was_out_of_reach
     }
 
-    /// Returns whether a node has connected again after the rival had got the vote.
+    /// Returns whether a node has connected again after the rival had got the vote, or in that moment.
+    ///
+    /// A server does not wait for the confirmation of a connection that a new one has replaced. The node hears of its
+    /// admission a little later.
     fn has_returned_too_late(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
         let (_, first_ack_at) = self.nodes[overlap.rival].device.first_ack;
-        self.heard_servers(node) > 0 && node.device.admitted_at > first_ack_at
+        let sent_at = node.device.admission_sent_at;
+        let is_being_admitted =
+            sent_at >= first_ack_at && self.now <= sent_at + self.longest_round_trip();
+        is_being_admitted || self.heard_servers(node) > 0 && node.device.admitted_at > first_ack_at
     }
 }
 
@@ -413,4 +419,31 @@ impl Overlap {
 fn votes_of(conf: &Conf) -> impl PartialEq {
     let device = conf.device.map(|device| device.votes);
     (&conf.nodes, device, conf.expected_votes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Flaw, Plan};
+
+    #[test]
+    fn admission_excuses_for_one_round_trip() {
+        let mut world = World::new(&Plan::quiet(0, Algorithm::Lms, 2), Flaw::None);
+        let overlap = Overlap {
+            kind: OverlapKind::Forming,
+            node: 0,
+            rival: 1,
+        };
+        world.nodes[1].device.first_ack.1 = 1_000;
+        let round_trip = world.longest_round_trip();
+        for (sent_at, now, is_excused) in [
+            (1_000, 1_000 + round_trip, true),
+            (1_000, 1_001 + round_trip, false),
+            (999, 1_000, false),
+        ] {
+            world.nodes[0].device.admission_sent_at = sent_at;
+            world.now = now;
+            assert_eq!(world.has_returned_too_late(overlap), is_excused);
+        }
+    }
 }

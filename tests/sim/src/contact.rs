@@ -45,6 +45,14 @@ impl World {
         }
     }
 
+    /// Records a message that a server sends, if it admits a node.
+    pub(crate) fn note_admission(&mut self, peer: PeerId, message: &Message) {
+        let admits = matches!(message, Message::InitReply(reply) if reply.error == Some(0));
+        if let (true, Some(link)) = (admits, self.links.get(&peer.0)) {
+            self.nodes[link.node].device.admission_sent_at = self.now;
+        }
+    }
+
     /// Records a poll in favour that the leases of a majority do not cover.
     pub(crate) fn note_unleased_vote(&mut self, index: usize, ring: RingId) {
         // Even on a slow link, a lease allows a poll only for 0.4 timeouts.
@@ -58,17 +66,12 @@ impl World {
     }
 
     /// Checks [`Rule::SilentWinner`] when a server decides.
-    pub(crate) fn check_tie(&mut self, server: usize, finding: &Finding) -> Checked {
+    pub(crate) fn check_tie(&self, server: usize, finding: &Finding) -> Checked {
         let Finding::Partition { nodes, reason } = finding else {
             return Ok(());
         };
-        self.has_silence_decided = match reason {
-            VoteReason::Answering => true,
-            // Several servers keep one another's choice, because a node returns the votes of a minority.
-            _ => self.has_silence_decided && self.arbiters.len() > 1,
-        };
         let is_tie = matches!(reason, VoteReason::TieBreaker | VoteReason::LowestConnected);
-        if !is_tie || self.plan.has_c_handover() {
+        if !is_tie || self.plan.has_c_handover() || self.follows_tie_breaker() {
             return Ok(());
         }
         let (winners, losers): (Vec<&Link>, Vec<&Link>) = self

@@ -3,7 +3,7 @@
 use crate::invariants::{Checked, Rule, broken};
 use crate::link::Link;
 use crate::world::World;
-use libqdevice::base::{Algorithm, RingId};
+use libqdevice::base::{Algorithm, NodeId, RingId};
 
 impl World {
     /// Checks [`Rule::ServingKeepsVote`] when the server sends a NACK for `ring` on a connection.
@@ -11,12 +11,17 @@ impl World {
         let node = &self.nodes[link.node];
         let members: Vec<usize> = node.members().collect();
         let is_outside = |index: usize| !members.contains(&index);
-        // A node that has died is quorate for the server until it times out.
-        let has_rival = (0..self.nodes.len())
-            .any(|other| is_outside(other) && self.nodes[other].claims_quorum)
-            || self.links.values().any(|other| {
-                is_outside(other.node) && other.server_open && other.has_reported_quorum
-            });
+        // A node that has died is quorate for the server until it times out. A majority that has just formed will be quorate.
+        let seems_quorate = |other: &Link| {
+            let configured = node.votequorum.conf().nodes.len();
+            other.has_reported_quorum
+                || is_majority_without(&other.reported_members, NodeId(node.id), configured)
+        };
+        let has_rival =
+            (0..self.nodes.len()).any(|other| is_outside(other) && self.nodes[other].claims_quorum)
+                || self.links.values().any(|other| {
+                    is_outside(other.node) && other.server_open && seems_quorate(other)
+                });
         let serves = node.runs()
             && node.claims_quorum
             && link.has_reported_quorum
@@ -35,14 +40,17 @@ impl World {
 
     /// Returns whether a rule of the administrator, or a doubt about the configuration, lets the server move the vote.
     fn may_move_vote(&self) -> bool {
-        let follows_tie_breaker =
-            self.plan.algorithm == Algorithm::FfSplit && !self.plan.keep_active_partition;
         self.plan.heuristics
-            || follows_tie_breaker
+            || self.follows_tie_breaker()
             || !self.has_one_own_server()
             || self.have_read_different_lists()
             || self.have_read_different_votes()
             || self.has_unreported_list()
+    }
+
+    /// Returns whether the administrator wants the tie-breaker to decide every tie.
+    pub(crate) fn follows_tie_breaker(&self) -> bool {
+        self.plan.algorithm == Algorithm::FfSplit && !self.plan.keep_active_partition
     }
 
     /// Checks [`Rule::CountedWithdrawal`] when our qdevice confirms a NACK.
@@ -73,5 +81,22 @@ impl World {
 
     pub(crate) fn has_one_own_server(&self) -> bool {
         self.plan.all_servers() == 1 && !self.plan.has_c_handover()
+    }
+}
+
+fn is_majority_without(members: &[NodeId], node: NodeId, configured: usize) -> bool {
+    members.len() * 2 > configured && !members.contains(&node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_majority_of_other_nodes_is_rival() {
+        let members = [1, 2, 3].map(NodeId);
+        assert!(is_majority_without(&members, NodeId(4), 4));
+        assert!(!is_majority_without(&members, NodeId(3), 4));
+        assert!(!is_majority_without(&members[..2], NodeId(4), 4));
     }
 }

@@ -1,5 +1,6 @@
 //! TCP connection between a node and the server. It may be slow, stall or break, but it keeps messages in order.
 
+use libqdevice::base::NodeId;
 use libqdevice::server::PeerId;
 use libqdevice::wire::Message;
 use std::collections::VecDeque;
@@ -77,6 +78,8 @@ pub(crate) struct Link {
     pub(crate) vanished: bool,
     /// Whether the server has last heard on this connection that the node is quorate.
     pub(crate) has_reported_quorum: bool,
+    /// Members of the last ring that the server has heard of on this connection.
+    pub(crate) reported_members: Vec<NodeId>,
     /// Whether the server has sent an ACK, so that the messages of the node renew a lease.
     pub(crate) has_ack: bool,
     /// Time at which the server has read the last message.
@@ -134,6 +137,7 @@ impl Link {
             server_open: true,
             vanished: false,
             has_reported_quorum: false,
+            reported_members: Vec::new(),
             has_ack: false,
             heard_at: 0,
         }

@@ -49,8 +49,7 @@ impl World {
         // A node that expects too few votes ends its wait with the vote alone.
         let is_useless = |other: &&Node| {
             other.votequorum.waits_for_all()
-                // The NACK may have been under way for long. It was not useless if it was sent before the loss.
-                && other.lost_quorum_at <= refused_at
+                && had_lost_quorum(other, refused_at)
                 && !other.votequorum.is_syncing()
                 && !self.could_serve(&other.members().collect::<Vec<_>>())
         };
@@ -255,7 +254,6 @@ impl World {
         let has_lost_quorum = |node: &Node| self.plan.wait_for_all && !node.votequorum.is_quorate();
         let has_other_rule = self.plan.keep_active_partition
             || self.plan.heuristics
-            || self.has_silence_decided
             || !self
                 .partitions
                 .iter()
@@ -304,6 +302,13 @@ impl World {
     }
 }
 
+/// Returns whether the last loss of a node's quorum, by a vote or by a reboot, had occurred at this time.
+///
+/// A NACK may have been under way for long. It was not useless if it was sent before that loss.
+fn had_lost_quorum(node: &Node, at: u64) -> bool {
+    node.lost_quorum_at.max(node.started_at) <= at
+}
+
 /// Returns whether the chosen nodes of a file would be quorate without a vote if they started together.
 pub(crate) fn are_quorate_at_start(conf: &Conf, is_chosen: impl Fn(u32) -> bool) -> bool {
     let file = Conf {
@@ -327,6 +332,14 @@ pub(crate) fn are_quorate_at_start(conf: &Conf, is_chosen: impl Fn(u32) -> bool)
 mod tests {
     use super::*;
     use crate::{Flaw, Plan};
+
+    #[test]
+    fn only_reboot_after_nack_excuses_it() {
+        let mut world = World::new(&Plan::quiet(0, Algorithm::Lms, 2), Flaw::None);
+        world.nodes[0].started_at = 1_000;
+        assert!(!had_lost_quorum(&world.nodes[0], 999));
+        assert!(had_lost_quorum(&world.nodes[0], 1_000));
+    }
 
     #[test]
     fn other_server_excuses_for_one_round_trip() {
