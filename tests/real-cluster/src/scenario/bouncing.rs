@@ -38,7 +38,7 @@ fn conf() -> Conf {
 }
 
 fn bouncing_port(stage: &Stage<'_>) -> Result<Outcome> {
-    stage.with_cluster(conf(), |cluster, outcome| {
+    stage.with_cluster_tolerating(tolerated_overlap(stage), conf(), |cluster, outcome| {
         cluster.boot()?;
         pause_randomly(cluster)?;
         let began = cluster.isolate(Place::Node(1))?;
@@ -59,8 +59,7 @@ fn bouncing_port(stage: &Stage<'_>) -> Result<Outcome> {
 
 fn lossy_port(stage: &Stage<'_>) -> Result<Outcome> {
     let length = Duration::from_secs(60);
-    let tolerated = if has_c(stage) { length } else { TOLERANCE };
-    stage.with_cluster_tolerating(tolerated, conf(), |cluster, outcome| {
+    stage.with_cluster_tolerating(tolerated_overlap(stage), conf(), |cluster, outcome| {
         cluster.boot()?;
         pause_randomly(cluster)?;
         let began = Moment::now();
@@ -82,6 +81,15 @@ fn lossy_port(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.heal()?;
         cluster.wait_for_all_votes().map(drop)
     })
+}
+
+/// Returns how long both nodes may be quorate. The C programs hand the vote over too early (limit `c-arbiter`).
+fn tolerated_overlap(stage: &Stage<'_>) -> Duration {
+    if has_c(stage) {
+        Duration::from_secs(60)
+    } else {
+        TOLERANCE
+    }
 }
 
 fn has_c(stage: &Stage<'_>) -> bool {
