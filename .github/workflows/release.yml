@@ -1,4 +1,4 @@
-# Builds the files of a release for all processors, signs them, and publishes them as GitHub Pages. docs/release.md has the set-up.
+# Builds the files of a release for all processors, signs them, and publishes them as GitHub Pages. docs/design/release.md has the set-up.
 name: Release
 
 on:
@@ -51,7 +51,7 @@ jobs:
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
         run: |
-          [ -n "$SIGNING_KEY" ] || { echo "Add the secret SIGNING_KEY, as docs/release.md says."; exit 1; }
+          [ -n "$SIGNING_KEY" ] || { echo "Add the secret SIGNING_KEY, as docs/design/release.md says."; exit 1; }
           export GNUPGHOME="$(mktemp -d)"
           trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
           printenv SIGNING_KEY | gpg --batch --import

@@ -38,7 +38,7 @@ fn main() -> Result<()> {
     let what: &String = words.get_one("what").context("is required")?;
     match what.as_str() {
         "table" => {}
-        "page" => return page::update(&figures, Path::new("docs")),
+        "page" => return page::update(&figures, Path::new("docs/reference")),
         _ => run(&words, what, csv, &mut figures)?,
     }
     println!("{}", figures.table());

@@ -1,4 +1,4 @@
-//! Results and picture of `docs/performance.md`.
+//! Results and picture of `docs/reference/performance.md`.
 
 use crate::figures::Figures;
 use crate::plot;
@@ -126,12 +126,12 @@ mod tests {
 
     #[test]
     fn page_has_the_latest_figures() {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference");
         let read = |name| fs::read_to_string(docs.join(name)).unwrap();
         let mut figures = Figures::default();
         figures.read(&read("performance/figures.csv"));
         let page = read("performance.md");
-        let how = "Fix: cargo run -p bench -- page --csv docs/performance/figures.csv";
+        let how = "Fix: cargo run -p bench -- page --csv docs/reference/performance/figures.csv";
         assert_eq!(with_results(&page, &figures).unwrap(), page, "{how}");
     }
 }

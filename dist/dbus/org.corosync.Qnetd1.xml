@@ -1,6 +1,6 @@
 <!DOCTYPE node PUBLIC "-//freedesktop//DTD D-BUS Object Introspection 1.0//EN"
  "http://www.freedesktop.org/standards/dbus/1.0/introspect.dtd">
-<!-- As the daemon shows it; docs/dbus.md explains it. -->
+<!-- As the daemon shows it; docs/reference/dbus.md explains it. -->
 <node>
   <interface name="org.corosync.Qnetd1.Manager">
     <!--

@@ -1,4 +1,4 @@
-//! D-Bus service `org.corosync.Qdevice1`, described in docs/dbus.md and dist/dbus.
+//! D-Bus service `org.corosync.Qdevice1`, described in docs/reference/dbus.md and dist/dbus.
 //!
 //! The service makes no decisions. It reads the report of the daemon when somebody asks and after events. It passes requests
 //! to the hub.

@@ -285,7 +285,7 @@ stops() { if [ "$1" = ufw ]; then echo 'ufw disable'; else echo 'systemctl stop 
 moved_server() {
     local commands=0
     say "Back up, restore and move the server"
-    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/reference/enrolment.md
     runs server 'corosync-qnetd-certutil --restore qnetd.tar'
     proposed_by_output
     check "finds its own identity" runs server 'corosync-qnetd-certutil --restore qnetd.tar'

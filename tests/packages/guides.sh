@@ -1,7 +1,7 @@
 # Trials of the guides on three machines: each command below a heading runs as it is written, where the comment behind
 # it says. deb.sh sources this file after guide.sh.
 
-tools=docs/cluster-tools.md
+tools=docs/guide/cluster-tools.md
 commands=0
 
 # follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the one before ran.
@@ -108,9 +108,9 @@ guide_crmsh() {
     lan_down
 }
 
-# Follows docs/several-arbiters.md. The cluster has its device, with the first server.
+# Follows docs/guide/several-arbiters.md. The cluster has its device, with the first server.
 two_more_arbiters() {
-    local guide=docs/several-arbiters.md name
+    local guide=docs/guide/several-arbiters.md name
     documented server 'corosync-qnetd-tool backup qnetd.tar' $guide
     for name in server2 server3; do
         step $name 'apt-get install -y -q corosync-qnetd'
@@ -229,7 +229,7 @@ guide_ansible() {
 
 # Ansible writes corosync.conf from a template, whose section quorum comes from the guide.
 guide_template() {
-    local guide=docs/templates.md name token
+    local guide=docs/guide/templates.md name token
     say "A template writes corosync.conf"
     fresh_machines || return
     on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY; cat >/root/give/template.yml' <<'PLAY'
@@ -290,7 +290,7 @@ has_result() { # QUERY VALUE
 
 # A third node comes, the second gets a new machine, the server gets a new address, and the third node goes.
 guide_tasks() {
-    local tasks=docs/tasks.md machines="server node1 node2 node3" nodes="node1 node2" node=node3 address=10.0.0.9 name
+    local tasks=docs/guide/tasks.md machines="server node1 node2 node3" nodes="node1 node2" node=node3 address=10.0.0.9 name
     say "Tasks of the first year"
     fresh_machines || return
     first_steps
@@ -350,7 +350,7 @@ copy_conf() { # NODE...
 }
 
 guide_lost_arbiter() {
-    local lost=docs/lost-arbiter.md begin token
+    local lost=docs/guide/lost-arbiter.md begin token
     say "The arbiter is lost"
     fresh_machines || return
     first_steps
@@ -358,7 +358,7 @@ guide_lost_arbiter() {
     becomes_new
     leads_to_vote $lost 'Without a backup'
     say "From a backup, while a node is down"
-    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/reference/enrolment.md
     on node2 'systemctl stop corosync-qdevice corosync'
     soon "node1 is quorate alone" is_quorate_alone
     becomes_new
@@ -385,7 +385,7 @@ guide_lost_arbiter() {
 
 # node2 is off while node1 gets a new device. Then it returns, without or with its network.
 guide_outdated_node() {
-    local lost=docs/lost-arbiter.md node=node2 network token
+    local lost=docs/guide/lost-arbiter.md node=node2 network token
     for network in down up; do
         say "The device was removed while a node was off, which returns with its network $network"
         fresh_machines || return
@@ -466,9 +466,9 @@ guide_container() {
     soon "both nodes have the vote" votes 2
     container_made_anew
     on server 'systemctl stop corosync-qnetd'
-    documented server "$run --entrypoint corosync-qnetd-certutil corosync-qnetd --move - >qnetd.tar" docs/enrolment.md
+    documented server "$run --entrypoint corosync-qnetd-certutil corosync-qnetd --move - >qnetd.tar" docs/reference/enrolment.md
     on server 'podman volume rm qnetd'
-    documented server "${run/--rm/--rm -i} --entrypoint corosync-qnetd-certutil corosync-qnetd --restore - <qnetd.tar" docs/enrolment.md
+    documented server "${run/--rm/--rm -i} --entrypoint corosync-qnetd-certutil corosync-qnetd --restore - <qnetd.tar" docs/reference/enrolment.md
     on server 'systemctl start corosync-qnetd'
     soon "both nodes have the vote with a new volume" votes 2
     lan_down

@@ -1,13 +1,13 @@
 #!/bin/bash
 # repository.sh FILES: signs the files of a release, serves them over HTTP and installs from them.
 #
-# A running cluster with the C packages changes to ours and back, as docs/upgrade.md says. Then processors.sh runs.
+# A running cluster with the C packages changes to ours and back, as docs/guide/upgrade.md says. Then processors.sh runs.
 set -u
 files=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/guide.sh"
 . "$here/signatures.sh"
-upgrade=docs/upgrade.md
+upgrade=docs/guide/upgrade.md
 
 # Prints how many seconds a node had no quorum since $since, from the log of its corosync.
 without_quorum() {

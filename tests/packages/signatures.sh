@@ -1,7 +1,7 @@
 # Trials of the signed repositories, with keys that last for one run. deb.sh and repository.sh source this file after guide.sh.
 
 site=$work/site
-install=docs/install.md
+install=docs/guide/install.md
 
 # signs FOLDER: signs it with a new key, which is made as the guide says and then deleted.
 signs() { with_new_key "$here/../../dist/sign" corosync-qdevice "$1"; }

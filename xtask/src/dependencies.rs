@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// Table with a reason for each direct dependency.
-const TABLE: &str = "docs/dependencies.md";
+const TABLE: &str = "docs/design/dependencies.md";
 
 /// Checks of `cargo deny` that work without a network. Advisories need a database.
 const RULES: [&str; 5] = ["--offline", "check", "licenses", "bans", "sources"];

@@ -2,7 +2,7 @@ use super::{ClusterName, NodeId, NodeName, RingId};
 
 /// Structured fields of a log line. A field that does not apply is `None`.
 ///
-/// docs/journal.md lists the names and values of these fields in the journal.
+/// docs/reference/journal.md lists the names and values of these fields in the journal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Facts<'a> {
     pub cluster: Option<&'a ClusterName>,

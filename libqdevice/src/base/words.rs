@@ -3,7 +3,7 @@
 /// Declares an enum with one row for each variant:
 ///
 /// ```text
-/// /// Meaning, as in docs/dbus.md.
+/// /// Meaning, as in docs/reference/dbus.md.
 /// Variant = "word", "text", "another text";
 /// ```
 ///
@@ -91,7 +91,7 @@ mod tests {
 
     type Table = &'static [(&'static str, &'static str)];
 
-    /// Words of all event fields, in the order of docs/dbus.md.
+    /// Words of all event fields, in the order of docs/reference/dbus.md.
     const TABLES: [Table; 9] = [
         &[("none", "No vote yet, or the node is disconnected.")],
         Vote::TABLE,
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn dbus_doc_lists_every_word_with_meaning() {
-        let document = read("docs/dbus.md");
+        let document = read("docs/reference/dbus.md");
         let words = document.split_once("\n## Words\n").unwrap().1;
         let rows = words.lines().filter(|line| line.starts_with("| `"));
         let row = |(word, meaning): &(&str, &str)| format!("| `{word}` | {} |", meaning.trim());

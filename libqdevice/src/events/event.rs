@@ -24,7 +24,7 @@ pub struct Event {
     /// Words for the old and the new value, if the event reports a change.
     #[serde(flatten)]
     pub change: Option<Change<&'static str>>,
-    /// Reason: a word from the tables in docs/dbus.md.
+    /// Reason: a word from the tables in docs/reference/dbus.md.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<&'static str>,
     /// Explanation as text.

@@ -5,7 +5,7 @@ use crate::base::words::words;
 words! {
     /// Kind of a finding. Programs match its word, never the English text.
     ///
-    /// A new code needs a row in docs/troubleshooting.md, and an entry in tests/data/cures.txt that tests its fix.
+    /// A new code needs a row in docs/reference/codes.md, and an entry in tests/data/cures.txt that tests its fix.
     pub enum Code {
         /// The check has found no problem.
         Passed = "passed";
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn documents_list_every_code() {
-        let guide = include_str!("../../../docs/troubleshooting.md");
+        let guide = include_str!("../../../docs/reference/codes.md");
         let (symptoms, table) = guide.split_once("\n## Codes\n").unwrap();
         let listed: Vec<&str> = table
             .lines()

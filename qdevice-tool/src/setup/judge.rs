@@ -245,7 +245,7 @@ fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
 /// Round trips that must fit into `timeout`, so that a new daemon is sure to have the vote before the old one ends.
 const TRIPS_OF_START: u64 = 10;
 
-/// Heuristics that take this long outlast the vote of the earlier daemon. See "Restarts" in docs/timing.md.
+/// Heuristics that take this long outlast the vote of the earlier daemon. See "Restarts" in docs/reference/timing.md.
 const SLOW_HEURISTICS_MS: u64 = 4000;
 
 fn loss_of_quorum(node: Node<'_>) -> String {

@@ -1,4 +1,4 @@
-//! D-Bus service `org.corosync.Qnetd1`, described in docs/dbus.md and dist/dbus.
+//! D-Bus service `org.corosync.Qnetd1`, described in docs/reference/dbus.md and dist/dbus.
 //!
 //! The service makes no decisions. It reads the reports of the clusters when somebody asks and after events. It passes
 //! requests to the hub.

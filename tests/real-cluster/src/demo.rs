@@ -73,7 +73,7 @@ fn run_steps(cluster: &mut Cluster, screen: &Screen) -> Result<()> {
     screen.say(&device_status(cluster, 1)?);
     screen.say(&format!(
         "The tie-breaker prefers node 1, but it is not connected: node 2 got the vote and was\n\
-             quorate again {:.1} s after the cut (docs/timing.md explains the time).",
+             quorate again {:.1} s after the cut (docs/reference/timing.md explains the time).",
         won.since(cut).as_secs_f64()
     ));
 

@@ -131,7 +131,7 @@ impl Votes {
 
     /// Lets nodes claim quorum in a forming ring during the next `bound`, although another partition is in service.
     ///
-    /// Only for the limits in docs/split-brain.md: votequorum waits for a device that is killed, hangs or waits for its lease.
+    /// Only for the limits in docs/design/split-brain.md: votequorum waits for a device that is killed, hangs or waits for its lease.
     pub fn excuse_claims(&self, bound: Duration) {
         let now = Moment::now();
         self.lock().excused.push(now..now + bound);

@@ -16,7 +16,7 @@ impl Schema {
     pub(crate) fn read() -> Result<Self> {
         let text = std::fs::read_to_string(top("docs/json-schema.json"))?;
         let mut schema: Value = serde_json::from_str(&text)?;
-        // The schema allows any reason. docs/dbus.md lists the words.
+        // The schema allows any reason. docs/reference/dbus.md lists the words.
         let reasons = VoteReason::TABLE.iter().map(|(word, _)| *word);
         schema["$defs"]["vote_reason"]["enum"] = reasons.collect();
         Ok(Self(schema))

@@ -344,7 +344,7 @@ impl Script {
 
     /// Limits most faults of the servers to the old arbiter, if there is another one.
     ///
-    /// The nodes must also have agreed on the old one. `docs/split-brain.md` states the limit for nodes that have never met.
+    /// The nodes must also have agreed on the old one. `docs/design/split-brain.md` states the limit for nodes that have never met.
     fn spare_new_arbiter(&mut self) {
         let has_other = self.plan.all_servers() > self.plan.servers;
         if !has_other {

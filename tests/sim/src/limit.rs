@@ -1,4 +1,4 @@
-//! The limits in `docs/split-brain.md`. They are the only exceptions of the checks.
+//! The limits in `docs/design/split-brain.md`. They are the only exceptions of the checks.
 //!
 //! A limit is data: the steps that cause it, the nodes that it concerns, and how long each result may last. The checks and
 //! the tables of the manual both read this list.

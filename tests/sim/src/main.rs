@@ -26,7 +26,7 @@ struct Cli {
     /// Shows that world with the C programs
     #[arg(long = "c", requires = "seed")]
     has_c_programs: bool,
-    /// Shows the events of the world in which a limit of docs/split-brain.md occurs
+    /// Shows the events of the world in which a limit of docs/design/split-brain.md occurs
     #[arg(long, group = "one", value_parser = parse_limit)]
     limit: Option<Limit>,
     /// Plays a named plan, or all, with our programs and with C programs. Shows how long two partitions serve, or none

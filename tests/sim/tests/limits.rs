@@ -1,10 +1,10 @@
-//! The limits in `docs/split-brain.md` and the exceptions of the checks are one list.
+//! The limits in `docs/design/split-brain.md` and the exceptions of the checks are one list.
 
 use libqdevice::base::Algorithm;
 use sim::invariants::Rule;
 use sim::{Difference, Fault, FaultKind, Flaw, Limit, Plan, World, judge, simulate};
 
-const SPLIT_BRAIN: &str = include_str!("../../../docs/split-brain.md");
+const SPLIT_BRAIN: &str = include_str!("../../../docs/design/split-brain.md");
 const DIFFERENCES: &str = include_str!("../../differences.md");
 
 #[test]

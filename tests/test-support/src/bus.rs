@@ -190,11 +190,11 @@ pub fn monitor(mut command: Command, name: &str) -> io::Result<Monitor> {
     Ok(monitor)
 }
 
-/// Returns the words in the first column of a table in docs/dbus.md. `heading` is the start of the
+/// Returns the words in the first column of a table in docs/reference/dbus.md. `heading` is the start of the
 /// heading above the table.
 #[must_use]
 pub fn documented(heading: &str) -> BTreeSet<&'static str> {
-    let text = include_str!("../../../docs/dbus.md");
+    let text = include_str!("../../../docs/reference/dbus.md");
     let heading = format!("### {heading}");
     let below = text.lines().skip_while(|line| !line.starts_with(&heading));
     let table = below.skip(1).take_while(|line| !line.starts_with('#'));

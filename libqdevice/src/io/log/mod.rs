@@ -3,7 +3,7 @@
 //! A separate thread writes the lines, so that a blocked system logger never delays a vote. If the
 //! queue is full, lines are lost and counted.
 //!
-//! docs/journal.md lists the structured fields in the journal.
+//! docs/reference/journal.md lists the structured fields in the journal.
 
 mod backlog;
 mod fields;

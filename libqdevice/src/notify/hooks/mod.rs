@@ -1,4 +1,4 @@
-//! Hooks: programs of the administrator that run for every event. See docs/hooks.md.
+//! Hooks: programs of the administrator that run for every event. See docs/reference/hooks.md.
 //!
 //! A thread runs the hooks for one event at a time, so they see the events in order. Each hook has a time
 //! limit. If hooks are too slow, the oldest events are skipped, and the log says how many.

@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn journal_doc_lists_every_refusal_reason() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/journal.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/journal.md");
         let document = std::fs::read_to_string(path).unwrap();
         let words = ReplyErrorCode::ALL.iter().map(|known| known.word());
         for word in words.chain([HELD_UP]) {

@@ -1,4 +1,4 @@
-//! Takes pictures of the Cockpit pages in their main states. docs/cockpit.md shows some of them.
+//! Takes pictures of the Cockpit pages in their main states. docs/reference/cockpit.md shows some of them.
 //!
 //! `COCKPIT_PICTURES=/FOLDER cargo test -p e2e --test dbus pictures -- --nocapture`
 //!

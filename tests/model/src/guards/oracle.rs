@@ -4,7 +4,7 @@ use super::node::Node;
 use libqdevice::base::RingId;
 use std::collections::BTreeSet;
 
-/// An overlap that the guards cannot prevent. Names in backticks are those of docs/split-brain.md.
+/// An overlap that the guards cannot prevent. Names in backticks are those of docs/design/split-brain.md.
 ///
 /// Only the first lets two partitions serve. The others let a forming node claim its old quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

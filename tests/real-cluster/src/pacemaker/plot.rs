@@ -172,7 +172,7 @@ mod tests {
         let record = include_str!("../../../data/outages/runs.jsonl");
         assert_eq!(
             super::svg(record).unwrap(),
-            include_str!("../../../../docs/timing/failover.svg")
+            include_str!("../../../../docs/reference/timing/failover.svg")
         );
     }
 }

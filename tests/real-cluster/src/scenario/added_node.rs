@@ -1,4 +1,4 @@
-//! Adds and removes a node with the commands of docs/tasks.md, and splits the cluster between them.
+//! Adds and removes a node with the commands of docs/guide/tasks.md, and splits the cluster between them.
 
 use super::administrator::{
     Step, enrol_two_nodes, run_tool, section, shell, steps, type_on_host, type_on_node,
@@ -41,11 +41,11 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.configure(three)?;
         let new = cluster.add_node(NodeId(NEW))?;
         new.host().succeed("hostname", &["n3"])?;
-        let splits = follow(cluster, &steps(&section("tasks.md", "Add a node")?)?)?;
+        let splits = follow(cluster, &steps(&section("guide/tasks.md", "Add a node")?)?)?;
         ensure!(splits > 0, "no split has followed a step");
         cluster.wait_for_all_votes()?;
 
-        let guide = steps(&section("tasks.md", "Remove a node")?)?;
+        let guide = steps(&section("guide/tasks.md", "Remove a node")?)?;
         let (stop, rest) = guide.split_at(1);
         ensure!(
             stop[0].command.starts_with("systemctl mask"),

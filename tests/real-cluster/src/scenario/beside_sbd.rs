@@ -1,4 +1,4 @@
-//! Runs `join` beside the real sbd, with the steps of docs/cluster-tools.md. No healthy node may be reset.
+//! Runs `join` beside the real sbd, with the steps of docs/guide/cluster-tools.md. No healthy node may be reset.
 
 use super::administrator::{run_tool, section, steps};
 use super::commands::{
@@ -91,7 +91,7 @@ fn restart<'a>(cluster: &'a Cluster, sbd: Sbd<'a>, command: &str) -> Result<Sbd<
 
 /// Returns the command of the guide that contains this text.
 fn of_guide(heading: &str, text: &str) -> Result<String> {
-    let mut guide = steps(&section("cluster-tools.md", heading)?)?.into_iter();
+    let mut guide = steps(&section("guide/cluster-tools.md", heading)?)?.into_iter();
     let step = guide.find(|step| step.command.contains(text));
     Ok(step
         .with_context(|| format!("the guide has no {text}"))?

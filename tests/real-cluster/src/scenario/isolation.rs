@@ -91,7 +91,7 @@ fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<O
 }
 
 /// The three other nodes need no vote, so they serve at once. Node 4 cannot tell this from a short outage of the whole
-/// network, so it claims its old quorum until its lease ends. That is a limit in docs/split-brain.md.
+/// network, so it claims its old quorum until its lease ends. That is a limit in docs/design/split-brain.md.
 fn minority(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(4, Device::default()), |cluster, _| {
         cluster.boot()?;

@@ -23,7 +23,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 
 fn no_other_machine(stage: &Stage<'_>) -> Result<Outcome> {
     let heading = "If a node is down and there is no other machine";
-    let guide = steps(&section("lost-arbiter.md", heading)?)?;
+    let guide = steps(&section("guide/lost-arbiter.md", heading)?)?;
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.boot()?;
         cluster.kill_node(2)?;
@@ -47,7 +47,7 @@ fn no_other_machine(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn remove(stage: &Stage<'_>) -> Result<Outcome> {
-    let guide = steps(&section("cluster-tools.md", "Remove the device")?)?;
+    let guide = steps(&section("guide/cluster-tools.md", "Remove the device")?)?;
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.boot()?;
         for id in cluster.ids() {

@@ -98,8 +98,10 @@ struct Sample {
 fn samples() -> Result<Vec<Sample>> {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files = vec![top.join("README.md")];
-    for entry in fs::read_dir(top.join("docs"))? {
-        files.push(entry?.path());
+    for folder in ["docs/guide", "docs/reference", "docs/design"] {
+        for entry in fs::read_dir(top.join(folder))? {
+            files.push(entry?.path());
+        }
     }
     files.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
     let mut samples = Vec::new();

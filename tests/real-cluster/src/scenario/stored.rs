@@ -397,7 +397,7 @@ fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Time from `--take-over` to quorum that docs/lost-arbiter.md promises.
+/// Time from `--take-over` to quorum that docs/guide/lost-arbiter.md promises.
 const TAKE_OVER: Duration = Duration::from_secs(20);
 
 pub(super) fn with_arbiter(index: usize, tls: Tls) -> Conf {
