@@ -258,13 +258,12 @@ mod tests {
             ),
             [
                 "Disconnected from the server: Server closed connection",
-                "Node 1 of cluster K does not have the vote (vote nack instead of ack, ring 1.8, \
-                 server-lost)",
+                "Node 1 of cluster K does not have the vote, because the connection to the server \
+                 was lost",
                 "Connected to server qnetd:5403",
-                "Node 1 of cluster K waits for a decision (vote wait-for-reply instead of nack, ring \
-                 1.8, server-awaited)",
-                "Node 1 of cluster K has the vote (vote ack instead of wait-for-reply, ring 1.8, \
-                 server-decision)",
+                "Node 1 of cluster K waits for a decision, because the server has not decided \
+                 about the new membership yet",
+                "Node 1 of cluster K has the vote, because the server decided so",
             ]
         );
     }
@@ -281,7 +280,7 @@ mod tests {
         ];
         let events = events_of(&mut event_builder, &attempts);
         assert_eq!(events.len(), 2, "{events:?}");
-        assert!(events[0].ends_with("(vote nack instead of none, ring 1.8, no-server)"));
+        assert!(events[0].ends_with("because the server has not accepted this node yet"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Descriptions of events as sentences, for hooks that send mail and for `--watch`.
 
 use super::{Event, EventKind};
-use crate::base::{NodeId, Vote};
+use crate::base::{NodeId, Vote, VoteReason};
 use crate::report::phrases::with_port;
 use std::fmt;
 
@@ -27,11 +27,14 @@ impl fmt::Display for Event {
         let reason = self.reason.unwrap_or_default();
         let text = self.text.as_deref().unwrap_or_default();
         match &self.kind {
-            EventKind::VoteChanged { ring, .. } => write!(
-                f,
-                "{first} {} (vote {new} instead of {old}, ring {ring}, {reason})",
-                vote_text(new)
-            ),
+            EventKind::VoteChanged { winners, .. } => {
+                write!(f, "{first} {}", vote_text(new))?;
+                // If there is a winner, the reason describes its partition.
+                if let Some(winner) = winners.first() {
+                    write!(f, ". The partition with node {winner} wins")?;
+                }
+                write!(f, ", because {}", reason_text(reason))
+            }
             EventKind::PartitionChosen { names, .. } if names.is_empty() => {
                 write!(
                     f,
@@ -109,7 +112,16 @@ fn vote_text(word: &str) -> &'static str {
     Vote::ALL
         .into_iter()
         .find(|vote| vote.word() == word)
-        .map_or("is disconnected", Vote::clause)
+        .map_or("has no vote", Vote::clause)
+}
+
+/// Returns the reason of a vote as a clause. `word` is that of the reason.
+fn reason_text(word: &str) -> &'static str {
+    VoteReason::ALL
+        .into_iter()
+        .find(|reason| reason.word() == word)
+        .unwrap_or(VoteReason::Unknown)
+        .clause()
 }
 
 fn ids(nodes: &[NodeId]) -> String {

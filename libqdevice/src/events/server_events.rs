@@ -320,9 +320,10 @@ mod tests {
             ]),
             [
                 "Partition 1 of cluster K gets the vote (tie-breaker)",
-                "Node 2 of cluster K does not have the vote (vote nack instead of ack, ring 1.8, \
-                 tie-breaker)",
-                "Node 1 of cluster K has the vote (vote ack instead of none, ring 1.8, tie-breaker)",
+                "Node 2 of cluster K does not have the vote. The partition with node 1 wins, \
+                 because the partitions are tied, and it contains the tie-breaker node",
+                "Node 1 of cluster K has the vote. The partition with node 1 wins, because the \
+                 partitions are tied, and it contains the tie-breaker node",
             ]
         );
     }
@@ -360,7 +361,7 @@ mod tests {
                 "Node 1 of cluster K has connected from 192.0.2.1:1 (verified)",
                 "Node 2 of cluster K has connected from 192.0.2.2:1 (verified)",
                 "Node 2 of cluster K at 192.0.2.2:1 has disconnected (revoked)",
-                "Node 1 of cluster K is disconnected (vote none instead of ack, ring 1.8, disconnected)",
+                "Node 1 of cluster K has no vote, because the node disconnected",
                 "Node 1 of cluster K at 192.0.2.1:1 has disconnected (revoked)",
                 "The last node of cluster K has disconnected",
             ]

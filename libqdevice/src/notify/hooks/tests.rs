@@ -117,8 +117,8 @@ fn hook_gets_only_event_variables() {
         "COROSYNC_EVENT_OLD=ack",
         "COROSYNC_EVENT_NEW=nack",
         "COROSYNC_EVENT_REASON=tie-breaker",
-        "COROSYNC_EVENT_TEXT=Node 2 of cluster prod does not have the vote (vote nack instead of \
-         ack, ring 1.8, tie-breaker)",
+        "COROSYNC_EVENT_TEXT=Node 2 of cluster prod does not have the vote. The partition with \
+         node 1 wins, because the partitions are tied, and it contains the tie-breaker node",
     ] {
         assert!(lines.contains(&line), "{line} in {out}");
     }
