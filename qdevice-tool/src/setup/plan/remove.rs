@@ -106,8 +106,8 @@ fn check_expected_votes(node: Node<'_>) -> Result<()> {
 const MEANWHILE: &str = "Until the last node has finished this command, the failure of one node can stop the others. So run it \
                          on all nodes without delay, and reboot none meanwhile.";
 
-const RELOADS: &str = "This reloads corosync.conf on every node. A node on which you have not run this command must have no \
-                       unfinished edit there.";
+const RELOADS: &str = "Every node will now load its own corosync.conf. If you have edited that file on another node, finish \
+                       or undo the edit first.";
 
 /// Warns that the quorum will stay above the majority of the nodes, because corosync remembers the votes of the device.
 fn danger_of_tracked_votes(node: Node<'_>) -> Option<String> {
