@@ -131,6 +131,8 @@ impl Server {
     }
 
     /// Returns the state to save at a clean stop. `boot_id` identifies the current boot of the machine.
+    ///
+    /// The caller must send nothing afterwards, because the state would lack a later grant.
     pub fn memory(&self, now: Time, boot_id: String) -> Memory {
         let parts = &self.parts;
         let open = parts.clusters.iter().filter_map(|cluster| {
@@ -146,6 +148,8 @@ impl Server {
     /// Without saved state, this server does not know which nodes still have a vote. A node that
     /// reports a kept vote keeps it. Other partitions get no vote until the unknown votes have
     /// expired.
+    ///
+    /// The caller must call this before the first connection, and must load a saved state only once.
     pub fn restore(&mut self, now: Time, saved: Option<Memory>) {
         let identity = self.config.identity_number();
         self.parts

@@ -108,7 +108,7 @@ impl WinnerLists {
             let (winner, _) = choose(&usable).or_else(|| choose(&competing))?;
             winner.clone()
         };
-        // Step 5 of the argument in ARCHITECTURE.md.
+        // Step 5 of the argument in docs/design/safety.md.
         debug_assert!(
             !self.has_rival(&winner, all, view),
             "no partition gets the vote if other nodes have another list and may be quorate by it"

@@ -134,6 +134,8 @@ impl GuardStore {
     }
 
     /// Keeps the guard of a cluster whose last node has disconnected, until its grants have expired.
+    ///
+    /// The caller must not close a guard while its cluster has a connection.
     pub fn close(&mut self, now: Time, name: ClusterName, guard: Guard, active: BTreeSet<NodeId>) {
         self.remove(&name);
         while let Some((_, expired)) = self.by_end.first().filter(|(end, _)| *end <= now) {
