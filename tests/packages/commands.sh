@@ -80,16 +80,16 @@ refuses_reload() { # FILE ARGUMENTS
 }
 
 commands_plain() { # ROOT
-    local commands=0 token name
+    local commands=0 set_up=docs/guide/cluster-tools.md token name
     say "One command on each machine: plain corosync"
     installed_machines "$1" || return
-    shows server 'corosync-qnetd-tool token trial' README.md
+    shows server 'corosync-qnetd-tool token trial' $set_up
     token=$(token_in_output)
     refuses node1 "runuser -u nobody -- $tool join $token" 'as root'
     on node1 'systemctl mask -q corosync-qdevice'
     refuses node1 "$tool join $token" 'corosync-qdevice is masked'
     on node1 'systemctl unmask -q corosync-qdevice'
-    shows node1 "$tool join TOKEN" README.md
+    shows node1 "$tool join TOKEN" $set_up
     check "systemctl status says what is missing" on node1 'systemctl status corosync-qdevice | grep "Status:.*join TOKEN on node2"'
     documented node2 "$tool join TOKEN"
     says 'The cluster is quorate, and every node has the vote of 10.0.0.1.'

@@ -33,17 +33,17 @@ finds_shared_key() { on server 'corosync-qnetd-tool doctor --json | grep "use th
 
 # The steps of the guide for node3, in three parts.
 gets_certificate() {
-    documented server 'corosync-qnetd-tool token --add CLUSTER' $tools
+    documented server 'corosync-qnetd-tool token --add CLUSTER' $tasks
     token=$(token_in_output)
-    documented node3 'corosync-qdevice-tool join TOKEN' $tools
+    documented node3 'corosync-qdevice-tool join TOKEN' $tasks
 }
 crmsh_adds_node() {
-    documented node3 'crm cluster join -c OTHER -y' $tools
+    documented node3 'crm cluster join -c OTHER -y' $tasks
     tries=120 soon "all three nodes have the vote" votes 3
 }
 gets_own_key() {
-    documented node3 'corosync-qdevice-tool join TOKEN --renew' $tools
-    documented node3 'systemctl restart corosync-qdevice' $tools
+    documented node3 'corosync-qdevice-tool join TOKEN --renew' $tasks
+    documented node3 'systemctl restart corosync-qdevice' $tasks
     soon "all three nodes have the vote" votes 3
     check "no node uses the key of another one" fails finds_shared_key
 }

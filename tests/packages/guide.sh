@@ -139,7 +139,7 @@ have_votes() { # BEGIN
 }
 votes() { on server "test \"\$(corosync-qnetd-tool -l -v | grep -c 'Vote:.*(ACK)')\" = $1"; }
 
-# Three fresh machines, set up with the README only. Then each problem that the doctors solve with systemd's help.
+# Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
 three_machines() {
     lan_up || return
     first_steps
@@ -150,7 +150,7 @@ three_machines() {
 
 first_steps() {
     local commands=0 url=http://10.0.0.1 token begin name
-    say "First steps of the README: a server and two nodes"
+    say "First steps: a server and two nodes"
     deliver ours
     publishes server "$site"
     begin=$(date +%s)
@@ -159,9 +159,9 @@ first_steps() {
         on $name ': >/etc/apt/sources.list'
         adds_repository $name
     done
-    documented server 'apt install corosync-qnetd'
-    documented node1 'apt install corosync-qdevice'
-    documented node2 'apt install corosync-qdevice'
+    documented server 'apt install corosync-qnetd' docs/guide/cluster-tools.md
+    documented node1 'apt install corosync-qdevice' docs/guide/cluster-tools.md
+    documented node2 'apt install corosync-qdevice' docs/guide/cluster-tools.md
     documented server 'corosync-qnetd-tool token CLUSTER'
     token=$(token_in_output)
     documented node1 'corosync-qdevice-tool join TOKEN'
@@ -285,7 +285,7 @@ stops() { if [ "$1" = ufw ]; then echo 'ufw disable'; else echo 'systemctl stop 
 moved_server() {
     local commands=0
     say "Back up, restore and move the server"
-    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/reference/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/guide/tasks.md
     runs server 'corosync-qnetd-certutil --restore qnetd.tar'
     proposed_by_output
     check "finds its own identity" runs server 'corosync-qnetd-certutil --restore qnetd.tar'

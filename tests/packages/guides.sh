@@ -2,6 +2,7 @@
 # it says. deb.sh sources this file after guide.sh.
 
 tools=docs/guide/cluster-tools.md
+tasks=docs/guide/tasks.md
 commands=0
 
 # follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the one before ran.
@@ -50,7 +51,7 @@ leads_to_vote() {
     have_votes "$begin"
 }
 is_removed() { # COMMAND
-    documented node1 "$1" $tools
+    documented node1 "$1" $tasks
     soon "no node uses the server" votes 0
     soon "the cluster is quorate without a device" is_without_device
 }
@@ -80,7 +81,7 @@ guide_pcs() {
     say "pcs, with a token"
     becomes_new
     on server 'systemctl stop pcsd'
-    leads_to_vote $tools 'pcs or crmsh, with a token'
+    leads_to_vote $tools 'With a token'
     is_removed 'pcs quorum device remove'
     lan_down
 }
@@ -101,9 +102,9 @@ guide_crmsh() {
     is_removed 'crm cluster remove --qdevice -y'
     say "crmsh, with a token"
     becomes_new
-    leads_to_vote $tools 'pcs or crmsh, with a token'
+    leads_to_vote $tools 'With a token'
     check "crmsh shows the device" on node1 'crm corosync status qdevice | grep "State:.*Connected"'
-    follow $tools 'Remove the device'
+    follow $tasks 'Remove the device'
     soon "the cluster is quorate without a device" is_without_device
     lan_down
 }
@@ -205,7 +206,7 @@ guide_proxmox() {
     say "Proxmox VE, with pvecm"
     becomes_new
     leads_to_vote $tools 'Proxmox VE, with pvecm'
-    follow $tools 'Remove the device'
+    follow $tasks 'Remove the device'
     soon "the cluster is quorate without a device" is_without_device
     lan_down
     rm -r "$work/pve"
@@ -222,7 +223,7 @@ guide_ansible() {
     follow $tools Ansible
     check "the second run changes nothing" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
     say "Remove the device"
-    follow $tools 'Remove the device'
+    follow $tasks 'Remove the device'
     soon "the cluster is quorate without a device" is_without_device
     lan_down
 }
@@ -290,7 +291,7 @@ has_result() { # QUERY VALUE
 
 # A third node comes, the second gets a new machine, the server gets a new address, and the third node goes.
 guide_tasks() {
-    local tasks=docs/guide/tasks.md machines="server node1 node2 node3" nodes="node1 node2" node=node3 address=10.0.0.9 name
+    local machines="server node1 node2 node3" nodes="node1 node2" node=node3 address=10.0.0.9 name
     say "Tasks of the first year"
     fresh_machines || return
     first_steps
@@ -358,7 +359,7 @@ guide_lost_arbiter() {
     becomes_new
     leads_to_vote $lost 'Without a backup'
     say "From a backup, while a node is down"
-    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/reference/enrolment.md
+    documented server 'corosync-qnetd-tool backup qnetd.tar' $tasks
     on node2 'systemctl stop corosync-qdevice corosync'
     soon "node1 is quorate alone" is_quorate_alone
     becomes_new
@@ -385,7 +386,7 @@ guide_lost_arbiter() {
 
 # node2 is off while node1 gets a new device. Then it returns, without or with its network.
 guide_outdated_node() {
-    local lost=docs/guide/lost-arbiter.md node=node2 network token
+    local lost=docs/reference/recovery.md node=node2 network token
     for network in down up; do
         say "The device was removed while a node was off, which returns with its network $network"
         fresh_machines || return

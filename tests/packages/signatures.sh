@@ -8,7 +8,7 @@ signs() { with_new_key "$here/../../dist/sign" corosync-qdevice "$1"; }
 with_new_key() ( # COMMAND...
     GNUPGHOME=$(mktemp -d) && export GNUPGHOME || exit
     trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
-    command=$(grep -o 'gpg --quick-generate-key [^#]*' "$here/../../README.md") &&
+    command=$(grep -o 'gpg --quick-generate-key [^#]*' "$here/../../$install") &&
         eval "${command/gpg/gpg --batch --passphrase ''}" && "$@"
 )
 
@@ -34,10 +34,10 @@ publishes() {
 
 # adds_repository MACHINE: adds the repository at $url.
 adds_repository() {
-    documented "$1" 'wget -O /etc/apt/keyrings/corosync-qdevice.asc URL/key.asc'
-    documented "$1" 'gpg --show-keys /etc/apt/keyrings/corosync-qdevice.asc'
-    documented "$1" "echo 'deb [signed-by=/etc/apt/keyrings/corosync-qdevice.asc] URL/apt ./' >/etc/apt/sources.list.d/corosync-qdevice.list"
-    documented "$1" 'apt update'
+    documented "$1" 'wget -O /etc/apt/keyrings/corosync-qdevice.asc URL/key.asc' $install
+    documented "$1" 'gpg --show-keys /etc/apt/keyrings/corosync-qdevice.asc' $install
+    documented "$1" "echo 'deb [signed-by=/etc/apt/keyrings/corosync-qdevice.asc] URL/apt ./' >/etc/apt/sources.list.d/corosync-qdevice.list" $install
+    documented "$1" 'apt update' $install
 }
 
 # Prints the folder of a root that has both package managers, and all that our packages depend on.
@@ -74,8 +74,8 @@ installs_with_apt() {
     local version="dpkg-query -W -f '\${Version}\n' corosync-qnetd" update='apt-get install -y -q corosync-qnetd'
     sh_inside ': >/etc/apt/sources.list; mkdir /root/give'
     adds_repository signed
-    documented signed 'apt install corosync-qnetd'
-    documented signed 'apt install corosync-qdevice'
+    documented signed 'apt install corosync-qnetd' docs/guide/cluster-tools.md
+    documented signed 'apt install corosync-qdevice' docs/guide/cluster-tools.md
     check "the server runs, and will after a boot" sh_inside 'systemctl is-active corosync-qnetd && systemctl is-enabled corosync-qnetd'
     check "the node gets a certificate" enrol
     check "corosync and the device start" inside systemctl restart corosync corosync-qdevice
@@ -85,14 +85,14 @@ installs_with_apt() {
     is_refused 'apt-get update --error-on=any' 'NO_PUBKEY|Missing key'
     publishes signed "$site-next"
     changes_package deb
-    documented signed 'apt update'
+    documented signed 'apt update' $install
     is_refused "$update" 'Hash Sum mismatch'
     sh_inside 'cd /srv/site/apt && apt-ftparchive packages . >Packages && rm Packages.xz /var/lib/apt/lists/127*'
     is_refused 'apt-get update --error-on=any' 'Hash Sum mismatch|unexpected size'
     check "the first version is still installed" sh_inside "$version | grep -v next"
 
     publishes signed "$site-next"
-    documented signed 'apt update'
+    documented signed 'apt update' $install
     step signed "$update corosync-qdevice"
     check "the update is installed" sh_inside "$version | grep next"
     soon "the node has the vote" is_connected

@@ -75,7 +75,7 @@ enum Task {
     },
     /// Build signed repositories for apt and dnf in target/repository (needs root)
     Repository {
-        /// Key of gpg; README.md shows how to create it
+        /// Key of gpg; docs/guide/install.md shows how to create it
         key: String,
     },
     /// Build the files that a release publishes, in target/release-files, and install from them (needs root and cargo-deny)
@@ -212,7 +212,9 @@ fn repository(root: &Path, key: &str) -> Outcome {
     trial.args(["--local-user", key, "--output", "-", "--detach-sign"]);
     trial.arg(root.join("LICENSE")).stdout(Stdio::null());
     run::status_of(trial, "gpg").map_err(|why| {
-        format!("{why}\nCannot sign with the key {key}. README.md shows how to create one.")
+        format!(
+            "{why}\nCannot sign with the key {key}. docs/guide/install.md shows how to create one."
+        )
     })?;
     let tarball = dist::make(root)?;
     let mut build = package_script(root, "deb")?;

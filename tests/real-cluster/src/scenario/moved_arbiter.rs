@@ -1,4 +1,4 @@
-//! Moves the arbiter to another machine during a split, with the commands of docs/reference/enrolment.md.
+//! Moves the arbiter to another machine during a split, with the commands of docs/guide/tasks.md.
 
 use super::administrator::{enrol_two_nodes, section, shell, steps, type_on_host};
 use super::isolation::wait_for_winner;
@@ -29,7 +29,7 @@ const BACKUP: &str = "/etc/corosync/qnetd.tar";
 
 fn move_in_split(stage: &Stage<'_>) -> Result<Outcome> {
     let guide = steps(&section(
-        "reference/enrolment.md",
+        "guide/tasks.md",
         "Back up, restore or move the server",
     )?)?;
     let command = |option: &str| {

@@ -47,7 +47,7 @@ fn no_other_machine(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn remove(stage: &Stage<'_>) -> Result<Outcome> {
-    let guide = steps(&section("guide/cluster-tools.md", "Remove the device")?)?;
+    let guide = steps(&section("guide/tasks.md", "Remove the device")?)?;
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.boot()?;
         for id in cluster.ids() {

@@ -1,4 +1,4 @@
-//! Two failures, one after the other, in each set-up. The table in docs/guide/several-arbiters.md has the results.
+//! Two failures, one after the other, in each set-up. The table in docs/reference/arbiters.md has the results.
 
 use super::{Outcome, Scenario, Stage};
 use crate::arbiters::Arbiters;
