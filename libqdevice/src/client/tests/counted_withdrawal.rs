@@ -135,6 +135,8 @@ fn end_of_wait_is_reported_only_with_leases() {
     for (server, reports) in [(server_with_leases(), 1), (init_reply(2), 0)] {
         let mut bench = serving(server);
         bench.start_with(WaitForAll::Yes);
+        // A ring that has served can use the vote in any case.
+        bench.membership(NEXT_RING, &[1]);
         bench.quorum(Quorate::No);
         bench.actions();
         bench.corosync(Corosync::WaitsForAll(false));

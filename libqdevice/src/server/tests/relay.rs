@@ -215,10 +215,8 @@ fn second_name_of_the_server_is_no_failure() {
         let mut bench = Bench::new();
         connect(&mut bench, 1, named("192.0.2.9", first));
         bench.connect_named(2, "K");
-        let out = bench.send(2, Message::Init(named("arbiter", second)));
-        let has_failure = out
-            .iter()
-            .any(|action| matches!(action, Action::Tell(notice) if notice.failure().is_some()));
+        let notices = bench.notices_after(2, Message::Init(named("arbiter", second)));
+        let has_failure = notices.iter().any(|notice| notice.failure().is_some());
         assert_eq!(has_failure, is_failure, "{second:?}");
     }
 }

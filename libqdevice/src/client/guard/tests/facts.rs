@@ -61,6 +61,12 @@ fn only_complete_ring_needs_no_decision() {
 fn waiting_node_needs_all_votes() {
     let mut bench = Bench::serving(1);
     bench.notify(Quorate::No);
+    bench.local.membership.running.wait_for_all = WaitForAll::Yes;
+    // This ring has served, so it would end its wait. The next one has not.
+    assert!(bench.guard.can_use_vote(&bench.local));
+    bench.enter(NEXT_RING, &[1]);
+    bench.notify(Quorate::No);
+    bench.local.membership.running.wait_for_all = WaitForAll::No;
     assert!(bench.guard.can_use_vote(&bench.local));
     bench.local.membership.running.wait_for_all = WaitForAll::Yes;
     assert!(!bench.guard.can_use_vote(&bench.local));
