@@ -43,7 +43,9 @@ impl<C: Corosync> Hub<'_, C> {
         let duplicate = Reason::InitRefused(ReplyErrorCode::DuplicateNodeId.number());
         let has_several_names = self.node.view().names_servers();
         match notice {
-            Notice::ConnectFailed(_) | Notice::Ended(Reason::NoReply) => true,
+            Notice::ConnectFailed(_) | Notice::Ended(Reason::NoReply | Reason::ConnectTimeout) => {
+                true
+            }
             Notice::Ended(Reason::LinkLost(fault)) => !matches!(fault, LinkFault::TlsFailed(_)),
             Notice::Ended(reason) => has_several_names && *reason == duplicate,
             Notice::Hint(hint) => has_several_names && duplicate.hint() == Some(hint),

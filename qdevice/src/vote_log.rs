@@ -2,8 +2,8 @@
 
 use libqdevice::base::{Facts, Level, Vote, VoteReason};
 use libqdevice::io::log::tell_of;
-use libqdevice::report::DeviceReport;
 use libqdevice::report::phrases::nodes;
+use libqdevice::report::{BackingServer, DeviceReport};
 
 /// Logs the loss of the vote and its return at once, because the node may be fenced within seconds.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -49,12 +49,11 @@ impl VoteLog {
 
 /// Returns the end of the sentence. Only the arbiter knows why it has decided so.
 fn reason(report: &DeviceReport, vote: Vote, reason: VoteReason) -> String {
-    let cause = if reason != VoteReason::ServerDecision {
-        reason.clause()
-    } else if vote == Vote::Ack {
-        "the arbiter has chosen its partition"
-    } else {
-        "the arbiter has not chosen its partition"
+    let cause = match (reason, vote) {
+        (VoteReason::ServerDecision, Vote::Ack) => "the arbiter has chosen its partition",
+        (VoteReason::ServerDecision, _) => "the arbiter has not chosen its partition",
+        (VoteReason::TooFewServers, _) => lack_of_arbiters(&report.all_servers()),
+        _ => reason.clause(),
     };
     let absent = report.absent();
     if vote == Vote::Ack || absent.is_empty() {
@@ -64,5 +63,15 @@ fn reason(report: &DeviceReport, vote: Vote, reason: VoteReason) -> String {
             "it does not see {}, and {cause}",
             nodes(&report.names(), &absent)
         )
+    }
+}
+
+/// Says why too few arbiters back the node. It also counts them while it knows one arbiter by two names.
+fn lack_of_arbiters(servers: &[BackingServer]) -> &'static str {
+    let refuses = |server: &BackingServer| server.is_connected() && server.vote == Vote::Nack;
+    if servers.iter().any(refuses) {
+        "an arbiter has not chosen its partition"
+    } else {
+        "too few arbiters answer"
     }
 }

@@ -51,10 +51,12 @@ impl LinkLog {
         turn: &mut Turn<'_>,
     ) {
         // The end of a failed attempt says less than the failure itself.
-        if state != ConnectionState::ConnectFailed {
+        let has_failed_before = state == ConnectionState::ConnectFailed;
+        if !has_failed_before {
             self.last_failure = Some((turn.now, reason.clone()));
         }
-        if !matches!(next, Next::Exit { .. }) && !self.should_log(&reason, turn.now) {
+        let is_exit = matches!(next, Next::Exit { .. });
+        if !is_exit && (has_failed_before || !self.should_log(&reason, turn.now)) {
             return turn.tell(Notice::EndedAgain(reason));
         }
         let hint = reason.hint();

@@ -355,6 +355,19 @@ fn lost_quorum_shortens_wait() {
 }
 
 #[test]
+fn refused_attempt_logs_no_timeout() {
+    let mut bench = Bench::connecting();
+    bench.quorum(Quorate::Yes);
+    let fault = LinkFault::ConnectFailed("(111): Connection refused".into());
+    bench.link(Link::Down(fault));
+    bench.wait(8_000);
+    assert_eq!(bench.reason(), None);
+    // Nobody answers the next attempt.
+    bench.wait(8_000);
+    assert_eq!(bench.reason(), Some(Reason::ConnectTimeout));
+}
+
+#[test]
 fn connect_timeout_covers_handshake() {
     let mut bench = Bench::init_sent(config());
     bench.wait(8_000);
