@@ -15,7 +15,7 @@ use std::time::Duration;
 use tool_common::answer::Source;
 use tool_common::cli::{Context, Format};
 use tool_common::tool::{Exit, print, print_json};
-use tool_common::words;
+use tool_common::{deadline, words};
 
 /// State that ends the wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +75,8 @@ fn wait(limit: Duration, check: impl Fn() -> Vec<String>) -> Vec<String> {
     let started = clock::now();
     let mut progress = Progress::new();
     loop {
-        let missing = check();
+        // A daemon that hangs must not keep a script beyond its limit.
+        let missing = deadline::within(deadline::DOCTOR, &check);
         let left = limit.saturating_sub(Duration::from_millis(clock::now().since(started)));
         if missing.is_empty() || left.is_zero() {
             progress.clear();

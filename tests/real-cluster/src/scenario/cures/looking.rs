@@ -174,6 +174,11 @@ impl Trial<'_> {
             self.machines
                 .run(machine, &format!("kill -STOP $(cat /run/{file}.pid)"))?;
             self.expect(machine, daemon, &["Code: "])?;
+            if daemon == "corosync-qdevice" {
+                let wait = "timeout 30 corosync-qdevice-tool wait --safe 1 || echo status $?";
+                let words = ["Cannot ask corosync-qdevice", "status 1\n"];
+                until_printed(self.machines, machine, wait, &words)?;
+            }
             self.machines
                 .run(machine, &format!("kill -CONT $(cat /run/{file}.pid)"))?;
         }
