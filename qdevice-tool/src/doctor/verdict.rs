@@ -34,7 +34,12 @@ impl Verdict {
     pub(super) fn of(situation: &Situation, findings: &[Finding]) -> Self {
         let Some(view) = situation.view().filter(|view| view.quorate) else {
             let is_quorate = situation.report().is_some_and(|report| report.quorate);
-            let sentences = is_quorate.then(|| unknown("votequorum does not answer"));
+            let why = if situation.machine.is_root {
+                "votequorum does not answer"
+            } else {
+                "only root can ask votequorum"
+            };
+            let sentences = is_quorate.then(|| unknown(why));
             return Self {
                 sentences: Vec::from_iter(sentences),
                 ..Self::default()
@@ -79,6 +84,7 @@ impl Verdict {
             None => {
                 risks.extend(lacks_leases(situation).then(|| NO_LEASES.to_owned()));
                 risks.extend(lacks_fencing(situation).then(|| NO_FENCING.to_owned()));
+                risks.extend(has_unread_sbd_file(situation).then(|| SBD_FILE.to_owned()));
                 (
                     Some(true),
                     [vec![format!("{SURVIVES}.")], risks.clone()].concat(),
@@ -117,6 +123,7 @@ impl Verdict {
 
 const SURVIVES: &str = "The cluster keeps its quorum after any single failure";
 const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly can still run a service without quorum.";
+const SBD_FILE: &str = "This assumes that sbd has restarted since you last changed its timeout.";
 const NO_LEASES: &str = "But both halves can be quorate for some seconds: the arbiter is the C program, or has vote_handover=c.";
 
 fn unknown(why: &str) -> String {
@@ -129,6 +136,12 @@ fn has_flag(view: &QuorumView, wanted: &str) -> bool {
 
 fn lacks_fencing(situation: &Situation) -> bool {
     matches!(&situation.machine.pacemaker, Ok(Pacemaker::Running(settings)) if !settings.has_fencing)
+}
+
+/// Whether the file of sbd may have another timeout than the running sbd, which does not show its own.
+fn has_unread_sbd_file(situation: &Situation) -> bool {
+    let sbd = situation.site.sbd.as_ref();
+    sbd.is_some_and(|sbd| sbd.is_file_newer)
 }
 
 fn lacks_leases(situation: &Situation) -> bool {

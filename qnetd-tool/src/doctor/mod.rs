@@ -43,6 +43,7 @@ use tool_common::deadline::{self, Question, ask};
 use tool_common::doctor::{self, DaemonOptions};
 use tool_common::program;
 use tool_common::tool::Exit;
+use tool_common::words;
 
 /// Directories, program and port that the checks of the server use. Tests use other values.
 #[derive(Debug, Clone)]
@@ -273,8 +274,12 @@ fn ask_machine(
             .iter()
             .flat_map(|cluster| &cluster.nodes)
             .any(|node| !verdict::is_local(node, is_own_address));
+        // An old connection passes a firewall that has been closed since.
+        let lacks_node = clusters
+            .iter()
+            .any(|cluster| !words::missing(cluster).is_empty());
         questions.push(ask("the firewall", move || {
-            Vec::from_iter(firewall::check(port, || has_nodes))
+            Vec::from_iter(firewall::check(port, || has_nodes && !lacks_node))
         }));
     }
     questions

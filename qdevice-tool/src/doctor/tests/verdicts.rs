@@ -266,11 +266,11 @@ fn unknown_watchdog_is_no_harm() {
         let sbd = situation.site.sbd.as_mut().unwrap();
         sbd.running = Some(Err(Unknown("it cannot be read".to_owned())));
         sbd.is_file_newer = is_file_newer;
-        assert_eq!(
-            diagnose(&situation).verdict.survives,
-            survives,
-            "{seconds} {is_file_newer}"
-        );
+        let verdict = diagnose(&situation).verdict;
+        assert_eq!(verdict.survives, survives, "{seconds} {is_file_newer}");
+        let text = verdict.sentences.join(" ");
+        let names_assumption = text.contains("assumes that sbd has restarted");
+        assert_eq!(names_assumption, survives == Some(true), "{text}");
     }
 }
 

@@ -13,7 +13,7 @@ use tool_common::service::output_of;
 
 /// Checks the rules of `nft` and `iptables`, which firewalld and ufw use, too.
 ///
-/// `has_nodes` says whether nodes of other hosts are connected. Returns `None` if the rules cannot be read.
+/// `has_nodes` says whether nodes of other hosts are connected, and none is missing. Returns `None` if the rules cannot be read.
 pub(crate) fn check(port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
     if !rustix::process::geteuid().is_root() {
         return Some(no_permission("the firewall"));
@@ -79,13 +79,13 @@ impl Firewall {
                 "The firewall of this host does not block port {port}"
             )),
             Some(_) if has_nodes() => Finding::ok(format!(
-                "Nodes are connected to port {port}. The firewall may block other hosts"
+                "The nodes are connected to port {port}. Only the doctor of a node tests whether the firewall lets it connect again"
             )),
             Some((Chain { table, name, .. }, _)) => Finding::warning(
                 Code::CheckFailed,
                 format!(
                     "The firewall may block port {port} for the nodes: chain {name} of table {table} accepts only some \
-                     connections, and no node is connected"
+                     connections, and not all nodes are connected"
                 ),
                 format!(
                     "run corosync-qdevice-tool doctor on a node. If it cannot connect, {}",

@@ -346,6 +346,7 @@ fn stopped_pacemaker(stage: &Stage<'_>) -> Result<Outcome> {
             &["It is unknown", "Fix: run systemctl start pacemaker"],
         )?;
         first_fix(machines, "n1", Code::PacemakerStopped)?;
+        until_printed(machines, "n1", NAGIOS, &["UNKNOWN: ", "Pacemaker does not"])?;
         service.start()?;
         expect_content(Machines(service.cluster()))
     })
