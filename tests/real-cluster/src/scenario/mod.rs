@@ -43,6 +43,7 @@ mod random_changes;
 mod random_faults;
 mod reboots;
 mod reload;
+mod removal_mistakes;
 mod removed_device;
 mod replayed;
 mod restart;
@@ -138,6 +139,7 @@ pub fn all() -> Vec<Scenario> {
         commands::scenarios(),
         command_guards::scenarios(),
         command_mistakes::scenarios(),
+        removal_mistakes::scenarios(),
         command_restarts::scenarios(),
         command_sites::scenarios(),
         copied_arbiter::scenarios(),
