@@ -22,7 +22,7 @@ pub(crate) fn shortfall(
     sync_timeout: Millis,
 ) -> Option<Shortfall> {
     let sync = u64::from(sync_timeout.0);
-    let fits = |watchdog: &Watchdog| watchdog.seconds.saturating_mul(1000) > sync;
+    let fits = |watchdog: &Watchdog| watchdog.seconds.saturating_mul(1000) >= sync;
     let (is_certain, harm) = match watchdog {
         Ok(watchdog) if fits(watchdog) && !watchdog.may_be_newer => return None,
         Ok(
@@ -39,7 +39,7 @@ pub(crate) fn shortfall(
         Ok(Watchdog { seconds, disk, .. }) => (
             disk.is_none(),
             format!(
-                "SBD resets this node {}, because its watchdog timeout ({seconds} s) is not longer than \
+                "SBD resets this node {}, because its watchdog timeout ({seconds} s) is shorter than \
                  quorum.device.sync_timeout ({sync} ms)",
                 disk.as_ref()
                     .map_or("although nothing has failed".to_owned(), |disk| format!(
@@ -87,6 +87,24 @@ const MARGIN: u64 = 5;
 mod tests {
     use super::*;
     use crate::site::Unknown;
+
+    #[test]
+    fn timeout_may_equal_sync_timeout() {
+        for (seconds, fits) in [(29, false), (30, true)] {
+            let watchdog = Ok(Watchdog {
+                seconds,
+                disk: None,
+                may_be_newer: false,
+            });
+            let sbd = Sbd {
+                file: "/etc/default/sbd".into(),
+                is_file_newer: false,
+                running: None,
+                configured: watchdog.clone(),
+            };
+            assert_eq!(shortfall(&sbd, &watchdog, Millis(30_000)).is_none(), fits);
+        }
+    }
 
     #[test]
     fn fix_names_the_disk_beside_a_broken_one() {

@@ -36,7 +36,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Find
             format!("check {} and the disks that it names", sbd.file.display()),
         ),
         None => Finding::ok(format!(
-            "The watchdog timeout that SBD reads at its start is longer than quorum.device.sync_timeout ({} ms)",
+            "The watchdog timeout that SBD reads at its start is at least quorum.device.sync_timeout ({} ms)",
             config.sync_timeout.0
         )),
     })

@@ -444,6 +444,6 @@ fn device_votes_must_suit_algorithm() {
 fn checks_watchdog_only_if_sbd_is_active() {
     let node = Node::new(&conf());
     assert!(!node.examined().0.contains("SBD"));
-    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=30s\n");
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=29s\n");
     assert!(node.examined().0.contains("set SBD_WATCHDOG_TIMEOUT=35 in"));
 }

@@ -26,6 +26,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             old_timeout as fn(&Stage<'_>) -> Result<Outcome>,
         ),
         scenario(
+            "sbd-equal-timeout",
+            "the timeout of sbd equals sync_timeout; both nodes join, and none is reset",
+            equal_timeout,
+        ),
+        scenario(
             "sbd-two-node",
             "two nodes with two_node and sbd without a disk join; node 2 stops, and node 1 is not reset",
             two_node,
@@ -143,6 +148,14 @@ fn old_timeout(stage: &Stage<'_>) -> Result<Outcome> {
         too_short.and(not_restarted)?;
 
         let sbd = restart(cluster, sbd, "true")?;
+        join_both(cluster, join)?;
+        sbd.expect_no_reset(LONG.1)
+    })
+}
+
+fn equal_timeout(stage: &Stage<'_>) -> Result<Outcome> {
+    with_two_nodes(stage, |cluster, join| {
+        let sbd = start(cluster, "SBD_WATCHDOG_TIMEOUT=30")?;
         join_both(cluster, join)?;
         sbd.expect_no_reset(LONG.1)
     })
