@@ -91,6 +91,8 @@ pub(crate) struct Change {
     has_device: bool,
     /// Other settings that change.
     conflicts: Vec<Conflict>,
+    /// Warnings of the dry run.
+    notes: Vec<String>,
 }
 
 impl Change {
@@ -103,8 +105,8 @@ impl Change {
         port: u16,
         token: Option<&JoinToken>,
     ) -> Result<Self, Failure> {
-        let change = Self::read(env, hosts, port)?;
-        change.call_tool(&["--dry-run"], token)?;
+        let mut change = Self::read(env, hosts, port)?;
+        change.notes = change.call_tool(&["--dry-run"], token)?.notes;
         Ok(change)
     }
 
@@ -127,6 +129,7 @@ impl Change {
             port,
             has_device,
             conflicts,
+            notes: Vec::new(),
         })
     }
 
@@ -135,15 +138,21 @@ impl Change {
         if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
             env.print_error(warning);
         }
+        // Only the dry run has had the token.
+        for note in &self.notes {
+            env.print_error(note);
+        }
         if self.is_shared(env) {
             self.print_for_proxmox(env);
             return Ok(());
         }
         let (report, file) = (self.call_tool(&[], None)?, self.file.display());
         let kept = report.details.old_file;
-        let names_copy = |note: &&String| kept.as_ref().is_some_and(|kept| note.contains(kept));
-        for note in report.notes.iter().filter(|note| !names_copy(note)) {
-            env.print_error(note);
+        let names_copy = |note: &String| kept.as_ref().is_some_and(|kept| note.contains(kept));
+        for note in &report.notes {
+            if !names_copy(note) && !self.notes.contains(note) {
+                env.print_error(note);
+            }
         }
         match kept {
             Some(kept) => env.print(format_args!(

@@ -167,9 +167,9 @@ impl Procedure<'_> {
             }
             let mut notes = plan.notes.clone();
             if Change::has_terminal() {
-                questions.extend_from_slice(&plan.doubts);
+                questions.extend_from_slice(&plan.warnings);
             } else {
-                notes.extend_from_slice(&plan.doubts);
+                notes.extend_from_slice(&plan.warnings);
             }
             for step in &plan.steps {
                 notes.extend(self.machine(&site).check(step)?);

@@ -12,10 +12,10 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// Steps that the administrator will take afterwards. They are judged too.
     pub(super) by_hand: Vec<Step>,
-    /// Dangers of the wish itself, to which the administrator must agree. The judge adds those of the steps.
+    /// Harm of the wish itself that the command sees, to which the administrator must agree. The judge adds that of the steps.
     pub(super) questions: Vec<String>,
-    /// Signs of a mistake in a wish that released scripts may rightly have. They are questions on a terminal, and otherwise notes.
-    pub(super) doubts: Vec<String>,
+    /// All other dangers. They stop no script, and are questions only on a terminal.
+    pub(super) warnings: Vec<String>,
     pub(super) notes: Vec<String>,
     pub(super) goal: Goal,
 }
@@ -93,7 +93,7 @@ impl Plan {
             steps: Vec::new(),
             by_hand: Vec::new(),
             questions: Vec::new(),
-            doubts: Vec::new(),
+            warnings: Vec::new(),
             notes: Vec::new(),
             goal,
         }

@@ -12,22 +12,25 @@ fn is_outside_cluster(node: Node<'_>) -> bool {
     node.corosync.is_none() || node.is_new_machine()
 }
 
-/// Warns that a corosync which starts with a new device raises the expected votes of nodes that this one cannot see.
+/// Warns that a corosync which starts with a new device of several votes may not fit the nodes that it cannot see.
 ///
-/// The vote of this node makes up for a device with a single vote. Nodes that are connected to the arbiter expect its votes already.
+/// It raises their expected votes. The vote of this node makes up for a device with a single vote. Nodes that are connected to the
+/// arbiter expect its votes already, but the arbiter does not know how many their device has.
 pub(super) fn danger_of_unseen_nodes(
     node: Node<'_>,
     new: &CorosyncConf,
     wish: &Join,
 ) -> Option<String> {
-    let is_at_risk = is_outside_cluster(node)
-        && !node.has_used_device()
-        && wish.terms.connected.is_empty()
-        && new.votes().device_votes() > 1;
+    let votes = new.votes().device_votes();
+    let is_first = !node.has_used_device() && wish.terms.connected.is_empty();
+    let is_at_risk =
+        is_outside_cluster(node) && votes > 1 && (is_first || !node.conf.text.has_device());
     is_at_risk.then(|| {
-        "This node is not in its cluster now, so this command cannot see the other nodes. If some of them are down, the rest can lose \
-         their quorum when this node starts with the device. Go on only if all of them are up, or all are stopped."
-            .to_owned()
+        format!(
+            "This node is not in its cluster now, so this command cannot see the other nodes. It gives the device {votes} votes. \
+             If only some of the other nodes are up, they can lose their quorum. If they have a device with other votes, split \
+             brain is possible: copy their corosync.conf to this node first."
+        )
     })
 }
 
@@ -40,25 +43,6 @@ pub(super) fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
             "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
              and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
              Without {key}, the cluster may also survive fewer failures than before. Only lms lets a single node of many go on."
-        )
-    })
-}
-
-/// Warns that the nodes at the arbiter may give their device fewer votes than the default. The arbiter does not know that number.
-pub(super) fn danger_of_other_votes(
-    node: Node<'_>,
-    new: &CorosyncConf,
-    wish: &Join,
-) -> Option<String> {
-    let votes = new.votes().device_votes();
-    let is_at_risk = is_outside_cluster(node)
-        && !node.conf.text.has_device()
-        && !wish.terms.connected.is_empty()
-        && votes > 1;
-    is_at_risk.then(|| {
-        format!(
-            "Other nodes already use the arbiter, and this command cannot see their corosync.conf. It gives the device {votes} \
-             votes. If it has another number there, split brain is possible: copy their corosync.conf to this node first."
         )
     })
 }

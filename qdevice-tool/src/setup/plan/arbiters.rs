@@ -49,7 +49,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
             after.cluster_name
         ));
-        plan.doubts
+        plan.warnings
             .extend(danger_of_wasted_vote(node, &after, wish.take_over));
         plan.change_arbiters(node, &before, &wish.hosts, answers)?;
     }
@@ -63,7 +63,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             plan.enable_daemon(site)?;
         }
         if !site.daemon.process.answers() {
-            plan.doubts
+            plan.warnings
                 .extend(danger_of_moved_vote(node, &after, wish.take_over));
         }
         plan.run_daemon(node, &after, answers);
@@ -118,7 +118,7 @@ impl Plan {
             );
         }
         if daemon.has_agreement {
-            self.questions
+            self.warnings
                 .extend(danger_of_two_names(&counted, hosts, answers));
         }
         // A C arbiter does not report a node that runs the C program again. Such a node does not start with several arbiters.
@@ -130,14 +130,14 @@ impl Plan {
             return Ok(());
         }
         if count > 1 && daemon.report().is_none() && node.has_used_device() {
-            self.questions.push(
+            self.warnings.push(
                 "Several arbiters need this release of corosync-qdevice on every node, and this command cannot see the other \
                  nodes. With the C program on one of them, the failure of a node can end the quorum."
                     .to_owned(),
             );
         }
         if !may_give_votes(node, present, answers) {
-            self.doubts.push(
+            self.warnings.push(
                 "The nodes cannot change their arbiters together. Keep the earlier ones off until every node has run this \
                  command. Otherwise a split can give two quorate halves."
                     .to_owned(),

@@ -5,7 +5,7 @@ use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_h
 use super::{check_lost_device, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answers};
-use crate::site::{CLUSTER_SECTIONS, CONF, Node, Site, arbiters_of};
+use crate::site::{CONF, Node, Site, arbiters_of};
 use anyhow::{Context as _, Result, ensure};
 
 pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) -> Result<Plan> {
@@ -14,11 +14,12 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         .with_context(|| format!("There is no {CONF}"))?;
     let mut plan = Plan::new(Goal::Configured);
     let count = node.conf.nodes.len();
-    ensure!(
-        count == 1 || count % 2 == 0 || node.conf.text.has_device(),
-        "{} Fix: to choose, run corosync-qdevice-tool join TOKEN --algorithm ALGORITHM on every node",
-        odd_nodes(count)
-    );
+    if count > 1 && count % 2 == 1 && !node.conf.text.has_device() {
+        plan.warnings.push(format!(
+            "{} This command writes ffsplit. Only corosync-qdevice-tool join has the option --algorithm.",
+            odd_nodes(count)
+        ));
+    }
     if count > 1 && !node.conf.has_working_device() {
         plan.hold_vote_back(node);
     }
@@ -42,12 +43,10 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     if let Some(present) = &present {
         plan.change_port(present, port, answers)?;
     }
-    // The certificate program has no way to ask. It refuses at any other question, but the old port is closed.
-    plan.notes.append(&mut plan.questions);
     plan.note_shorter_list(node, hosts);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
         if let (Some(terms), [host]) = (&answers.terms, hosts) {
-            plan.questions
+            plan.warnings
                 .extend(danger_of_hidden_node(host, terms, answers));
         }
         plan.check_list(node, hosts, answers)?;
@@ -65,14 +64,6 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
              same name."
                 .to_owned(),
         );
-    }
-    let edits = node.corosync.filter(|_| !node.is_new_machine());
-    let edits = edits.map(|it| it.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS));
-    if let Some(edits @ [_, ..]) = edits.as_deref() {
-        plan.notes.push(format!(
-            "The reload will also load earlier edits of {}.",
-            edits.join(", ")
-        ));
     }
     let can_reload = node.corosync.is_some_and(|corosync| {
         corosync.excluding_keys().is_empty() && !corosync.has_other_name(&node.conf.text)

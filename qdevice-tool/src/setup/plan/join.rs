@@ -1,20 +1,16 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
 use super::apart::{
-    danger_of_mixed_keys, danger_of_moved_vote, danger_of_other_votes, danger_of_unseen_nodes,
-    danger_of_wasted_vote,
+    danger_of_mixed_keys, danger_of_moved_vote, danger_of_unseen_nodes, danger_of_wasted_vote,
 };
 use super::first_vote::{may_have_new_ca, may_have_new_name};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, config, lacks_majority,
-    weaknesses_of_list,
 };
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{
-    ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of, awaited_after_join,
-};
+use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, arbiters_of, awaited_after_join};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
@@ -61,7 +57,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     let keeps_list = edits.is_empty();
     if let (Some(arbiter), false) = (&wish.arbiter, keeps_list) {
-        plan.check_arbiter(node, arbiter, wish, answers)?;
+        let host = &arbiter.host;
+        plan.warnings
+            .extend(danger_of_hidden_node(host, &wish.terms, answers));
+        plan.check_list(node, std::slice::from_ref(host), answers)?;
     }
     edits.extend(end_two_node(node));
 
@@ -81,24 +80,23 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     } else if !node.has_used_device() {
         check_written_device(node, &new)?;
     }
-    plan.questions
+    plan.warnings
         .extend(danger_of_unseen_nodes(node, &new, wish));
-    plan.doubts.extend(danger_of_mixed_keys(node));
+    plan.warnings.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
     check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
-    plan.doubts.extend(danger_of_other_votes(node, &new, wish));
-    plan.doubts
+    plan.warnings
         .extend(danger_of_moved_vote(node, &config, wish.take_over));
     let names = arbiters_of(&new);
     if keeps_list && (!node.has_used_device() || !node.runs_with(&config)) {
-        plan.check_written_list(node, &names, answers)?;
+        plan.check_list(node, &names, answers)?;
     }
     if let Ok(present) = node.present_device() {
         // Another CA separates the new server from the old one anyway.
         if !changes_ca(wish, answers) {
             plan.change_port(&present, config.port, answers)?;
-            plan.doubts
+            plan.warnings
                 .extend(danger_of_wasted_vote(node, &config, wish.take_over));
         }
         // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
@@ -266,7 +264,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let Some(corosync) = node.corosync else {
         return Ok(());
     };
-    check_edits(node, VOTE_SECTIONS)?;
+    check_edits(node)?;
     // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
     let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
     let absent = node.absent();
@@ -339,33 +337,6 @@ impl Plan {
         });
     }
 
-    /// Guards the arbiter of the token before it enters the file.
-    fn check_arbiter(
-        &mut self,
-        node: Node<'_>,
-        arbiter: &Address,
-        wish: &Join,
-        answers: &Answers,
-    ) -> Result<()> {
-        let host = &arbiter.host;
-        self.questions
-            .extend(danger_of_hidden_node(host, &wish.terms, answers));
-        self.check_list(node, std::slice::from_ref(host), answers)
-    }
-
-    /// Guards arbiters that an editor has written into the file. A script that has done so gets only warnings about the list.
-    fn check_written_list(
-        &mut self,
-        node: Node<'_>,
-        names: &[String],
-        answers: &Answers,
-    ) -> Result<()> {
-        self.check_addresses(names, answers)?;
-        self.doubts
-            .extend(weaknesses_of_list(node, names, answers)?);
-        Ok(())
-    }
-
     /// Puts the arbiter of the token in place of those in the file.
     ///
     /// They stay if one of them accepts this node: a token names only one arbiter, and possibly by another name.
@@ -405,7 +376,7 @@ impl Plan {
                     reply.fault()?
                 ))
             });
-            self.questions.push(format!(
+            self.warnings.push(format!(
                 "{}So {arbiter} will take its place in corosync.conf, and every node must follow.",
                 faults.collect::<String>()
             ));
@@ -446,7 +417,7 @@ impl Plan {
                  vote until all nodes have joined {arbiter}."
             ));
         } else if let Some((old, _)) = present.iter().zip(&replies).find(may_work) {
-            self.doubts.push(format!(
+            self.warnings.push(format!(
                 "{arbiter} has another CA than the arbiter {old}. With the new certificate, this node can no longer use \
                  {old}, and has no vote until all nodes have joined {arbiter}."
             ));

@@ -1,6 +1,9 @@
 //! The planner: a pure function from a site and a wish to the steps that are still missing.
 //!
 //! An error is a refusal. It names the steps that work instead.
+//!
+//! A refusal or a question stops a script. So a command has one only if it cannot do its job, or if it sees that it would allow
+//! split brain, cause a reset, or end a quorum. Everything else is a warning.
 
 mod apart;
 mod arbiters;
@@ -25,7 +28,7 @@ use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
     check_file_exists(site)?;
-    let plan = match wish {
+    let mut plan = match wish {
         Wish::Join(wish) => join::plan(site, wish, answers)?,
         Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers)?,
         Wish::Configure(hosts, port) => configure::plan(site, hosts, *port, answers)?,
@@ -33,6 +36,9 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
         Wish::Remove => return remove::plan(site),
     };
     check_disk(site, &plan, answers)?;
+    if plan.steps.contains(&Step::Reload) || plan.by_hand.contains(&Step::Reload) {
+        plan.warnings.extend(site.node()?.and_then(danger_of_edits));
+    }
     Ok(plan)
 }
 
@@ -151,13 +157,13 @@ fn check_cluster_name(node: Node<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the file has edits that corosync has not loaded. A plan would depend on them, and might load them.
-fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
+/// Fails if the file has edits of the votes that corosync has not loaded. A plan would depend on them, and might load them.
+fn check_edits(node: Node<'_>) -> Result<()> {
     let Some(corosync) = node.corosync.filter(|_| !node.is_new_machine()) else {
         return Ok(());
     };
     check_reload(node)?;
-    let edits = corosync.unloaded_edits(&node.conf.text, sections);
+    let edits = corosync.unloaded_edits(&node.conf.text, VOTE_SECTIONS);
     ensure!(
         edits.is_empty(),
         "{} has edits that corosync has not loaded: {}. Fix: undo them. Or finish them first: give every node the same file, \
@@ -166,6 +172,18 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
         edits.join(", ")
     );
     Ok(())
+}
+
+/// Warns of edits that a reload will load beside the change of the command.
+fn danger_of_edits(node: Node<'_>) -> Option<String> {
+    let corosync = node.corosync.filter(|_| !node.is_new_machine())?;
+    let edits = corosync.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS);
+    (!edits.is_empty()).then(|| {
+        format!(
+            "The reload of corosync.conf will also load earlier edits of {}.",
+            edits.join(", ")
+        )
+    })
 }
 
 /// Fails if corosync would refuse to load the file, whatever the command changes in it.
@@ -197,7 +215,7 @@ impl Plan {
     fn check_timeouts(&mut self, node: Node<'_>, config: &ClientConfig) {
         if !node.has_used_device() {
             let misfits = timeouts::of_config(config).into_iter();
-            self.doubts.extend(misfits.map(|misfit| {
+            self.warnings.extend(misfits.map(|misfit| {
                 format!(
                     "{}. To prevent that, first {} in corosync.conf on every node.",
                     misfit.text, misfit.edit
@@ -235,7 +253,7 @@ impl Plan {
             return self.reload(node, new);
         }
         if !corosync.has_loaded(new) {
-            check_edits(node, VOTE_SECTIONS)?;
+            check_edits(node)?;
             ensure!(
                 !corosync.is_stuck_in_reload(),
                 "corosync takes no change, because its last reload has failed. Fix: give every node the same corosync.conf, \
@@ -252,7 +270,7 @@ impl Plan {
             .corosync
             .is_some_and(|it| !it.has_loaded(new) || it.has_refused_reload())
         {
-            check_edits(node, CLUSTER_SECTIONS)?;
+            check_edits(node)?;
             self.steps.push(Step::Reload);
         }
         Ok(())
@@ -266,16 +284,16 @@ impl Plan {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.steps.push(Step::RestartDaemon);
-            self.doubts.extend(danger_of_restart(node));
+            self.warnings.extend(danger_of_restart(node));
             // The judge asks if the quorum depends on the vote.
             if let (Some(settings), false) = (daemon.other_settings(config), needs_vote(node)) {
-                self.doubts.push(format!(
+                self.warnings.push(format!(
                     "This command restarts corosync-qdevice, which still runs {settings}. With the new settings, this node may \
                      lose its vote until the daemons of all nodes have restarted."
                 ));
             }
             for (arbiter, fault) in &answers.lost_at_restart {
-                self.doubts.push(format!(
+                self.warnings.push(format!(
                     "This command restarts corosync-qdevice, which then cannot connect to {arbiter} again, because {fault}. \
                      So this node goes without the vote of that arbiter until every node has run this command."
                 ));
@@ -286,7 +304,7 @@ impl Plan {
     /// Guards a new list of arbiters: each must be a server of its own, outside the cluster.
     fn check_list(&mut self, node: Node<'_>, names: &[String], answers: &Answers) -> Result<()> {
         self.check_addresses(names, answers)?;
-        self.questions
+        self.warnings
             .extend(weaknesses_of_list(node, names, answers)?);
         Ok(())
     }
@@ -316,7 +334,7 @@ impl Plan {
                  server a name of its own"
             );
             if let Some(address) = host.unchecked_address() {
-                self.questions.push(format!(
+                self.warnings.push(format!(
                     "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to \
                      one machine. With a second server there, both halves of a split could get a vote."
                 ));
@@ -325,7 +343,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Guards a change of the port: fails while an arbiter answers on the old one, and asks whether that stays closed.
+    /// Guards a change of the port: fails while an arbiter answers on the old one, and warns that it must stay closed.
     ///
     /// The nodes agree on hosts, but not on the port. So a node uses a new port at once, also for the earlier arbiters, while
     /// the other nodes still use the old one. Two servers on one host could then give the vote to both halves of a split.
@@ -341,7 +359,7 @@ impl Plan {
                  port, and run this command on every node"
             );
         }
-        self.questions.push(format!(
+        self.warnings.push(format!(
             "The nodes cannot change the port together. No earlier arbiter may run on port {} until every node has run this \
              command. Otherwise a split can give two quorate halves.",
             old.port
@@ -396,7 +414,7 @@ fn danger_of_restart(node: Node<'_>) -> Option<String> {
     })
 }
 
-/// Returns the question about an arbiter that runs on a node of its own cluster.
+/// Returns the warning about an arbiter that runs on a node of its own cluster.
 fn on_node(arbiter: &str, place: &str) -> String {
     format!(
         "The arbiter {arbiter} runs on {place}. If the node fails, its vote and that of the arbiter are lost together, so the \

@@ -1,11 +1,9 @@
 //! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not finished.
 
 use super::join::end_two_node;
-use super::{check_cluster_name, check_edits};
+use super::{check_cluster_name, check_edits, danger_of_edits};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
-use crate::site::{
-    CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE,
-};
+use crate::site::{ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE};
 use anyhow::{Result, ensure};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
@@ -16,20 +14,19 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| uses_device(*node)) else {
         plan.stop_daemon(&site.daemon)?;
         if let Some(node) = site.node()?.filter(|node| has_stale_votes(*node)) {
-            check_edits(node, CLUSTER_SECTIONS)?;
+            plan.check_own_file(node)?;
             // The stale votes have kept two_node from taking effect.
             if let Some(reason @ TwoNode::InEffect) = two_node_reason(node) {
                 plan.questions.push(consequence(node, Some(reason)));
             }
-            plan.questions.push(RELOADS.to_owned());
+            plan.warnings.push(RELOADS.to_owned());
             plan.steps.push(Step::Reload);
         }
         plan.delete_files(&site.daemon);
         return Ok(plan);
     };
     check_cluster_name(node)?;
-    // The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
-    check_edits(node, CLUSTER_SECTIONS)?;
+    plan.check_own_file(node)?;
     check_all_nodes_up(node)?;
     check_expected_votes(node)?;
     let two_node = two_node_reason(node);
@@ -55,7 +52,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         plan.steps.push(Step::Reload);
     }
     if reloads && node.conf.file == ConfFile::Own && !node.peers().is_empty() {
-        plan.questions.push(RELOADS.to_owned());
+        plan.warnings.push(RELOADS.to_owned());
     }
     // A single node needs the vote until corosync no longer expects it.
     let is_single = node.conf.nodes.len() == 1;
@@ -242,6 +239,12 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
 }
 
 impl Plan {
+    /// The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
+    fn check_own_file(&mut self, node: Node<'_>) -> Result<()> {
+        self.warnings.extend(danger_of_edits(node));
+        check_edits(node)
+    }
+
     fn stop_daemon(&mut self, daemon: &Daemon) -> Result<()> {
         if matches!(daemon.start.clone()?, Start::Together | Start::AtBoot) {
             self.steps.push(Step::Disable);

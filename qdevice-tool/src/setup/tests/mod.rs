@@ -50,6 +50,7 @@ fn join(arbiter: &str, algorithm: Algorithm) -> Wish {
 struct Run {
     steps: Vec<Step>,
     questions: String,
+    warnings: String,
     is_finished: bool,
 }
 
@@ -80,6 +81,7 @@ fn run(
         };
         run.questions
             .extend(plan.questions.into_iter().chain(questions));
+        run.warnings.extend(plan.warnings);
         for step in &plan.steps {
             if run.steps.len() == limit {
                 return Ok(run);

@@ -130,7 +130,7 @@ fn restart_asks_if_arbiter_is_then_lost() {
             answers.lost_at_restart.insert("a".to_owned(), fault);
         }
         let plan = plan(&site, &set("copy"), &answers).unwrap();
-        assert_eq!(plan.doubts.concat().contains("name is unknown"), is_lost);
+        assert_eq!(plan.warnings.concat().contains("name is unknown"), is_lost);
         let questions = crate::setup::judge::judge(&site, &answers, &plan.steps).unwrap();
         let loses_quorum = is_down && is_lost;
         assert_eq!(questions.concat().contains("has no quorum"), loses_quorum);
@@ -197,10 +197,11 @@ fn agreement_is_not_enough_beside_c_arbiters() {
             port: None,
             take_over: false,
         });
-        let asked = plan(&site, &wish, &answers).map(|plan| plan.questions.concat());
-        let asked = asked.unwrap();
-        let found =
-            ["two quorate halves", "admits a node only once"].map(|text| asked.contains(text));
+        let plan = plan(&site, &wish, &answers).unwrap();
+        let found = [
+            plan.questions.concat().contains("two quorate halves"),
+            plan.warnings.concat().contains("admits a node only once"),
+        ];
         assert_eq!(
             found,
             [may_hide_node, may_be_renamed],
@@ -257,6 +258,6 @@ fn every_restart_warns_if_the_vote_is_needed() {
             .view
             .total_votes = total_votes;
         let plan = plan(&site, &set("copy"), &world.answers(0, &site, &set("copy"))).unwrap();
-        assert_eq!(plan.doubts.concat().contains("new daemon is late"), warns);
+        assert_eq!(plan.warnings.concat().contains("new daemon is late"), warns);
     }
 }

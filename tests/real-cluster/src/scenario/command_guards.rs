@@ -2,8 +2,9 @@
 
 use super::administrator::{run_tool, shell};
 use super::commands::{
-    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, places,
-    quick_token, reboot, reboot_majority, split, start_joined, start_without_device, token,
+    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, expect_warning, heal,
+    on_node, places, quick_token, reboot, reboot_majority, split, start_joined,
+    start_without_device, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -74,7 +75,7 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
             cluster.qnetd_host(),
             "systemctl stop corosync-qnetd",
         )?;
-        expect_refusal(cluster, 1, &set, "cannot change the port together")?;
+        expect_warning(cluster, 1, &set, "cannot change the port together")?;
         // Node 2 may still have a lease of the first server, so the state can be "voting" or "waiting".
         let first = on_node(cluster, 1, &confirmed)?;
         ensure!(

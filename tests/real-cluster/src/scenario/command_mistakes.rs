@@ -3,8 +3,8 @@
 use super::administrator::{edit, run_tool, shell};
 use super::command_sites::{both_join, conf_of, type_on, with_nodes};
 use super::commands::{
-    STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_state, expect_waiting, heal,
-    on_node, quick_token, reboot, split, token,
+    STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_state, expect_waiting,
+    expect_warning, heal, on_node, quick_token, reboot, split, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -29,7 +29,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "mistake-on-node",
-            "the arbiter runs on node 2; join asks on both nodes, for each address",
+            "the arbiter runs on node 2; join warns on both nodes, for each address",
             arbiter_on_node,
         ),
         scenario(
@@ -180,7 +180,7 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
             (2, "127.0.0.1", "this node"),
         ] {
             let join = format!("join {}", token.replace("10.77.0.202", address));
-            expect_no_change(cluster, id, &join, &format!("runs on {place}."))?;
+            expect_warning(cluster, id, &join, &format!("runs on {place}."))?;
         }
         Ok(())
     })

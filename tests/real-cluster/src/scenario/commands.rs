@@ -319,6 +319,21 @@ pub(super) fn on_node(cluster: &Cluster, id: u32, arguments: &str) -> Result<Val
     Ok(serde_json::from_str(&output)?)
 }
 
+/// Expects that a dry run has this warning, or this question.
+pub(super) fn expect_warning(
+    cluster: &Cluster,
+    id: u32,
+    arguments: &str,
+    text: &str,
+) -> Result<()> {
+    let report = on_node(cluster, id, &format!("{arguments} --dry-run"))?;
+    ensure!(
+        report["notes"].to_string().contains(text),
+        "{arguments} does not warn with {text:?}: {report}"
+    );
+    Ok(())
+}
+
 pub(super) fn expect_refusal(
     cluster: &Cluster,
     id: u32,

@@ -3,7 +3,8 @@
 use super::administrator::{run_tool, watch_for_split_brain};
 use super::command_sites::{both_join, type_on, with_nodes};
 use super::commands::{
-    expect_refusal, expect_state, expect_waiting, heal, on_node, places, reboot, split,
+    expect_refusal, expect_state, expect_waiting, expect_warning, heal, on_node, places, reboot,
+    split,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -27,7 +28,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "copy-two-addresses",
-            "one name has the addresses of the server and its copy; the commands refuse, or ask while the copy is off",
+            "one name has the addresses of the server and its copy; the commands refuse, or warn while the copy is off",
             two_addresses,
         ),
         scenario(
@@ -119,7 +120,7 @@ fn two_addresses(stage: &Stage<'_>) -> Result<Outcome> {
             let agreed = format!("{command} --yes");
             expect_refusal(cluster, 1, &agreed, "lead to different servers")?;
             run_tool(cluster, &copy, "systemctl stop corosync-qnetd")?;
-            expect_refusal(cluster, 1, command, "all of them belong to one machine")?;
+            expect_warning(cluster, 1, command, "all of them belong to one machine")?;
             run_tool(cluster, &copy, "systemctl start corosync-qnetd")
         };
         guards(&join.replace(&QNETD.to_string(), "both"))?;

@@ -50,7 +50,7 @@ fn change_without_agreement_is_asked_unseen() {
             let mut site = world.site(0);
             site.daemon.has_agreement = has_agreement;
             let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-            let said = [plan.questions, plan.doubts]
+            let said = [plan.questions, plan.warnings]
                 .map(|texts| texts.concat().contains("two quorate halves"));
             assert_eq!(said, [!has_agreement && is_old_up, !is_old_up]);
         }
@@ -85,12 +85,12 @@ fn one_name_must_lead_to_one_server() {
 }
 
 #[test]
-fn silent_second_address_is_asked_about() {
+fn warns_of_a_silent_second_address() {
     for (world, wish) in [
         (joined(2, Algorithm::FfSplit), set("copy")),
         (cluster(2, "", None), join("copy", Algorithm::FfSplit)),
     ] {
-        for (silent, questions) in [("192.0.2.2", 1), ("2001:db8::2", 0)] {
+        for (silent, count) in [("192.0.2.2", 1), ("2001:db8::2", 0)] {
             let (site, silent) = (world.site(0), silent.parse().unwrap());
             let mut answers = world.answers(0, &site, &wish);
             let host = Host {
@@ -100,11 +100,11 @@ fn silent_second_address_is_asked_about() {
             };
             answers.hosts.insert("copy".to_owned(), host);
             let plan = plan(&site, &wish, &answers).unwrap();
-            let asked = plan
-                .questions
+            let warnings = plan
+                .warnings
                 .iter()
                 .filter(|text| text.contains("several addresses"));
-            assert_eq!(asked.count(), questions, "{plan:?}");
+            assert_eq!(warnings.count(), count, "{plan:?}");
         }
     }
 }
@@ -148,7 +148,7 @@ fn set_warns_of_other_edits() {
         }
         let (site, wish) = (world.site(0), set("copy"));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.doubts.concat().contains("tie_breaker"), is_edited);
+        assert_eq!(plan.warnings.concat().contains("tie_breaker"), is_edited);
     }
 }
 
@@ -169,7 +169,11 @@ fn set_warns_of_a_wasted_vote() {
         world.settle();
         let (site, wish) = (world.site(0), set("copy"));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.doubts.concat().contains("No half"), warns, "{plan:?}");
+        assert_eq!(
+            plan.warnings.concat().contains("No half"),
+            warns,
+            "{plan:?}"
+        );
     }
 }
 

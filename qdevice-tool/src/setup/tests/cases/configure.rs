@@ -2,6 +2,7 @@
 
 use super::{joined, whole};
 use crate::setup::plan::plan;
+use crate::setup::step::Step;
 use crate::setup::tests::cluster;
 use crate::setup::tests::world::{SbdModel, World};
 use crate::setup::wish::{Address, Wish};
@@ -67,12 +68,26 @@ fn leaving_plain_arbiter_needs_all_nodes() {
 }
 
 #[test]
-fn configure_refuses_three_nodes() {
-    let configure = |host: &str| Wish::Configure(vec![host.to_owned()], 5403);
-    let refusal = whole(&mut cluster(3, "", None), 0, &configure("a")).unwrap_err();
-    assert!(refusal.contains("--algorithm"), "{refusal}");
-    whole(&mut cluster(4, "", None), 0, &configure("a")).unwrap();
-    whole(&mut joined(3, Algorithm::Lms), 0, &configure("copy")).unwrap();
+fn configure_warns_of_three_nodes() {
+    for (mut world, host, warns) in [
+        (cluster(3, "", None), "a", true),
+        (cluster(4, "", None), "a", false),
+        (joined(3, Algorithm::Lms), "copy", false),
+    ] {
+        let wish = Wish::Configure(vec![host.to_owned()], 5403);
+        let run = whole(&mut world, 0, &wish).unwrap();
+        assert_eq!(run.warnings.contains("--algorithm"), warns, "{run:?}");
+    }
+}
+
+#[test]
+fn configure_keeps_quorum_of_two_of_three() {
+    let mut world = cluster(3, "", None);
+    world.nodes[2].switch_off();
+    let run = whole(&mut world, 0, &Wish::Configure(vec!["a".to_owned()], 5403)).unwrap();
+    assert_eq!(run.questions, "");
+    world.take(0, &Step::Reload);
+    assert!(world.is_quorate(0, &[0, 1], false));
 }
 
 #[test]
@@ -95,7 +110,7 @@ fn configure_compares_the_terms_of_its_token() {
         let site = world.site(0);
         let mut answers = world.answers(0, &site, &wish);
         answers.terms = Some(terms.clone());
-        plan(&site, &wish, &answers).map_or_else(|it| it.to_string(), |it| it.questions.concat())
+        plan(&site, &wish, &answers).map_or_else(|it| it.to_string(), |it| it.warnings.concat())
     };
     let changed = |change: fn(&mut Terms)| {
         let mut terms = Terms::default();

@@ -22,14 +22,13 @@ fn half_joined() -> World {
 }
 
 #[test]
-fn join_with_lms_asks_while_corosync_is_stopped() {
-    for (nodes, algorithm, asks) in [(5, Algorithm::Lms, true), (4, Algorithm::FfSplit, false)] {
+fn join_with_lms_warns_while_corosync_is_stopped() {
+    for (nodes, algorithm, warns) in [(5, Algorithm::Lms, true), (4, Algorithm::FfSplit, false)] {
         let mut world = cluster(nodes, "", None);
         world.nodes[0].switch_off();
-        let questions = whole(&mut world, 0, &join("a", algorithm))
-            .unwrap()
-            .questions;
-        assert_eq!(questions.contains("cannot see the other nodes"), asks);
+        let run = whole(&mut world, 0, &join("a", algorithm)).unwrap();
+        assert_eq!(run.warnings.contains("cannot see the other nodes"), warns);
+        assert_eq!(run.questions, "");
     }
 }
 
@@ -46,7 +45,7 @@ fn stopped_node_warns_of_mixed_keys() {
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(
             ["stop the whole cluster", "fewer failures"]
-                .map(|text| plan.doubts.concat().contains(text)),
+                .map(|text| plan.warnings.concat().contains(text)),
             [warns; 2]
         );
     }
@@ -54,8 +53,8 @@ fn stopped_node_warns_of_mixed_keys() {
 
 /// The file is a copy from a node that has joined, or an editor has added the device.
 #[test]
-fn join_asks_before_first_start_with_device() {
-    for (connected, asks) in [(vec![], true), (vec![NodeId(2)], false)] {
+fn join_warns_before_first_start_with_device() {
+    for (connected, warns) in [(vec![], true), (vec![NodeId(2)], false)] {
         let mut world = cluster(5, "", None);
         world.nodes[0].switch_off();
         world.nodes[0].file = joined(5, Algorithm::Lms).nodes[0].file.clone();
@@ -64,7 +63,7 @@ fn join_asks_before_first_start_with_device() {
         };
         wish.terms.connected = connected;
         let run = whole(&mut world, 0, &Wish::Join(wish)).unwrap();
-        assert_eq!(run.questions.contains("cannot see the other nodes"), asks);
+        assert_eq!(run.warnings.contains("cannot see the other nodes"), warns);
     }
 }
 
@@ -180,7 +179,8 @@ fn other_ca_asks_without_a_connection() {
         let (site, wish) = (world.site(0), join("other", Algorithm::FfSplit));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         // A script may replace only an arbiter that is lost.
-        let said = [plan.doubts, plan.questions].map(|texts| texts.concat().contains("another CA"));
+        let said =
+            [plan.warnings, plan.questions].map(|texts| texts.concat().contains("another CA"));
         assert_eq!(said, [stops_arbiter, !stops_arbiter]);
     }
 }
@@ -364,7 +364,7 @@ fn join_warns_of_prepared_timeouts() {
         let (world, wish) = (cluster(2, &prepared, None), join("a", Algorithm::FfSplit));
         let site = world.site(0);
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.doubts.concat().contains("sync_timeout"), warns);
+        assert_eq!(plan.warnings.concat().contains("sync_timeout"), warns);
     }
 }
 
@@ -381,7 +381,7 @@ fn join_warns_if_it_can_move_the_vote() {
         world.nodes[stopped].switch_off();
         let (site, wish) = (world.site(0), Wish::Join(Join::default()));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.doubts.concat().contains("their vote"), warns);
+        assert_eq!(plan.warnings.concat().contains("their vote"), warns);
     }
 }
 
@@ -396,7 +396,7 @@ fn rebuilt_node_warns_of_other_device_votes() {
         wish.terms.connected = vec![NodeId(2)];
         let (site, wish) = (world.site(0), Wish::Join(wish));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.doubts.concat().contains("device 3 votes"), warns);
+        assert_eq!(plan.warnings.concat().contains("device 3 votes"), warns);
     }
 }
 
@@ -426,14 +426,14 @@ fn join_checks_a_device_from_an_editor() {
         let (site, wish) = (world.site(0), Wish::Join(Join::default()));
         plan(&site, &wish, &world.answers(0, &site, &wish))
     };
-    let doubts = |hosts| {
+    let warnings = |hosts| {
         planned("quorum.device.net.host", hosts)
             .unwrap()
-            .doubts
+            .warnings
             .concat()
     };
-    assert_eq!(doubts("a"), "");
-    assert!(doubts("a,copy").contains("Two arbiters"));
+    assert_eq!(warnings("a"), "");
+    assert!(warnings("a,copy").contains("Two arbiters"));
     let refusal = planned("quorum.device.votes", "2").unwrap_err().to_string();
     assert!(refusal.contains("does not start"), "{refusal}");
 }

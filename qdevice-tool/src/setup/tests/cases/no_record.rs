@@ -193,7 +193,10 @@ fn vote_shows_that_c_daemon_is_connected() {
         site.daemon.process = Process::WithoutReport;
         world.nodes[0].ca = Some(1);
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        let warns = plan.doubts.concat().contains("does not reach its present");
+        let warns = plan
+            .warnings
+            .concat()
+            .contains("does not reach its present");
         assert_eq!(warns, !has_arbiter);
     }
 }

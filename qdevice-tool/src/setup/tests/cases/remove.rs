@@ -113,6 +113,16 @@ fn commands_refuse_an_unloaded_node() {
 }
 
 #[test]
+fn remove_only_warns_of_an_unloaded_token() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let text = String::from_utf8(world.nodes[0].file.bytes()).unwrap();
+    let edited = text.replace("totem {", "totem {\ntoken: 5000");
+    world.nodes[0].file = CorosyncConf::parse(edited.as_bytes());
+    let run = whole(&mut world, 0, &Wish::Remove).unwrap();
+    assert!(run.warnings.contains("edits of totem.token"), "{run:?}");
+}
+
+#[test]
 fn repeated_remove_ends_stale_votes() {
     let world = cluster(3, "", None);
     for (votes, steps) in [(0, &[][..]), (1, &[Step::Reload])] {
