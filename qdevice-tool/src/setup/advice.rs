@@ -62,7 +62,8 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
         answers.arbiters.insert(arbiter, answer);
     }
     let plan = plan(site, &wish, &answers)?;
-    judge(site, &answers, &[&plan.steps[..], &plan.by_hand].concat())
+    let dangers = judge(site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?;
+    Ok([dangers.questions, dangers.warnings].concat())
 }
 
 /// Whether `join` without a token refuses while this number of arbiters does not answer.
@@ -114,7 +115,11 @@ pub(crate) fn obstacle(site: &Site, by_hand: StepsByHand) -> Option<Obstacle> {
         }
         let ends_quorum = matches!(
             harm,
-            Harm::NoQuorum | Harm::GapAtRestart(_) | Harm::OtherSettings(_) | Harm::EndOfKeptVote
+            Harm::NoQuorum
+                | Harm::DegradedAtRestart {
+                    needs_vote: true,
+                    ..
+                }
         );
         without_nodes().filter(|_| ends_quorum)
     })

@@ -1,7 +1,7 @@
 //! Asks the arbiters whether they accept this node, finds out where they run, and tries the disk. That changes nothing.
 
 use super::plan::{addresses, arbiters_to_ask};
-use super::wish::{Address, Answer, Answers, Host, Wish};
+use super::wish::{Address, Answer, Answers, Enrolled, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::{ClusterName, NodeId, TlsSupport};
@@ -20,6 +20,7 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     let cluster = cluster_name(site);
     let mut answers = Answers {
         enrolment: token.map(|token| certificates.enrolment(token, cluster.as_deref())),
+        has_new_ca: matches!(wish, Wish::Join(join) if join.enrolled == Some(Enrolled::WithOtherCa)),
         ..Answers::default()
     };
     // The planner reports a file that it cannot use.

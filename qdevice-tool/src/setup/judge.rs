@@ -10,21 +10,39 @@ use crate::watchdog::{self, Shortfall};
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
-use libqdevice::report::{BackingServer, DeviceReport, HeuristicsMode, QuorumView, VoterReport};
+use libqdevice::report::{BackingServer, DeviceReport, QuorumView, VoterReport};
 use std::mem::discriminant;
 use tool_common::service::Start;
 use tool_common::words::sentence;
 
-/// Returns the dangers to which the administrator must agree. Fails if the steps would certainly do harm.
-pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Vec<String>> {
+/// The harm of some steps, as texts for the administrator.
+#[derive(Debug, Default)]
+pub(super) struct Dangers {
+    /// Harm to which the administrator must agree.
+    pub(super) questions: Vec<String>,
+    /// Harm that stops no script.
+    pub(super) warnings: Vec<String>,
+}
+
+/// Fails if no consent can make the harm of the steps acceptable.
+pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Dangers> {
+    let mut dangers = Dangers::default();
     let Some(node) = site.node()? else {
-        return Ok(Vec::new());
+        return Ok(dangers);
     };
-    let harms = new_harms(node, answers, steps)?;
-    let questions = harms.iter().map(|harm| harm.question(node));
-    let mut questions = questions.collect::<Result<Vec<String>>>()?;
-    questions.dedup();
-    Ok(questions)
+    for harm in new_harms(node, answers, steps)? {
+        let text = harm.text(node)?;
+        if matches!(
+            harm,
+            Harm::DegradedAtRestart { .. } | Harm::EndOfChangedVotes
+        ) {
+            dangers.warnings.push(text);
+        } else {
+            dangers.questions.push(text);
+        }
+    }
+    dangers.questions.dedup();
+    Ok(dangers)
 }
 
 /// Returns each kind of harm that follows a step, unless the site has it already. Fails if a step cannot work.
@@ -93,12 +111,12 @@ pub(super) enum Harm {
     NoStart(Conflict),
     NoQuorum,
     NoQuorumAfterReboot,
-    /// The quorum needs the arbiter again, because only the present daemon may keep the vote without it.
-    EndOfKeptVote,
-    /// The quorum needs the vote, which can end before the next daemon has it. The text can follow "because".
-    GapAtRestart(&'static str),
-    /// The quorum needs the vote, and the next daemon has settings that the command has not chosen. The text names them.
-    OtherSettings(String),
+    /// The daemon restarts while the cluster is not in order, so the vote may end.
+    DegradedAtRestart {
+        needs_vote: bool,
+        /// One sentence for each thing that is not in order.
+        faults: Vec<String>,
+    },
     /// corosync reads the votes from the file again, after the administrator has changed them.
     EndOfChangedVotes,
     /// The running sbd does not trust the quorum.
@@ -115,8 +133,8 @@ pub(super) enum Harm {
 }
 
 impl Harm {
-    /// Returns the question about this harm, or fails if no consent can make it acceptable.
-    fn question(&self, node: Node<'_>) -> Result<String> {
+    /// Describes this harm, or fails if no consent can make it acceptable.
+    fn text(&self, node: Node<'_>) -> Result<String> {
         let absent = sentence(&node.conf.phrase(&node.absent()));
         Ok(match self {
             Self::NoStart(conflict) => bail!(
@@ -128,19 +146,10 @@ impl Harm {
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
                  quorum after a reboot, until every node has finished this command."
                 .to_owned(),
-            Self::EndOfKeptVote => format!(
-                "{absent} is down, and this partition would now keep its quorum without the arbiter (wait_for_all). This \
-                 command restarts corosync-qdevice. Until that node is back, a failure of the arbiter then ends the quorum."
-            ),
-            Self::GapAtRestart(cause) => format!(
-                "This command restarts corosync-qdevice, and this partition needs its vote. The vote can end for a moment, \
-                 because {cause}. The services then stop, and a watchdog may reset this node. To prevent that, start the \
-                 other nodes first. With wait_for_all, the quorum may not return without them."
-            ),
-            Self::OtherSettings(settings) => format!(
-                "This command restarts corosync-qdevice, which still runs {settings}. With the new settings, this node may \
-                 lose its vote, and with it the quorum. To prevent that, undo those edits. Or first restart corosync-qdevice on \
-                 every node, while all nodes are up."
+            Self::DegradedAtRestart { faults, .. } => format!(
+                "This command restarts corosync-qdevice in a degraded cluster. {} So the vote may end. A partition that needs it \
+                 then stops its services, and a watchdog may reset its nodes. It is safer to repair the cluster first.",
+                faults.join(" ")
             ),
             Self::EndOfChangedVotes => "The cluster now counts other votes than corosync.conf has, as after \
                  corosync-quorumtool -e or -v, or pvecm expected. This command ends that, so the cluster may survive fewer \
@@ -208,45 +217,6 @@ fn has_changed_node_votes(node: Node<'_>) -> bool {
 fn members(view: &QuorumView) -> impl Iterator<Item = &VoterReport> {
     view.nodes.iter().filter(|voter| view.is_member(voter.id))
 }
-
-/// Returns why votequorum may lose the vote between this daemon and the next one, although the arbiters work.
-fn cause_of_gap(report: &DeviceReport) -> Option<&'static str> {
-    let heuristics = &report.heuristics;
-    if heuristics.mode != HeuristicsMode::Off && heuristics.sync_timeout_ms >= SLOW_HEURISTICS_MS {
-        return Some("the new daemon first waits for its heuristics, which may take 4 s or more");
-    }
-    let servers = report.all_servers();
-    let round_trips = servers
-        .iter()
-        .filter_map(|server| server.link.round_trip_ms);
-    if round_trips
-        .max()
-        .is_some_and(|longest| longest.saturating_mul(TRIPS_OF_START) >= report.timeout_ms)
-    {
-        return Some(
-            "the link to an arbiter is slow, and a new connection takes several round trips",
-        );
-    }
-    let is_renamed = |server: &BackingServer| {
-        let mut agreed = report.agreement.iter().flat_map(|it| &it.servers);
-        server.same_as.is_some() && agreed.any(|host| *host == server.host)
-    };
-    if servers.iter().any(is_renamed) {
-        return Some(
-            "the new daemon needs the earlier name of the arbiter. If that is gone, only a take-over brings the vote back",
-        );
-    }
-    let has_c_arbiter = servers
-        .iter()
-        .any(|server| server.link.has_lease == Some(false));
-    (servers.len() > 1 && has_c_arbiter).then_some("one of the arbiters is the C program")
-}
-
-/// Round trips that must fit into `timeout`, so that a new daemon is sure to have the vote before the old one ends.
-const TRIPS_OF_START: u64 = 10;
-
-/// Heuristics that take this long outlast the vote of the earlier daemon. See "Restarts" in docs/reference/timing.md.
-const SLOW_HEURISTICS_MS: u64 = 4000;
 
 fn loss_of_quorum(node: Node<'_>) -> String {
     let is_forced = node
@@ -393,15 +363,9 @@ impl<'a> State<'a> {
         let mut harms = Vec::from_iter(self.file.conflict_at_start().map(Harm::NoStart));
         if !self.has_quorum() {
             harms.push(Harm::NoQuorum);
-        } else if self.has_restarted_daemon && !self.is_quorate(false) {
-            let report = node.site.daemon.report();
-            harms.extend(report.and_then(cause_of_gap).map(Harm::GapAtRestart));
-            let config = self.config(&self.file);
-            let settings = config.and_then(|config| node.site.daemon.other_settings(&config));
-            harms.extend(settings.map(Harm::OtherSettings));
         }
-        if self.has_restarted_daemon && self.has_vote && keeps_vote_for_absent_node(node) {
-            harms.push(Harm::EndOfKeptVote);
+        if self.has_restarted_daemon {
+            harms.extend(self.harm_of_restart());
         }
         if self.loaded.is_some() && (has_lowered_votes(node) || has_changed_node_votes(node)) {
             harms.push(Harm::EndOfChangedVotes);
@@ -428,6 +392,35 @@ impl<'a> State<'a> {
             harms.push(Harm::MinorityKeepsVote);
         }
         harms
+    }
+
+    /// Lists what is not in order. `None` if a restart endangers no vote.
+    fn harm_of_restart(&self) -> Option<Harm> {
+        // A new CA ends the vote anyway.
+        if self.has_changed_ca || self.answers.has_new_ca {
+            return None;
+        }
+        let needs_vote = self.has_quorum() && !self.is_quorate(false);
+        let mut faults = Vec::new();
+        if needs_vote {
+            faults.push("This partition is quorate only with the vote.".to_owned());
+        }
+        if self.has_vote && keeps_vote_for_absent_node(self.node) {
+            faults.push(
+                "Only the present daemon keeps the vote without the arbiter (wait_for_all)."
+                    .to_owned(),
+            );
+        }
+        let config = self.config(&self.file);
+        if let Some(settings) = config.and_then(|it| self.node.site.daemon.other_settings(&it)) {
+            faults.push(format!("The daemon still runs {settings}."));
+        }
+        for (arbiter, fault) in &self.answers.lost_at_restart {
+            faults.push(format!(
+                "The next daemon cannot connect to {arbiter}, because {fault}."
+            ));
+        }
+        (!faults.is_empty()).then_some(Harm::DegradedAtRestart { needs_vote, faults })
     }
 
     fn has_quorum(&self) -> bool {

@@ -159,17 +159,18 @@ impl Procedure<'_> {
                 other => other?,
             };
             let dangers = judge(&site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?;
-            let mut questions = [plan.questions.clone(), dangers].concat();
+            let mut questions = [plan.questions.clone(), dangers.questions].concat();
             if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
                 bail!(
                     "{danger}\nTo go on all the same, use corosync-qdevice-tool join or arbiters set, which can ask for consent"
                 );
             }
             let mut notes = plan.notes.clone();
+            let warnings = [plan.warnings.clone(), dangers.warnings].concat();
             if Change::has_terminal() {
-                questions.extend_from_slice(&plan.warnings);
+                questions.extend(warnings);
             } else {
-                notes.extend_from_slice(&plan.warnings);
+                notes.extend(warnings);
             }
             for step in &plan.steps {
                 notes.extend(self.machine(&site).check(step)?);

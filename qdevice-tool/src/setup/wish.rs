@@ -105,6 +105,8 @@ pub(super) struct Answers {
     pub(super) only_without_tls: Option<Address>,
     /// Arbiters that count and are connected, but that would not accept a new connection. Each has a reason.
     pub(super) lost_at_restart: BTreeMap<String, String>,
+    /// Whether this command has already got a certificate of another CA.
+    pub(super) has_new_ca: bool,
     /// The node whose address this machine has. Only while corosync does not run, and so cannot say it.
     pub(super) own_node: Option<NodeId>,
     /// Why the disk of this node would not take the agreement of the nodes.

@@ -66,7 +66,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             plan.warnings
                 .extend(danger_of_moved_vote(node, &after, wish.take_over));
         }
-        plan.run_daemon(node, &after, answers);
+        plan.run_daemon(node, &after);
         plan.drop_idle_wait(node, &after);
     }
     Ok(plan)

@@ -116,7 +116,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     if changes_ca(wish, answers) && is_running {
         plan.steps.push(Step::RestartDaemon);
     } else {
-        plan.run_daemon(node, &config, answers);
+        plan.run_daemon(node, &config);
     }
     plan.drop_idle_wait(node, &config);
     Ok(plan)

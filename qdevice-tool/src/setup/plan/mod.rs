@@ -277,27 +277,13 @@ impl Plan {
     }
 
     /// Starts the daemon, or restarts it if it uses other arbiters than `config` names.
-    fn run_daemon(&mut self, node: Node<'_>, config: &ClientConfig, answers: &Answers) {
+    fn run_daemon(&mut self, node: Node<'_>, config: &ClientConfig) {
         let daemon = &node.site.daemon;
         let is_outdated = self.steps.contains(&Step::ReleaseVote);
         if !daemon.process.answers() && !is_outdated || self.steps.contains(&Step::StopDaemon) {
             self.steps.push(Step::StartDaemon);
         } else if is_outdated || !daemon.uses_arbiters(config) {
             self.steps.push(Step::RestartDaemon);
-            self.warnings.extend(danger_of_restart(node));
-            // The judge asks if the quorum depends on the vote.
-            if let (Some(settings), false) = (daemon.other_settings(config), needs_vote(node)) {
-                self.warnings.push(format!(
-                    "This command restarts corosync-qdevice, which still runs {settings}. With the new settings, this node may \
-                     lose its vote until the daemons of all nodes have restarted."
-                ));
-            }
-            for (arbiter, fault) in &answers.lost_at_restart {
-                self.warnings.push(format!(
-                    "This command restarts corosync-qdevice, which then cannot connect to {arbiter} again, because {fault}. \
-                     So this node goes without the vote of that arbiter until every node has run this command."
-                ));
-            }
         }
     }
 
@@ -394,24 +380,6 @@ fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Re
 /// Whether the vote is lost without this number of the listed arbiters.
 pub(super) const fn lacks_majority(lost: usize, listed: usize) -> bool {
     listed > 0 && lost * 2 >= listed
-}
-
-/// Whether this partition is quorate only with the vote.
-fn needs_vote(node: Node<'_>) -> bool {
-    node.view().is_some_and(|view| {
-        view.quorate
-            && view.has_vote(view.node)
-            && view.total_votes.saturating_sub(view.device_votes) < view.quorum
-    })
-}
-
-/// Warns that no restart is certain to keep a vote that the partition needs. The judge knows only some causes of a gap.
-fn danger_of_restart(node: Node<'_>) -> Option<String> {
-    (needs_vote(node) && node.site.daemon.report()?.reaches_arbiters()).then(|| {
-        "This partition needs the vote, and this command restarts corosync-qdevice. If the new daemon is late, the quorum ends \
-         for a moment, and the services stop. It is safer to start the other nodes first."
-            .to_owned()
-    })
 }
 
 /// Returns the warning about an arbiter that runs on a node of its own cluster.

@@ -74,14 +74,15 @@ fn run(
                 plan,
             ))
         });
-        let (questions, plan) = match decided {
+        let (dangers, plan) = match decided {
             Ok(decided) => decided,
             Err(refusal) if run.steps.is_empty() => return Err(refusal.to_string()),
             Err(refusal) => panic!("refusal after {:?}: {refusal}", run.steps),
         };
         run.questions
-            .extend(plan.questions.into_iter().chain(questions));
-        run.warnings.extend(plan.warnings);
+            .extend(plan.questions.into_iter().chain(dangers.questions));
+        run.warnings
+            .extend(plan.warnings.into_iter().chain(dangers.warnings));
         for step in &plan.steps {
             if run.steps.len() == limit {
                 return Ok(run);

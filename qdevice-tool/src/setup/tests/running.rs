@@ -1,6 +1,6 @@
 //! State that exists only in the running programs, and that a load or a restart would end.
 
-use super::cases::{joined, judge, set, whole};
+use super::cases::{joined, judge, set, warnings, whole};
 use super::{cluster, join};
 use crate::setup::judge::Standing;
 use crate::setup::plan::plan;
@@ -8,8 +8,7 @@ use crate::setup::step::Step;
 use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, TieBreaker};
-use libqdevice::report::{ConnectionState, HeuristicsMode};
-use serde_json::{from_value, json};
+use libqdevice::report::ConnectionState;
 
 #[test]
 fn restart_asks_only_if_it_ends_a_lasting_vote() {
@@ -35,50 +34,38 @@ fn restart_asks_only_if_it_ends_a_lasting_vote() {
 }
 
 #[test]
-fn restart_asks_if_a_needed_vote_can_have_a_gap() {
-    for (is_down, heuristics_ms, c_arbiters, asks) in [
-        (true, 4000, 0, true),
-        (true, 3999, 1, false),
-        (true, 3999, 3, true),
-        (false, 4000, 3, false),
-    ] {
+fn restart_warns_if_the_vote_is_needed() {
+    for is_down in [true, false] {
         let mut world = joined(2, Algorithm::FfSplit);
         if is_down {
             world.nodes[1].switch_off();
         }
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        report.heuristics.mode = HeuristicsMode::Sync;
-        report.heuristics.sync_timeout_ms = heuristics_ms;
-        report.link.has_lease = Some(c_arbiters == 0);
-        if c_arbiters > 1 {
-            report.servers = vec![report.all_servers()[0].clone(); c_arbiters];
-        }
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        let has_asked = questions.contains("can end for a moment");
-        assert_eq!(has_asked, asks, "{is_down} {heuristics_ms} {c_arbiters}");
+        let (site, restart) = (world.site(0), [Step::RestartDaemon]);
+        assert_eq!(
+            warnings(&site, &restart).contains("only with the vote"),
+            is_down
+        );
+        assert_eq!(judge(&site, &restart).unwrap(), [""; 0]);
     }
 }
 
 #[test]
-fn load_asks_if_it_ends_lowered_votes() {
-    for (quorum, asks) in [(2, true), (3, false)] {
+fn load_warns_if_it_ends_lowered_votes() {
+    for (quorum, warns) in [(2, true), (3, false)] {
         let mut world = joined(4, Algorithm::FfSplit);
         world.nodes[2].switch_off();
         world.nodes[3].switch_off();
         let mut site = world.site(0);
         let corosync = site.corosync.as_mut().unwrap().as_mut().unwrap();
         corosync.view.quorum = quorum;
-        let questions = judge(&site, &[Step::Load]).unwrap().concat();
-        assert_eq!(questions.contains("corosync-quorumtool -e"), asks);
+        let warning = warnings(&site, &[Step::Load]);
+        assert_eq!(warning.contains("corosync-quorumtool -e"), warns);
     }
 }
 
 #[test]
-fn restart_asks_if_vote_then_needs_arbiter() {
-    for (is_down, keeps_vote, asks) in [
+fn restart_warns_if_vote_then_needs_arbiter() {
+    for (is_down, keeps_vote, warns) in [
         (true, true, true),
         (true, false, false),
         (false, true, false),
@@ -95,8 +82,8 @@ fn restart_asks_if_vote_then_needs_arbiter() {
             panic!("no daemon");
         };
         report.keeps_vote = Some(keeps_vote);
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        assert_eq!(questions.contains("a failure of the arbiter"), asks);
+        let warning = warnings(&site, &[Step::RestartDaemon]);
+        assert_eq!(warning.contains("without the arbiter"), warns);
     }
 }
 
@@ -110,7 +97,7 @@ fn load_asks_if_it_ends_raised_node_votes() {
         let view = &mut site.corosync.as_mut().unwrap().as_mut().unwrap().view;
         (view.nodes[0].votes, view.quorate) = (votes, asks);
         let questions = judge(&site, &[Step::Load]).unwrap().concat();
-        assert_eq!(questions.contains("-e or -v"), asks);
+        assert_eq!(warnings(&site, &[Step::Load]).contains("-e or -v"), asks);
         assert_eq!(questions.contains("has no quorum"), asks);
     }
 }
@@ -130,10 +117,16 @@ fn restart_asks_if_arbiter_is_then_lost() {
             answers.lost_at_restart.insert("a".to_owned(), fault);
         }
         let plan = plan(&site, &set("copy"), &answers).unwrap();
-        assert_eq!(plan.warnings.concat().contains("name is unknown"), is_lost);
-        let questions = crate::setup::judge::judge(&site, &answers, &plan.steps).unwrap();
+        let dangers = crate::setup::judge::judge(&site, &answers, &plan.steps).unwrap();
+        assert_eq!(
+            dangers.warnings.concat().contains("name is unknown"),
+            is_lost
+        );
         let loses_quorum = is_down && is_lost;
-        assert_eq!(questions.concat().contains("has no quorum"), loses_quorum);
+        assert_eq!(
+            dangers.questions.concat().contains("has no quorum"),
+            loses_quorum
+        );
         let loss = Standing::of(&site).loss(Standing::through(&site, &answers, &plan.steps));
         let named = if is_down { "its quorum" } else { "its vote" };
         assert_eq!(loss, is_lost.then_some(named));
@@ -141,26 +134,22 @@ fn restart_asks_if_arbiter_is_then_lost() {
 }
 
 #[test]
-fn restart_asks_about_other_edits() {
+fn one_warning_lists_all_faults_of_a_restart() {
     let mut world = joined(3, Algorithm::Lms);
-    let mut with_all_nodes = world.site(0);
-    with_all_nodes.daemon.pending_options = Some("-d".to_owned());
-    assert_eq!(
-        judge(&with_all_nodes, &[Step::RestartDaemon]).unwrap(),
-        [""; 0]
-    );
+    assert_eq!(warnings(&world.site(0), &[Step::RestartDaemon]), "");
     world.nodes[2].switch_off();
     let mut site = world.site(0);
-    assert_eq!(judge(&site, &[Step::RestartDaemon]).unwrap(), [""; 0]);
     site.daemon.pending_options = Some("-S server_file=/x".to_owned());
     let Process::Running(report) = &mut site.daemon.process else {
         panic!("no daemon");
     };
     report.server.tie_breaker = TieBreaker::Highest;
-    let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+    let warning = warnings(&site, &[Step::RestartDaemon]);
     let edits = "the highest node id instead of the lowest node id, and without the options -S server_file=/x";
-    assert!(questions.contains(edits), "{questions}");
-    assert_eq!(judge(&site, &[Step::Load]).unwrap(), [""; 0]);
+    for text in [edits, "only with the vote", "the vote may end"] {
+        assert_eq!(warning.matches(text).count(), 1, "{warning}");
+    }
+    assert_eq!(warnings(&site, &[Step::Load]), "");
 }
 
 #[test]
@@ -207,57 +196,5 @@ fn agreement_is_not_enough_beside_c_arbiters() {
             [may_hide_node, may_be_renamed],
             "{present} to {wanted}"
         );
-    }
-}
-
-#[test]
-fn restart_asks_on_a_slow_link() {
-    let mut world = joined(2, Algorithm::FfSplit);
-    world.nodes[1].switch_off();
-    for (round_trip_ms, asks) in [(1000, true), (999, false)] {
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        report.link.round_trip_ms = Some(round_trip_ms);
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        assert_eq!(questions.contains("several round trips"), asks);
-    }
-}
-
-#[test]
-fn restart_asks_during_a_rename() {
-    let mut world = joined(2, Algorithm::FfSplit);
-    world.nodes[1].switch_off();
-    for (agreed, asks) in [("old", true), ("a", false)] {
-        let mut site = world.site(0);
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        report.servers = report.all_servers();
-        let mut old = report.servers[0].clone();
-        (old.host, old.same_as) = ("old".to_owned(), Some("a".to_owned()));
-        report.servers.push(old);
-        let agreement = json!({"servers": [agreed], "configured": ["a"], "is_configured": !asks, "awaited": []});
-        report.agreement = from_value(agreement).unwrap();
-        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
-        assert_eq!(questions.contains("earlier name"), asks);
-    }
-}
-
-#[test]
-fn every_restart_warns_if_the_vote_is_needed() {
-    for (total_votes, warns) in [(2, true), (3, false)] {
-        let world = joined(2, Algorithm::FfSplit);
-        let mut site = world.site(0);
-        site.corosync
-            .as_mut()
-            .unwrap()
-            .as_mut()
-            .unwrap()
-            .view
-            .total_votes = total_votes;
-        let plan = plan(&site, &set("copy"), &world.answers(0, &site, &set("copy"))).unwrap();
-        assert_eq!(plan.warnings.concat().contains("new daemon is late"), warns);
     }
 }

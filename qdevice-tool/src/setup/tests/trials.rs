@@ -192,7 +192,7 @@ impl Trial {
             let Ok(dangers) = judge(&site, &answers, &steps) else {
                 continue;
             };
-            let asked = plan.questions.concat() + &dangers.concat();
+            let asked = plan.questions.concat() + &dangers.questions.concat();
             let history = [&self.history[..], &[format!("but with {steps:?}")]].concat();
             let mut world = self.world.clone();
             for step in &steps {

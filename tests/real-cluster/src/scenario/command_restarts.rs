@@ -1,7 +1,9 @@
 //! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a restart would end.
 
 use super::administrator::{edit, run_tool, shell};
-use super::commands::{STOP, back_up_arbiter, expect_partitions, expect_refusal, start_joined};
+use super::commands::{
+    STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_warning, start_joined,
+};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::Cluster;
@@ -12,7 +14,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
         Scenario::new(
             "command-running-state",
-            "arbiters set asks before it ends raised votes or a connection that cannot return, or applies other edits",
+            "arbiters set asks before it ends raised votes or a connection that cannot return, and warns of other edits",
             only_ours(running_state),
         )
         .by_name_only(),
@@ -35,7 +37,7 @@ fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
         let (plain, edited) = ("net {\n", "net {\ntie_breaker: highest\n");
         edit(cluster, 1, |text| text.replace(plain, edited))?;
         shell(cluster, host, "corosync-cfgtool -R")?;
-        expect_refusal(cluster, 1, set, "instead of the highest node id")?;
+        expect_warning(cluster, 1, set, "instead of the highest node id")?;
         edit(cluster, 1, |text| text.replace(edited, plain))?;
         shell(cluster, host, "corosync-cfgtool -R")?;
 
@@ -45,7 +47,8 @@ fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
             cluster.qnetd_host(),
             "systemctl stop corosync-qnetd",
         )?;
-        expect_refusal(cluster, 1, set, "corosync-quorumtool -e or -v")?;
+        expect_warning(cluster, 1, set, "corosync-quorumtool -e or -v")?;
+        expect_refusal(cluster, 1, set, "then has no quorum")?;
         expect_partitions(cluster, &[1], &[], &[1])
     })
 }

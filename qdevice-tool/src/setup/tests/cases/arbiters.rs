@@ -146,9 +146,8 @@ fn set_warns_of_other_edits() {
             world.nodes[0].file.apply(&edit);
             world.nodes[0].loaded.as_mut().unwrap().apply(&edit);
         }
-        let (site, wish) = (world.site(0), set("copy"));
-        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.warnings.concat().contains("tie_breaker"), is_edited);
+        let run = whole(&mut world, 0, &set("copy")).unwrap();
+        assert_eq!(run.warnings.contains("tie_breaker"), is_edited);
     }
 }
 

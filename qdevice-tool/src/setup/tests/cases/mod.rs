@@ -19,7 +19,12 @@ pub(super) fn whole(world: &mut World, node: usize, wish: &Wish) -> Result<Run, 
 }
 
 pub(super) fn judge(site: &Site, steps: &[Step]) -> anyhow::Result<Vec<String>> {
-    crate::setup::judge::judge(site, &Answers::default(), steps)
+    Ok(crate::setup::judge::judge(site, &Answers::default(), steps)?.questions)
+}
+
+pub(super) fn warnings(site: &Site, steps: &[Step]) -> String {
+    let dangers = crate::setup::judge::judge(site, &Answers::default(), steps);
+    dangers.unwrap().warnings.concat()
 }
 
 pub(super) fn joined(nodes: usize, algorithm: Algorithm) -> World {
