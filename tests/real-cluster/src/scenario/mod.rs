@@ -42,6 +42,7 @@ mod qnetd_loss;
 mod random_changes;
 mod random_faults;
 mod reboots;
+mod released_commands;
 mod reload;
 mod removal_mistakes;
 mod removed_device;
@@ -142,6 +143,7 @@ pub fn all() -> Vec<Scenario> {
         removal_mistakes::scenarios(),
         command_restarts::scenarios(),
         command_sites::scenarios(),
+        released_commands::scenarios(),
         copied_arbiter::scenarios(),
         beside_sbd::scenarios(),
         first_vote::scenarios(),

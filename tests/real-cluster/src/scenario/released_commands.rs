@@ -1,0 +1,103 @@
+//! Runs the command lines in `tests/released/commands` as a script would: without a terminal, and each must succeed.
+
+use super::administrator::{run_tool, steps};
+use super::commands::{STOP, heal, start_without_device};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::cluster::Cluster;
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use anyhow::{Result, bail};
+
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
+        Scenario::new(name, about, only_ours(play))
+    };
+    vec![
+        scenario(
+            "released-commands-configure2",
+            "two running nodes with two_node run --join TOKEN --configure",
+            |stage| play(stage, 2, Corosync::Running, JOIN_AND_CONFIGURE),
+        ),
+        scenario(
+            "released-commands-configure3",
+            "the same with three nodes",
+            |stage| play(stage, 3, Corosync::Running, JOIN_AND_CONFIGURE),
+        ),
+        scenario(
+            "released-commands-address3",
+            "three running nodes run --join TOKEN, and then --configure ADDRESS",
+            |stage| play(stage, 3, Corosync::Running, CONFIGURE),
+        ),
+        scenario(
+            "released-commands-tool2",
+            "two running nodes with two_node join, the arbiter is moved and restored, and the nodes remove the device",
+            |stage| play(stage, 2, Corosync::Running, TOOL),
+        ),
+        scenario(
+            "released-commands-tool3",
+            "the same with three stopped nodes and lms",
+            |stage| play(stage, 3, Corosync::Stopped, TOOL),
+        ),
+    ]
+}
+
+const JOIN_AND_CONFIGURE: &str = include_str!("../../../released/commands/join-and-configure.txt");
+const CONFIGURE: &str = include_str!("../../../released/commands/configure.txt");
+const TOOL: &str = include_str!("../../../released/commands/tool.txt");
+
+/// State of corosync on all nodes before the first line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Corosync {
+    Running,
+    Stopped,
+}
+
+fn play(stage: &Stage<'_>, nodes: u32, corosync: Corosync, lines: &str) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(nodes, Device::default()), |cluster, _| {
+        start_without_device(cluster, if nodes == 2 { " two_node: 1\n" } else { "" })?;
+        if corosync == Corosync::Stopped {
+            on_each_node(cluster, STOP)?;
+        }
+        // The package does this.
+        let install = "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256 && systemctl enable corosync-qnetd \
+                       && systemctl start corosync-qnetd";
+        run_tool(cluster, cluster.qnetd_host(), install)?;
+        run_lines(cluster, lines)?;
+        heal(cluster)
+    })
+}
+
+fn run_lines(cluster: &Cluster, lines: &str) -> Result<()> {
+    let algorithm = if cluster.ids().len() == 3 {
+        "--algorithm lms"
+    } else {
+        ""
+    };
+    let mut token = String::new();
+    for step in steps(lines)? {
+        let command = step
+            .command
+            .replace("CLUSTER", CLUSTER)
+            .replace("ADDRESS", &QNETD.to_string())
+            .replace("ALGORITHM", algorithm)
+            .replace("TOKEN", &token);
+        match &*step.place {
+            "on each node" => on_each_node(cluster, &command)?,
+            "on one node" => drop(run_tool(cluster, cluster.node(1)?.host(), &command)?),
+            "on the server" => {
+                let output = run_tool(cluster, cluster.qnetd_host(), &command)?;
+                if let Some((_, printed)) = output.rsplit_once("join ") {
+                    printed.trim().clone_into(&mut token);
+                }
+            }
+            other => bail!("unknown place: {other}"),
+        }
+    }
+    Ok(())
+}
+
+fn on_each_node(cluster: &Cluster, command: &str) -> Result<()> {
+    for id in cluster.ids() {
+        run_tool(cluster, cluster.node(id)?.host(), command)?;
+    }
+    Ok(())
+}
