@@ -4,8 +4,9 @@ use crate::installed::{Installed, QNETD};
 use anyhow::{Result, ensure};
 use clap::{Args, ValueHint};
 use corosync_net_certutil::{Restored, secrecy_warning};
+use libqdevice::base::Protection;
 use libqdevice::ipc::QnetdJson;
-use libqdevice::report::ServerReport;
+use libqdevice::report::ClusterList;
 use std::path::{Path, PathBuf};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
@@ -76,20 +77,17 @@ pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
 
 fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
     let was_running = server.is_running();
-    if was_running {
-        let status: ServerReport = server.daemon().ask(&QnetdJson::Status)?;
-        ensure!(
-            status.clusters == 0,
-            "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them. If \
-             they wait for this backup, stop corosync-qnetd, and run this command again"
-        );
-    }
+    let has_nodes = was_running && has_plain_nodes(server)?;
     let backup = server.certificates.check_restore(file)?;
-    change.confirm(
-        "This server takes the identity in the file. If it also has the name or address of the server that wrote the file, \
-         that server must stay off: otherwise both halves of a cluster can get a vote. If this server has had another CA, \
-         nodes that still use that CA lose their vote. So do nodes whose certificates the file lists as revoked.",
-    )?;
+    let danger = "If this server takes the name or address of the one that wrote the file, that one must stay off. Otherwise both \
+                  halves of a cluster can get a vote.";
+    if has_nodes || server.may_have_nodes()? {
+        change.confirm(&format!(
+            "{danger}\nThis server has had nodes. They lose their vote if the file has another CA, or lists them as revoked."
+        ))?;
+    } else {
+        change.warn(danger)?;
+    }
     if was_running {
         QNETD.stop(change)?;
     }
@@ -115,4 +113,16 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
          run corosync-qdevice-tool arbiters set with the addresses of all arbiters on every node.",
     );
     Ok(())
+}
+
+/// Whether nodes without TLS are connected. Fails if nodes use the present certificates.
+fn has_plain_nodes(server: &Installed) -> Result<bool> {
+    let list: ClusterList = server.daemon().ask(&QnetdJson::List(None))?;
+    let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
+    ensure!(
+        nodes.all(|node| node.protection == Protection::Plain),
+        "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them. If they \
+         wait for this backup, stop corosync-qnetd, and run this command again"
+    );
+    Ok(!list.clusters.is_empty())
 }

@@ -113,11 +113,10 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
 fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
     let danger = "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
                   taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.";
-    let is_new = server.is_new();
-    if server.may_have_nodes()? || !is_new && Change::has_terminal() {
+    if server.may_have_nodes()? {
         change.confirm(danger)?;
-    } else if !is_new {
-        change.note(danger);
+    } else if !server.is_new() {
+        change.warn(danger)?;
     }
     Ok(())
 }

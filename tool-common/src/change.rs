@@ -87,6 +87,15 @@ impl Change {
         }
     }
 
+    /// Like [`Self::confirm`], but stops no script: without a terminal, the danger is only a note.
+    pub fn warn(&mut self, danger: &str) -> anyhow::Result<()> {
+        if Self::has_terminal() {
+            return self.confirm(danger);
+        }
+        self.note(danger);
+        Ok(())
+    }
+
     /// Performs one change and reports it. With `--dry-run`, only reports it and returns `None`.
     ///
     /// `action` is an imperative without a full stop, such as "Restart corosync-qdevice".

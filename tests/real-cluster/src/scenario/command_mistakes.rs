@@ -68,6 +68,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             lost_ca,
         ),
         scenario(
+            "mistake-late-restore",
+            "restore needs no consent on a new server; it refuses beside nodes with TLS, and asks beside nodes without",
+            late_restore,
+        ),
+        scenario(
             "mistake-options",
             "the daemon has invalid options; join and arbiters set refuse before any change",
             invalid_options,
@@ -377,6 +382,35 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
         let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
         on_node(cluster, 1, &format!("join {token}"))?;
         expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
+    })
+}
+
+fn late_restore(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let restore = back_up_arbiter(cluster)?;
+        let unattended = restore.replace(" --yes", "");
+        let second = cluster.add_host("second", addresses(2)[1])?;
+        let install = "mkdir -p qnetd && corosync-qnetd-certutil -i --key-type p256";
+        run_tool(cluster, &second, &format!("{install} && {unattended}"))?;
+
+        let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
+        on_server(&format!("{restore} 2>&1 | grep 'already serves clusters'"))?;
+        on_server(&format!(
+            "systemctl stop corosync-qnetd && rm -r qnetd && {install} && systemctl start corosync-qnetd"
+        ))?;
+        for id in cluster.ids() {
+            edit(cluster, id, |text| {
+                text.replace("tls: required", "tls: off")
+            })?;
+            reboot(cluster, id)?;
+        }
+        interrupt::until("a node at the server", EVENT_TIMEOUT, || {
+            let list = on_server("corosync-qnetd-tool -l")?;
+            Ok(list.contains("Node ID").then_some(()))
+        })?;
+        on_server(&format!("{unattended} 2>&1 | grep 'needs your consent'"))?;
+        on_server(&restore).map(drop)
     })
 }
 
