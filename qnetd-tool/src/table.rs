@@ -1,6 +1,6 @@
 //! Formats the reports of the daemon as tables.
 
-use libqdevice::base::{Algorithm, NodeNames, Vote, VoteReason};
+use libqdevice::base::{Algorithm, NodeNames, Vote, VoteReason, is_unprintable};
 use libqdevice::report::{ClusterList, ClusterReport, Decision, History, NodeReport, ServerReport};
 use libqdevice::vote::Finding;
 use tool_common::address;
@@ -148,8 +148,7 @@ fn why(finding: &Finding) -> String {
 
 /// Replaces control characters in a name, because they could be part of terminal escape sequences.
 fn printable(name: &str) -> String {
-    let mask = |letter: char| if letter.is_control() { '?' } else { letter };
-    name.chars().map(mask).collect()
+    name.replace(is_unprintable, "?")
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-use libqdevice::base::shell_word;
 use libqdevice::base::{
     Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Vote, VoteReason,
 };
+use libqdevice::base::{is_unprintable, shell_word};
 use libqdevice::report::{ClusterReport, LinkFailure, Moment, NodeReport, Trigger, VoteChange};
 use libqdevice::vote::Finding;
 use std::collections::BTreeSet;
@@ -158,7 +158,7 @@ pub fn ago(then: Moment, now: Moment) -> String {
 /// Describes the last failure of the connection to the server.
 pub fn failure(failure: &LinkFailure, now: Moment) -> String {
     // The text may come from the server.
-    let printable = failure.text.replace(char::is_control, " ");
+    let printable = failure.text.replace(is_unprintable, " ");
     let text = printable.trim_end_matches('.');
     format!("Last failure {} ago: {text}", ago(failure.at_ms, now))
 }

@@ -46,7 +46,7 @@ pub use handover::Handover;
 pub use hex::{hex, unhex};
 pub use level::Level;
 pub use log_rate_limit::LogRateLimit;
-pub use names::{ClusterName, escape_controls, shell_word};
+pub use names::{ClusterName, escape_controls, is_unprintable, shell_command, shell_word};
 pub use node::{NodeId, NodeInfo, NodeList, NodeState};
 pub use node_names::{NodeName, NodeNames};
 pub use protection::Protection;

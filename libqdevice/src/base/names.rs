@@ -68,26 +68,49 @@ impl fmt::Debug for ClusterName {
     }
 }
 
-/// Escapes control characters, so that a text stays on one line.
+/// Whether a character is invisible, or changes how a terminal shows the text around it, as U+202E does.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(
+            c,
+            '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}'
+        )
+}
+
+/// Escapes [unprintable](is_unprintable) characters, so that a text stays on one line and in its order.
 pub fn escape_controls(text: Cow<'_, str>) -> Cow<'_, str> {
-    if !text.contains(char::is_control) {
+    if !text.contains(is_unprintable) {
         return text;
     }
     let escaped = text.chars().map(|c| match c {
-        c if c.is_control() => c.escape_default().to_string(),
+        c if is_unprintable(c) => c.escape_default().to_string(),
         c => c.to_string(),
     });
     Cow::Owned(escaped.collect())
 }
 
-/// Quotes a word for the shell if necessary.
+/// Quotes a word for the shell if necessary. Writes [unprintable](is_unprintable) characters as `$'\xNN'`.
 pub fn shell_word(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
+        return word.to_owned();
     }
+    let quoted = word.chars().map(|c| match c {
+        '\'' => r"'\''".to_owned(),
+        c if is_unprintable(c) => format!("'$'{}''", c.to_string().as_bytes().escape_ascii()),
+        c => c.to_string(),
+    });
+    format!("'{}'", quoted.collect::<String>())
+}
+
+/// Formats a command that an administrator can paste. No operand can become an option, or a further command.
+pub fn shell_command(command: &'static str, operands: &[impl AsRef<str>]) -> String {
+    let mut words = vec![command.to_owned()];
+    if operands.iter().any(|word| word.as_ref().starts_with('-')) {
+        words.push("--".to_owned());
+    }
+    words.extend(operands.iter().map(|word| shell_word(word.as_ref())));
+    words.join(" ")
 }
 
 #[cfg(test)]
@@ -99,6 +122,21 @@ mod tests {
         let name = ClusterName::new(*b"a\nCluster \"B\":");
         assert!(!name.is_printable());
         assert_eq!(name.to_string(), "a\\nCluster \"B\":");
+    }
+
+    #[test]
+    fn change_of_direction_is_escaped() {
+        assert_eq!(ClusterName::from("a\u{202e}b").to_string(), r"a\u{202e}b");
+        assert_eq!(shell_word("a\u{202e}b"), r"'a'$'\xe2\x80\xae''b'");
+    }
+
+    #[test]
+    fn operands_stay_operands() {
+        assert_eq!(
+            shell_command("set", &["a", "third;date"]),
+            "set a 'third;date'"
+        );
+        assert_eq!(shell_command("set", &["a", "--yes"]), "set -- a --yes");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Nodes and servers in English sentences.
 
-use crate::base::{NodeId, NodeNames};
+use crate::base::{NodeId, NodeNames, shell_command};
 
 /// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives `no node`.
 pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
@@ -24,6 +24,11 @@ pub fn with_port(host: &str, port: u16) -> String {
     } else {
         format!("{}:{port}", host.escape_debug())
     }
+}
+
+/// Formats the command that gives a node these arbiters. Their names may come from the network.
+pub fn set_arbiters(hosts: &[impl AsRef<str>]) -> String {
+    shell_command("corosync-qdevice-tool arbiters set", hosts)
 }
 
 /// Selects the singular or the plural of a verb.

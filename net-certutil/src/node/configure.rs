@@ -16,7 +16,7 @@ use libqdevice::certs::{
 };
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
 use libqdevice::io::corosync_conf;
-use libqdevice::report::phrases::with_port;
+use libqdevice::report::phrases::{set_arbiters, with_port};
 use libqdevice::tls::Connector;
 use serde::Deserialize;
 use std::io::{self, Write as _};
@@ -181,9 +181,8 @@ impl Change {
                 .map(|host| host_text(host, self.port))
                 .collect();
             return env.print(format_args!(
-                "/etc/pve/corosync.conf already has a quorum device. To let it use these arbiters, run on every node:\n  \
-                 corosync-qdevice-tool arbiters set {}",
-                hosts.join(" ")
+                "/etc/pve/corosync.conf already has a quorum device. To let it use these arbiters, run on every node:\n  {}",
+                set_arbiters(&hosts)
             ));
         }
         env.print(

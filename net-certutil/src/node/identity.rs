@@ -7,6 +7,7 @@ use crate::shared::files::{Owner, lock};
 use crate::shared::inventory::newest;
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, Credential, Database, Side,
     certificate_der, certified_names, chain_fault,
@@ -73,7 +74,7 @@ impl NewIdentity {
             return Ok(staging.publish(BUNDLE_FILE, Owner::caller().with_mode(0o600))?);
         }
         if !is_configured {
-            let dir = dir.display();
+            let dir = shell_word(&dir.to_string_lossy());
             return Err(Failure::failed(format!(
                 "This node has certificates of another server in {dir}. To replace them, run this first: \
                  mv {dir} {dir}.old"

@@ -14,6 +14,7 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, certified_names, host_text};
+use libqdevice::report::phrases::set_arbiters;
 use libqdevice::tls::Connector;
 use std::path::Path;
 
@@ -75,8 +76,8 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     if !call.configures && !renews && !is_configured {
         if let Some(host) = &conf.host {
             env.print(format_args!(
-                "corosync.conf names the server {host}. To use this one instead, run on every node:\n  \
-                 corosync-qdevice-tool arbiters set {server}"
+                "corosync.conf names the server {host}. To use this one instead, run on every node:\n  {}",
+                set_arbiters(&[&server])
             ));
         } else {
             // That command chooses the votes, and has the guards.

@@ -12,6 +12,7 @@ use crate::shared::files::lock;
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, Database, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side, random,
+    shell_word,
 };
 use libqdevice::io::ipc_client;
 use libqdevice::io::lock_file::{LockFile, lock_directory};
@@ -58,7 +59,8 @@ impl Moved {
     /// Says how to finish the move, or to undo it. `restore_command` restores the file whose name follows it.
     pub fn next_steps(&self, file: &Path, restore_command: &str) -> String {
         let (file, disabled) = (shown(file), disabled(&self.dir));
-        let (dir, disabled) = (self.dir.display(), disabled.display());
+        let [dir, disabled] =
+            [&self.dir, &disabled].map(|path| shell_word(&path.to_string_lossy()));
         let undo = if self.dir.exists() { "/*" } else { "" };
         let steps = format!(
             "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
@@ -92,7 +94,7 @@ fn is_resumed(dir: &Path) -> Result<bool, Failure> {
         .into()),
         (Some(_), Some(_)) => Err(Failure::failed(format!(
             "{0} is the database of an earlier move. If the new server works, delete it: rm -r {0}",
-            disabled.display()
+            shell_word(&disabled.to_string_lossy())
         ))),
     }
 }

@@ -11,7 +11,7 @@ use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
-use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, certificate_der};
+use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, certificate_der, shell_word};
 use rustix::fs::OFlags;
 use std::fs::{self, File};
 use std::io;
@@ -162,7 +162,7 @@ fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
         "This server has signed certificates for {}. They would stop working. To replace its database anyway, run \
          this first: mv {1} {1}.old",
         clusters.join(", "),
-        obstacle.display()
+        shell_word(&obstacle.to_string_lossy())
     )))
 }
 

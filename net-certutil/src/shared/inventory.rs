@@ -3,7 +3,7 @@
 use crate::shared::failure::Failure;
 use crate::shared::files;
 use chrono::{DateTime, Utc};
-use libqdevice::base::Fingerprint;
+use libqdevice::base::{Fingerprint, is_unprintable};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, CLUSTER_NICKNAME, CertError, Database, Description, Identity,
     Phase, Role, SERVER_NICKNAME, Side, Stored, certified_names, fingerprint, issued_by,
@@ -131,7 +131,7 @@ pub(crate) fn date(moment: DateTime<Utc>) -> String {
 pub(crate) fn names(certificate: &X509Ref) -> Vec<String> {
     let names = certified_names(certificate).into_iter();
     names
-        .map(|name| String::from_utf8_lossy(&name).replace(char::is_control, "?"))
+        .map(|name| String::from_utf8_lossy(&name).replace(is_unprintable, "?"))
         .collect()
 }
 

@@ -6,6 +6,7 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::phrases::set_arbiters;
 use std::path::Path;
 
 /// Finds the lines of `corosync.conf` that Proxmox cannot read.
@@ -50,7 +51,7 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         // A reload of the shared file would take the device from this node alone.
         Edit::Proxmox.remedy("make the same edit")
     } else if counts_own && own != arbiters_of(&conf.text) {
-        format!("run corosync-qdevice-tool arbiters set {}", own.join(" "))
+        format!("run {}", set_arbiters(&own))
     } else {
         format!(
             "run cp {SHARED_CONF} {CONF}, then run corosync-cfgtool -R. If you want to keep the edit, {}",

@@ -9,6 +9,7 @@ use crate::site::{
 use crate::timeouts;
 use anyhow::{Result, anyhow, bail, ensure};
 use libqdevice::base::NodeId;
+use libqdevice::report::phrases::set_arbiters;
 use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
 use std::time::Duration;
 use tool_common::change::Change;
@@ -58,8 +59,8 @@ pub(super) fn report_vote(
         ),
         State::Behind(_) => match forgotten_arbiters(before, node) {
             Some(all) => format!(
-                "The other nodes have more arbiters than the token names. Next, run corosync-qdevice-tool arbiters set {all} \
-                 here."
+                "The other nodes have more arbiters than the token names. Next, run {} here.",
+                set_arbiters(all)
             ),
             None => format!("This node is ready. Next, run the same command on {who}."),
         },
@@ -104,10 +105,9 @@ pub(super) fn report_vote(
 }
 
 /// Returns the arbiters of the cluster if `join` has given this node a new device with only one of them.
-fn forgotten_arbiters(before: Node<'_>, node: Node<'_>) -> Option<String> {
+fn forgotten_arbiters<'a>(before: Node<'_>, node: Node<'a>) -> Option<&'a [String]> {
     let agreement = node.site.daemon.report()?.agreement.as_ref()?;
-    (!before.conf.text.has_device() && agreement.drops_arbiters())
-        .then(|| agreement.servers.join(" "))
+    (!before.conf.text.has_device() && agreement.drops_arbiters()).then_some(&agreement.servers)
 }
 
 /// Explains a loss that the judge has not predicted.
@@ -146,9 +146,8 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
             let who = node.conf.phrase(&report.other_host_names);
             tasks.push(format!(
                 "corosync.conf of {who} has another name for the arbiter, so the nodes have not agreed on it. If the names \
-                 ever lead to different servers, a split can give two quorate halves. Fix: on {who}, run \
-                 corosync-qdevice-tool arbiters set {}",
-                arbiters_of(&node.conf.text).join(" ")
+                 ever lead to different servers, a split can give two quorate halves. Fix: on {who}, run {}",
+                set_arbiters(&arbiters_of(&node.conf.text))
             ));
         }
     }

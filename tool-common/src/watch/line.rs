@@ -1,5 +1,5 @@
 use crate::words;
-use libqdevice::base::RingId;
+use libqdevice::base::{RingId, escape_controls, is_unprintable};
 use libqdevice::report::Moment;
 use serde_json::Value;
 use std::io::{self, Write};
@@ -89,11 +89,12 @@ fn shown(value: &Value) -> String {
             other.to_string()
         }
     };
-    let is_plain = |letter: char| !letter.is_control() && !letter.is_whitespace() && letter != '"';
+    let is_plain =
+        |letter: char| !is_unprintable(letter) && !letter.is_whitespace() && letter != '"';
     if !text.is_empty() && text.chars().all(is_plain) {
         text
     } else {
-        Value::String(text).to_string()
+        escape_controls(Value::String(text).to_string().into()).into_owned()
     }
 }
 

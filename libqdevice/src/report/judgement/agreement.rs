@@ -6,7 +6,7 @@ use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::AwaitedFor;
 use crate::report::health::HealthState;
-use crate::report::phrases::{sentence, verb};
+use crate::report::phrases::{sentence, set_arbiters, verb};
 
 /// Fix for a name that leads two nodes to different servers.
 pub(super) const USE_ONE_SERVER: &str = "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or \
@@ -86,10 +86,10 @@ impl Case<'_> {
 
     fn use_own_names(&self, nodes: &[NodeId]) -> String {
         let hosts = match &self.report.agreement {
-            Some(agreement) => agreement.servers.join(" "),
-            None => self.hosts(|_| true).replace(',', ""),
+            Some(agreement) => agreement.servers.clone(),
+            None => self.servers.iter().map(|one| one.host.clone()).collect(),
         };
         let who = self.nodes(nodes);
-        format!("on {who}, run corosync-qdevice-tool arbiters set {hosts}")
+        format!("on {who}, run {}", set_arbiters(&hosts))
     }
 }

@@ -7,7 +7,7 @@ use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
 use crate::report::health::{HealthState, NoTakeOver};
-use crate::report::phrases::sentence;
+use crate::report::phrases::{sentence, set_arbiters};
 
 impl Case<'_> {
     /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still give them the vote.
@@ -106,9 +106,9 @@ impl Case<'_> {
                 format!("this node cannot connect to {}", self.hosts(is_lost)),
                 format!(
                     "{}. If that arbiter was replaced while this node was down, leave it off, and run \
-                     corosync-qdevice-tool arbiters set {} on this node instead",
+                     {} on this node instead",
                     lost.remedy,
-                    change.servers.join(" ")
+                    set_arbiters(&change.servers)
                 ),
             )
         } else if let Some(who) = self.at_other_server(change) {
@@ -201,13 +201,15 @@ impl Case<'_> {
 ///
 /// A node that has joined again may have only the arbiter of its token. The other nodes must not follow it by default.
 fn same_arbiters(change: &AgreementReport, others: &str) -> String {
-    let (old, new) = (change.servers.join(" "), change.configured.join(" "));
-    let set = "run corosync-qdevice-tool arbiters set";
+    let (old, new) = (
+        set_arbiters(&change.servers),
+        set_arbiters(&change.configured),
+    );
     if change.drops_arbiters() {
         format!(
-            "{set} {old} on this node. If the cluster should have fewer arbiters, {set} {new} on {others} instead"
+            "run {old} on this node. If the cluster should have fewer arbiters, run {new} on {others} instead"
         )
     } else {
-        format!("on {others}, {set} {new}")
+        format!("on {others}, run {new}")
     }
 }

@@ -14,7 +14,7 @@ use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceRepor
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use super::quorum::QuorumView;
-use crate::base::{Heuristics, NodeId, NodeNames, Vote};
+use crate::base::{Heuristics, NodeId, NodeNames, Vote, escape_controls, is_unprintable};
 use crate::corosync_conf::{RESTART_CLUSTER, START_DEVICE};
 
 /// Returns the most urgent problem of a node. Its text begins with "No quorum" if that is so.
@@ -59,7 +59,7 @@ pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Healt
         finding.severity = Severity::Error;
     }
     // Parts of the text may come from the server.
-    finding.text = finding.text.replace(char::is_control, " ");
+    finding.text = finding.text.replace(is_unprintable, " ");
     Health { state, finding }
 }
 
@@ -463,7 +463,7 @@ impl<'a> Case<'a> {
     fn hosts(&self, matches: impl Fn(&BackingServer) -> bool) -> String {
         let servers = self.servers.iter().filter(|one| matches(one));
         let hosts: Vec<&str> = servers.map(|one| one.host.as_str()).collect();
-        hosts.join(", ")
+        escape_controls(hosts.join(", ").into()).into_owned()
     }
 
     fn nodes(&self, ids: &[NodeId]) -> String {

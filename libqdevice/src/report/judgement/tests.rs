@@ -219,6 +219,18 @@ fn full_disk_does_not_hide_lost_arbiter() {
 }
 
 #[test]
+fn fix_quotes_names_from_the_network() {
+    let mut agreement = change("a", "a", "configuration");
+    agreement["servers"] = json!(["a", "b", "third;date"]);
+    let fix = "arbiters set a b 'third;date' on this node";
+    expect(
+        &json!({"agreement": agreement}),
+        HealthState::ChangingArbiters,
+        fix,
+    );
+}
+
+#[test]
 fn shorter_list_is_not_the_default() {
     let mut agreement = change("a", "a", "configuration");
     agreement["servers"] = json!(["a", "b", "c"]);

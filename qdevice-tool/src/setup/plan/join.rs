@@ -236,7 +236,7 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
         config.tls != TlsSupport::Required || node.site.daemon.has_certificates,
         "This node has no certificate. Fix: run corosync-qnetd-tool token --add {} on the server, and here the line that it \
          prints",
-        shell_word(&config.cluster_name.to_string())
+        shell_word(&config.cluster_name.to_text().0)
     );
     // Arbiters that corosync has loaded may be down. The command does not make that worse.
     if node.runs_with(&config) {
