@@ -3,10 +3,10 @@
 use crate::signals::SHUTDOWN_TIMEOUT;
 use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::client::{self, CmapSnapshot, StoredAgreement};
+use libqdevice::io::durable;
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::{Numbered, Plain};
 use libqdevice::io::stored_file::{self, READABLE};
-use std::fs::File;
 use std::future::pending;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -173,10 +173,7 @@ fn write_durably(path: &Path, text: &[u8]) -> io::Result<()> {
         file.flush()?;
         file.get_ref().sync_all()
     })?;
-    // A bare name has no directory.
-    let path = std::path::absolute(path)?;
-    let directory = path.parent();
-    directory.map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    durable::sync_name(path)
 }
 
 #[cfg(test)]

@@ -74,6 +74,7 @@ const QUICK_TESTS: &[Need] = &[
     program("certutil", "libnss3-tools"),
     program("openssl", "openssl"),
     program("ps", "procps"),
+    program("strace", "strace"),
     program("nft", "nftables"),
     module("prometheus_client", "python3-prometheus-client"),
 ];

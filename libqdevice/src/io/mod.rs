@@ -5,6 +5,7 @@
 pub mod clock;
 pub mod corosync_conf;
 pub mod detach;
+pub mod durable;
 pub mod framed;
 mod help;
 pub mod ipc_client;

@@ -1,5 +1,6 @@
 //! Files in which a daemon keeps what its next start needs.
 
+use super::durable;
 use super::os_error::Numbered;
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -89,14 +90,13 @@ pub fn replace(
     written
 }
 
-/// Deletes a file, unless it is missing. With an absolute path, no power failure brings it back.
+/// Deletes a file, unless it is missing. No power failure brings it back.
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?,
     }
-    let dir = path.parent().filter(|dir| dir.is_absolute());
-    dir.map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    durable::sync_name(path)
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -3,7 +3,8 @@
 use chrono::Utc;
 use libqdevice::certs::FileOwner;
 use libqdevice::io::corosync_conf::read;
-use std::fs::{self, File, OpenOptions};
+use libqdevice::io::durable;
+use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -45,7 +46,7 @@ impl NewFile {
                 "another program has just changed it. Try again",
             ));
         }
-        match fs::rename(&self.new.0, &self.target) {
+        match durable::rename(&self.new.0, &self.target) {
             // The file itself is mounted, as in a container.
             Err(error) if error.kind() == ErrorKind::ResourceBusy => {
                 let written = fs::read(&self.new.0).and_then(|new| overwrite(&self.target, &new));
@@ -55,11 +56,9 @@ impl NewFile {
                     }
                     return Err(error);
                 }
+                durable::sync_name(&self.kept.0)?;
             }
             renamed => renamed?,
-        }
-        if let Some(dir) = self.target.parent() {
-            File::open(dir)?.sync_all()?;
         }
         Ok(self.kept.keep())
     }
@@ -208,7 +207,7 @@ mod tests {
     fn huge_file_is_refused() {
         let dir = Dir::new();
         let file = dir.0.path().join("corosync.conf");
-        File::create(&file).unwrap().set_len(1 << 40).unwrap();
+        fs::File::create(&file).unwrap().set_len(1 << 40).unwrap();
         assert!(
             read(&file)
                 .unwrap_err()

@@ -9,8 +9,8 @@ use libqdevice::certs::{
     KeyKind, LockedDir, Request, Side, generate_key, issued_by, parse_authority, parse_certificate,
     shown_name,
 };
+use libqdevice::io::durable;
 use openssl::x509::{X509, X509Ref};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Creates a database that trusts the server's CA.
@@ -27,7 +27,7 @@ pub(crate) fn init(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     if created.is_ok() {
         env.print(format_args!("The old database is now {}", old.display()));
     } else {
-        fs::rename(&old, &dir).map_err(|error| CertError::file(&old, error))?;
+        durable::rename(&old, &dir).map_err(|error| CertError::file(&old, error))?;
     }
     created
 }
@@ -52,7 +52,7 @@ fn set_aside(dir: &Path) -> Result<PathBuf, CertError> {
     loop {
         let old = PathBuf::from(format!("{}.old{number}", dir.display()));
         if !old.exists() {
-            fs::rename(dir, &old).map_err(|error| CertError::file(dir, error))?;
+            durable::rename(dir, &old).map_err(|error| CertError::file(dir, error))?;
             return Ok(old);
         }
         number += 1;

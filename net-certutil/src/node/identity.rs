@@ -12,8 +12,8 @@ use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, Credential, Database, Side,
     certificate_der, certified_names, chain_fault,
 };
+use libqdevice::io::durable;
 use openssl::x509::X509;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -133,10 +133,13 @@ impl NewIdentity {
         // The daemon may run as the owner of the old database.
         self.create(env, &new, Owner::of(dir))?;
         // The file names its own directory.
-        fs::write(new.join("pkcs11.txt"), Database::module_list(dir)).map_err(failed)?;
-        exchange(&new, dir).map_err(failed)?;
+        let modules = new.join("pkcs11.txt");
+        fs::write(&modules, Database::module_list(dir))
+            .and_then(|()| fs::File::open(&modules)?.sync_all())
+            .map_err(failed)?;
+        durable::exchange(&new, dir, &beside(dir, "aside")).map_err(failed)?;
         let old = beside(dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")));
-        fs::rename(&new, &old).map_err(failed)?;
+        durable::rename(&new, &old).map_err(failed)?;
         let old = old.display();
         env.print(format_args!(
             "The certificates of the previous server are now in {old}"
@@ -154,17 +157,6 @@ impl NewIdentity {
         };
         Ok(bundle.to_der(CLUSTER_NICKNAME)?.to_vec())
     }
-}
-
-/// Exchanges two directories, atomically if the file system supports this.
-fn exchange(from: &Path, to: &Path) -> io::Result<()> {
-    if renameat_with(CWD, from, CWD, to, RenameFlags::EXCHANGE).is_ok() {
-        return Ok(());
-    }
-    let aside = beside(to, "aside");
-    fs::rename(to, &aside)?;
-    fs::rename(from, to)?;
-    fs::rename(&aside, from)
 }
 
 fn beside(dir: &Path, suffix: &str) -> PathBuf {

@@ -14,11 +14,10 @@ use libqdevice::certs::{
     CertError, Database, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side, random,
     shell_word,
 };
-use libqdevice::io::ipc_client;
 use libqdevice::io::lock_file::{LockFile, lock_directory};
+use libqdevice::io::{durable, ipc_client};
 use libqdevice::server::QnetdSettings;
-use rustix::fs::{CWD, FlockOperation, RenameFlags, renameat_with};
-use rustix::io::Errno;
+use rustix::fs::FlockOperation;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -329,13 +328,10 @@ fn write_new(file: &Path, out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failu
     }
     check_target(file)?;
     let temporary = write_temporary(file, bytes)?;
-    let renamed = match renameat_with(CWD, &temporary, CWD, file, RenameFlags::NOREPLACE) {
-        // The file system has no such operation.
-        Err(Errno::INVAL) if !file.exists() => fs::rename(&temporary, file),
-        renamed => renamed.map_err(io::Error::from),
-    };
+    let renamed = durable::rename_to_new(&temporary, file);
     if renamed.is_err() {
-        let _ = fs::remove_file(&temporary);
+        // If only the sync has failed, the file has its new name. A move must not leave it beside a server that can start.
+        let _ = fs::remove_file(if temporary.exists() { &temporary } else { file });
     }
     Ok(renamed.map_err(failed)?)
 }

@@ -8,6 +8,7 @@ use crate::server::joined::JoinedDir;
 use crate::shared::files::Owner;
 use crate::shared::other_files::other_file;
 use libqdevice::certs::DenyList;
+use libqdevice::io::durable;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 use rustix::io::Errno;
 use std::fs::{self, DirBuilder};
@@ -105,12 +106,13 @@ pub(super) fn has_files(dir: &Path) -> io::Result<bool> {
 /// Moves the database from `dir` to the [`spare`] path `to`. Also completes an interrupted move.
 pub(super) fn take_out(dir: &Path, to: &Path) -> io::Result<()> {
     if !to.exists() && !to.starts_with(dir) && other_file(dir).is_none() {
-        match fs::rename(dir, to) {
+        match durable::rename(dir, to) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::XDEV) => {}
             renamed => return renamed,
         }
     }
     DirBuilder::new().recursive(true).mode(0o750).create(to)?;
+    durable::sync_name(to)?;
     for name in entries(dir)? {
         move_entry(&name, dir, to)?;
     }
@@ -123,7 +125,7 @@ pub(super) fn put_in(from: &Path, dir: &Path) -> io::Result<()> {
         // `take_out` has failed before it moved anything.
         return Ok(());
     }
-    if !from.starts_with(dir) && fs::rename(from, dir).is_ok() {
+    if !from.starts_with(dir) && durable::rename(from, dir).is_ok() {
         return Ok(());
     }
     for name in entries(from)?.iter().rev() {
@@ -139,7 +141,7 @@ fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
         let text = format!("{} already exists", target.display());
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, text));
     }
-    fs::rename(from.join(name), target)
+    durable::rename(&from.join(name), &target)
 }
 
 /// Returns the names that belong to the database in `dir`, first those of the files with the certificates.

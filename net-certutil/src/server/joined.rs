@@ -11,6 +11,7 @@ use libqdevice::base::hex;
 use libqdevice::certs::{
     Authority, CertError, LockedDir, OpenTokens, Request, Side, fingerprint, random,
 };
+use libqdevice::io::durable;
 use openssl::x509::X509;
 use rustix::fs::OFlags;
 use std::fs;
@@ -134,7 +135,8 @@ fn create_dir(path: &Path, owner: Owner) -> io::Result<()> {
         Ok(()) | Err(_) => {}
     }
     let dir = open_unlinked(path, OFlags::DIRECTORY)?;
-    owner.with_mode(0o750).give(&dir)
+    owner.with_mode(0o750).give(&dir)?;
+    durable::sync_name(path)
 }
 
 /// Returns the target of the link `path`. `None` if `path` is not a link.

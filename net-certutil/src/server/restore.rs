@@ -12,6 +12,7 @@ use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, certificate_der, shell_word};
+use libqdevice::io::durable;
 use rustix::fs::OFlags;
 use std::fs::{self, File};
 use std::io;
@@ -54,7 +55,9 @@ fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
     let merged = merge(new, locked);
     remove(new)?;
     // Another machine may have given votes under this identity. The server ignores state that is older than its database.
-    let touched = File::open(locked.dir()).and_then(|dir| dir.set_modified(Utc::now().into()));
+    let touched = File::open(locked.dir())
+        .and_then(|dir| dir.set_modified(Utc::now().into()))
+        .and_then(|()| durable::sync_dir(locked.dir()));
     touched.map_err(|error| CertError::file(locked.dir(), error))?;
     merged
 }
@@ -123,6 +126,8 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
     }
     create(&new.join("pkcs11.txt"), &Database::module_list(dir)).map_err(failed)?;
     give(&new.join("pkcs11.txt"), owner.with_mode(0o640)).map_err(failed)?;
+    durable::sync_dir(&joined).map_err(failed)?;
+    durable::sync_dir(new).map_err(failed)?;
     check_usable(new).map_err(|error| {
         // Its remedy would be one for the directory `new`, which is removed.
         Failure::failed(format!("A server cannot use this backup: {error}"))

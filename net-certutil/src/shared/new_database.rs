@@ -2,6 +2,7 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
+use libqdevice::io::durable;
 use rustix::fs::OFlags;
 use std::fmt::Write as _;
 use std::fs;
@@ -131,6 +132,7 @@ fn create_dir(dir: &Path, file_owner: impl FnOnce() -> FileOwner) -> Result<(), 
     }
     open_unlinked(dir, OFlags::DIRECTORY)
         .and_then(|created| file_owner().give(&created))
+        .and_then(|()| durable::sync_name(dir))
         .map_err(failed)
 }
 

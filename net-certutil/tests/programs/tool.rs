@@ -4,6 +4,7 @@ use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};
 use std::fs;
 use test_support::servers::ours;
+use test_support::skip;
 
 fn tool(host: &Host, line: &str) -> RunResult {
     let words: Vec<&str> = line.split(' ').collect();
@@ -137,5 +138,30 @@ fn token_warns_of_server_without_tls() {
         assert_eq!(result.out.contains("join needs TLS"), !works, "{result:?}");
         let token = result.out.split_whitespace().last().unwrap();
         assert_eq!(join(&node, token).exit == Some(0), works);
+    }
+}
+
+/// Without the sync, a power failure undoes a command that has reported success.
+#[test]
+fn sync_follows_every_rename() {
+    if skip::without(&["strace"]) {
+        return;
+    }
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    for (option, file) in [("--backup", "a"), ("--move", "b"), ("--restore", "a")] {
+        let line = format!(
+            "cd /etc/corosync && strace -y -o trace -e trace=/rename,fsync {} {option} {file}",
+            OURS.server
+        );
+        host.run_ok("sh", &["-c", &line]);
+        let trace = fs::read_to_string(host.path("trace")).unwrap();
+        assert!(trace.contains("rename"), "{option}: {trace}");
+        for (call, next) in trace.lines().zip(trace.lines().skip(1)) {
+            let is_rename = call.starts_with("rename") && call.ends_with("= 0");
+            assert!(!is_rename || next.starts_with("fsync"), "{option}: {trace}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::option_files::OptionFiles;
-use libqdevice::io::stored_file;
+use libqdevice::io::{durable, stored_file};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -162,7 +162,7 @@ fn create(file: &Path) -> io::Result<()> {
     let dir = file.parent().unwrap_or(file);
     fs::create_dir_all(dir)?;
     File::create(file)?.sync_all()?;
-    File::open(dir)?.sync_all()
+    durable::sync_name(file)
 }
 
 fn delete_file(file: &str, change: &mut Change) -> Result<()> {
