@@ -67,8 +67,8 @@ pub(crate) fn shortfall(
             needed * 2
         ),
         Ok(Watchdog { disk: None, .. }) | Err(_) => format!(
-            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {}. Then {stop}, and \
-             start it again",
+            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {} (also \
+             fencing-watchdog-timeout, if the cluster has that property). Then {stop}, and start it again",
             sbd.file.display(),
             needed * 2
         ),

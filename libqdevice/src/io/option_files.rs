@@ -44,8 +44,8 @@ impl OptionFiles {
     }
 }
 
-/// Returns the value of the last assignment to `variable`.
-fn last_value(file: &[u8], variable: &str) -> Option<Vec<u8>> {
+/// Returns the value of the last assignment to `variable` in an `EnvironmentFile`.
+pub fn last_value(file: &[u8], variable: &str) -> Option<Vec<u8>> {
     let mut bytes = file.iter().copied().peekable();
     let mut found = None;
     while let Some(first) = bytes.find(|byte| !byte.is_ascii_whitespace()) {
@@ -93,7 +93,7 @@ const fn is_line_end(byte: u8) -> bool {
 }
 
 /// Splits a value as `$VARIABLE` in `ExecStart=` does: at whitespace, with quotes and backslashes.
-fn words(value: &[u8]) -> Vec<OsString> {
+pub fn words(value: &[u8]) -> Vec<OsString> {
     let mut words = Vec::new();
     let (mut word, mut quote) = (None::<Vec<u8>>, None);
     let mut bytes = value.iter().copied();

@@ -5,6 +5,7 @@
 //! sbd keeps the timeout of its start there too, although it restarts the watcher of a disk whose header has changed.
 
 use super::{Known, Unknown};
+use libqdevice::io::option_files::{last_value, words};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -245,6 +246,7 @@ fn configured(text: &str) -> Known<Watchdog> {
     let seconds = match options(text, '1')
         .pop()
         .or_else(|| variable(text, "SBD_WATCHDOG_TIMEOUT"))
+        .as_deref()
     {
         None | Some("") => DEFAULT_SECONDS,
         Some(value) => seconds(value).ok_or_else(|| {
@@ -280,21 +282,16 @@ fn seconds(value: &str) -> Option<u64> {
     }
 }
 
-/// Returns the value of a variable in a systemd `EnvironmentFile`.
-fn variable<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let mut values = text.lines().filter_map(|line| {
-        let (found, value) = line.trim().split_once('=')?;
-        (found.trim() == name).then(|| value.trim().trim_matches(['"', '\'']))
-    });
-    values.next_back()
+fn variable(text: &str, name: &str) -> Option<String> {
+    let value = last_value(text.as_bytes(), name)?;
+    Some(String::from_utf8_lossy(&value).trim().to_owned())
 }
 
 /// Returns the value of each occurrence of an option in `SBD_OPTS`, as `getopt` finds them. A flag has an empty value.
-fn options(text: &str, wanted: char) -> Vec<&str> {
-    let line = variable(text, "SBD_OPTS").unwrap_or_default();
-    let mut words = line
-        .split_whitespace()
-        .map(|word| word.trim_matches(['"', '\'']));
+fn options(text: &str, wanted: char) -> Vec<String> {
+    let line = words(&last_value(text.as_bytes(), "SBD_OPTS").unwrap_or_default());
+    // They are parts of a text, so all of them are UTF-8.
+    let mut words = line.iter().filter_map(|word| word.to_str());
     let mut values = Vec::new();
     while let Some(word) = words.next() {
         let mut letters = word.strip_prefix('-').unwrap_or_default().chars();
@@ -306,7 +303,7 @@ fn options(text: &str, wanted: char) -> Vec<&str> {
                 (true, attached) => attached,
             };
             if letter == wanted {
-                values.push(value.trim_matches(['"', '\'']));
+                values.push(value.to_owned());
             }
             if takes_value {
                 break;
@@ -345,6 +342,10 @@ mod tests {
             ("SBD_WATCHDOG_TIMEOUT=35\nSBD_OPTS=\"-v1 7\"", Some(7)),
             ("SBD_OPTS=\"-1 35 -vP17\"", Some(7)),
             ("SBD_OPTS=\"-1 '7' -n -135 -nnode135\"", Some(7)),
+            (
+                "SBD_WATCHDOG_TIMEOUT=35\nSBD_OPTS=\"-v \\\n  -1 5\"",
+                Some(5),
+            ),
             ("SBD_WATCHDOG_TIMEOUT=soon", None),
         ] {
             let found = configured(text).ok().map(|watchdog| watchdog.seconds);
