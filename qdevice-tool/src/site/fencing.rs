@@ -1,10 +1,11 @@
 //! The fence devices of Pacemaker, from the configuration that all nodes share.
 //!
 //! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as most are from their target.
+//! Only the shapes that pcs and crmsh usually write are understood. A device in any other shape does not count.
 
-use super::pacemaker::CIB;
+use super::pacemaker::{CIB, is_true};
 use super::{Known, Unknown};
-use std::collections::BTreeMap;
+use roxmltree::{Document, Node};
 use std::path::Path;
 use tool_common::service::output_of;
 
@@ -13,13 +14,14 @@ use tool_common::service::output_of;
 pub(crate) struct Fencing {
     devices: Vec<Device>,
     topology: Vec<Level>,
+    /// Whether it is unknown which nodes can use some further device.
+    pub(crate) has_unknown_device: bool,
 }
 
 /// A level of the fencing topology. Pacemaker fences a node that has levels only with their devices.
 #[derive(Debug, Clone)]
 struct Level {
-    /// `None` if a pattern or an attribute selects the nodes.
-    target: Option<String>,
+    target: String,
     devices: Vec<String>,
 }
 
@@ -28,17 +30,8 @@ struct Device {
     id: String,
     /// Names of the nodes that the device fences. Empty if its agent finds them itself.
     targets: Vec<String>,
-    bans: Vec<Ban>,
-}
-
-/// Nodes that must not use a device.
-#[derive(Debug, Clone)]
-enum Ban {
-    Node(String),
-    /// Only these nodes may use the device, as in an opt-in cluster.
-    AllBut(Vec<String>),
-    /// A rule selects the nodes, so it may be any of them.
-    Any,
+    /// Names of the nodes that must not use the device.
+    banned: Vec<String>,
 }
 
 impl Fencing {
@@ -48,206 +41,149 @@ impl Fencing {
             return Ok(Self::default());
         }
         match output_of("cibadmin", &["--query", "--scope", "configuration"]) {
-            Ok(configuration) => Ok(Self::parse(&configuration)),
+            Ok(configuration) => Self::parse(&configuration),
             Err(_) => Err(Unknown("Pacemaker does not answer on this node".to_owned())),
         }
     }
 
-    pub(crate) fn parse(configuration: &str) -> Self {
-        if is_off(configuration, &["stonith-enabled", "fencing-enabled"]) {
-            return Self::default();
+    pub(crate) fn parse(xml: &str) -> Known<Self> {
+        let document = Document::parse(xml)
+            .map_err(|error| Unknown(format!("The XML of Pacemaker is invalid: {error}")))?;
+        let root = document.root();
+        let mut fencing = Self::default();
+        if is_off(root, "stonith-enabled") || is_off(root, "fencing-enabled") {
+            return Ok(fencing);
         }
-        let resources = elements(configuration, "primitive");
-        let devices =
-            resources.filter_map(|(resource, body)| device(configuration, &resource, body));
-        let levels = elements(configuration, "fencing-level").map(|(level, _)| {
-            let devices = level
-                .get("devices")
-                .into_iter()
-                .flat_map(|it| it.split(','));
-            Level {
-                target: level.get("target").map(ToString::to_string),
-                devices: devices.map(str::to_owned).collect(),
+        let mut is_usual = !is_off(root, "symmetric-cluster");
+        for level in elements(root, "fencing-level") {
+            match (level.attribute("target"), level.attribute("devices")) {
+                (Some(target), Some(devices)) => fencing.topology.push(Level {
+                    target: target.to_owned(),
+                    devices: devices.split(',').map(str::to_owned).collect(),
+                }),
+                (None, _) | (_, None) => is_usual = false,
             }
-        });
-        Self {
-            devices: devices.collect(),
-            topology: levels.collect(),
         }
+        for resource in elements(root, "primitive").filter(|it| is_enabled_device(*it)) {
+            match device(resource) {
+                Some(device) if is_usual => fencing.devices.push(device),
+                Some(_) | None => fencing.has_unknown_device = true,
+            }
+        }
+        Ok(fencing)
     }
 
     /// Whether one node can switch off another one.
     pub(crate) fn can_fence(&self, by: &str, target: &str) -> bool {
-        let names =
-            |list: &[String], node: &str| list.iter().any(|one| one.eq_ignore_ascii_case(node));
-        let is_banned = |ban: &Ban| match ban {
-            Ban::Node(node) => node.eq_ignore_ascii_case(by),
-            Ban::AllBut(nodes) => !names(nodes, by),
-            Ban::Any => true,
-        };
-        let levels = self.levels_of(target);
+        let mut levels = self.topology.clone();
+        levels.retain(|level| level.target.eq_ignore_ascii_case(target));
         self.devices.iter().any(|device| {
-            (device.targets.is_empty() || names(&device.targets, target))
-                && !device.bans.iter().any(is_banned)
+            (device.targets.is_empty() || has_node(&device.targets, target))
+                && !has_node(&device.banned, by)
                 && (levels.is_empty() || levels.iter().any(|it| it.devices.contains(&device.id)))
         })
     }
-
-    /// Returns the levels that name a node. Without such levels, returns those that may select it in another way.
-    fn levels_of(&self, node: &str) -> Vec<&Level> {
-        let (named, selecting): (Vec<_>, Vec<_>) = self
-            .topology
-            .iter()
-            .filter(|level| {
-                level
-                    .target
-                    .as_ref()
-                    .is_none_or(|it| it.eq_ignore_ascii_case(node))
-            })
-            .partition(|level| level.target.is_some());
-        if named.is_empty() { selecting } else { named }
-    }
 }
 
-/// Whether one of these options has another value than true, which is their default.
-fn is_off(configuration: &str, options: &[&str]) -> bool {
-    elements(configuration, "nvpair").any(|(pair, _)| {
-        let value = pair.get("value").map(|value| value.to_lowercase());
-        pair.get("name").is_some_and(|name| options.contains(name))
-            && !matches!(value.as_deref(), Some("true" | "yes" | "y" | "on" | "1"))
-    })
+fn has_node(list: &[String], node: &str) -> bool {
+    list.iter().any(|one| one.eq_ignore_ascii_case(node))
 }
 
-/// Returns `None` unless a resource is a fence device that is enabled.
-fn device(configuration: &str, resource: &Attributes<'_>, body: &str) -> Option<Device> {
-    if *resource.get("class")? != "stonith" || NO_FENCE_DEVICES.contains(resource.get("type")?) {
-        return None;
-    }
-    if is_stopped(configuration, resource.get("id")?, body) {
-        return None;
-    }
+/// Whether an option whose default is true has another value in any set.
+fn is_off(root: Node<'_, '_>, option: &str) -> bool {
+    values(root, option).any(|value| !is_true(&value.to_lowercase()))
+}
+
+fn is_enabled_device(resource: Node<'_, '_>) -> bool {
+    let agent = resource.attribute("type");
+    resource.attribute("class") == Some("stonith")
+        && agent.is_some_and(|agent| !NO_FENCE_DEVICES.contains(&agent))
+        && !role(resource).is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
+}
+
+/// Returns the role of a resource. Without one of its own, it inherits that of its group or clone, or the default.
+fn role<'a>(resource: Node<'a, '_>) -> Option<&'a str> {
+    let defaults = elements(resource.document().root(), "rsc_defaults");
+    let owners = resource.ancestors().chain(defaults);
+    owners
+        .flat_map(|owner| owner.children())
+        .filter(|set| set.has_tag_name("meta_attributes"))
+        .find_map(|set| values(set, "target-role").next())
+}
+
+/// Returns `None` if the targets or the constraints of a device have an unusual shape.
+fn device(resource: Node<'_, '_>) -> Option<Device> {
     let mut targets = Vec::new();
-    for (pair, _) in elements(body, "nvpair") {
-        // Such as "n1,n2", and in a map "n1:1;n2:2,3". The last two belong to the agents of Linux-HA.
-        if let ("pcmk_host_list" | "pcmk_host_map" | "hostname" | "hostlist", Some(list)) =
-            (*pair.get("name")?, pair.get("value"))
-        {
-            let entries = list
-                .split([' ', ',', ';'])
-                .filter(|entry| !entry.is_empty());
-            let nodes = entries.filter_map(|entry| entry.split([':', '=']).next());
-            targets.extend(nodes.map(str::to_owned));
-        }
+    // Such as "n1,n2", and in a map "n1:1;n2:2,3". The last two belong to the agents of Linux-HA.
+    for name in ["pcmk_host_list", "pcmk_host_map", "hostname", "hostlist"] {
+        let entries = values(resource, name).flat_map(|list| list.split([' ', ',', ';']));
+        let nodes = entries.filter_map(|entry| entry.split([':', '=']).next());
+        targets.extend(nodes.filter(|node| !node.is_empty()).map(str::to_owned));
     }
-    let needs_list = elements(body, "nvpair").any(|(pair, _)| {
-        pair.get("name") == Some(&"pcmk_host_check") && pair.get("value") == Some(&"static-list")
-    });
-    if needs_list && targets.is_empty() {
+    if targets.is_empty() && values(resource, "pcmk_host_check").any(|it| it == "static-list") {
         return None;
     }
-    let id = resource.get("id")?;
+    let mut banned = Vec::new();
+    for location in elements(resource.document().root(), "rsc_location") {
+        if may_concern(location, resource) {
+            let (node, score) = node_and_score(location)?;
+            // Any negative score disables a device.
+            if score.starts_with('-') {
+                banned.push(node.to_owned());
+            }
+        }
+    }
     Some(Device {
-        id: (*id).to_owned(),
+        id: resource.attribute("id")?.to_owned(),
         targets,
-        bans: bans(configuration, id),
+        banned,
     })
 }
 
-/// Returns the bans that may apply to a resource. A pattern of resources may match it.
-fn bans(configuration: &str, id: &str) -> Vec<Ban> {
-    let mut ids = vec![id];
-    ids.extend(parents(configuration, id).filter_map(|(parent, _)| parent.get("id").copied()));
-    let is_ours = |id: Option<&&str>| id.is_some_and(|id| ids.contains(id));
-    // Any negative score disables a device. Without a score, an attribute of the node has it.
-    let forbids =
-        |element: &Attributes<'_>| element.get("score").is_none_or(|it| it.starts_with('-'));
-    let (mut bans, mut allowed, mut exclusive) = (Vec::new(), Vec::new(), None);
-    for (location, body) in elements(configuration, "rsc_location") {
-        let applies = is_ours(location.get("rsc"))
-            || location.contains_key("rsc-pattern")
-            || elements(body, "resource_ref").any(|(one, _)| is_ours(one.get("id")));
-        if !applies {
-            continue;
-        }
-        let node = location.get("node").map(|node| (*node).to_owned());
-        if location.get("resource-discovery") == Some(&"exclusive") {
-            exclusive.get_or_insert_with(Vec::new).extend(node.clone());
-        }
-        if forbids(&location) {
-            bans.extend(node.map(Ban::Node));
-        } else if !location.contains_key("rsc-pattern") {
-            allowed.extend(node);
-        }
-        if elements(body, "rule").any(|(rule, _)| forbids(&rule)) {
-            bans.push(ban_of_rules(body));
-        }
-    }
-    bans.extend(exclusive.map(Ban::AllBut));
-    if is_off(configuration, &["symmetric-cluster"]) {
-        bans.push(Ban::AllBut(allowed));
-    }
-    bans
+/// Whether a constraint has a pattern, or names a resource, its group or its clone.
+fn may_concern(location: Node<'_, '_>, resource: Node<'_, '_>) -> bool {
+    let members = elements(location, "resource_ref").filter_map(|it| it.attribute("id"));
+    let mut named = members.chain(location.attribute("rsc"));
+    location.has_attribute("rsc-pattern")
+        || named.any(|id| {
+            resource
+                .ancestors()
+                .any(|it| it.attribute("id") == Some(id))
+        })
 }
 
-/// Understands only a rule that names one node.
-fn ban_of_rules(rules: &str) -> Ban {
-    let expressions: Vec<_> = elements(rules, "expression").map(|(one, _)| one).collect();
-    let [only] = &expressions[..] else {
-        return Ban::Any;
-    };
-    match ["attribute", "operation", "value"].map(|name| only.get(name).copied()) {
-        [Some("#uname"), Some("eq"), Some(node)] => Ban::Node(node.to_owned()),
-        _ => Ban::Any,
+/// Reads a constraint that gives one resource a score on one node, directly or by a rule. `None` for any other shape.
+fn node_and_score<'a>(location: Node<'a, '_>) -> Option<(&'a str, &'a str)> {
+    if !location.has_attribute("rsc")
+        || location.attribute("resource-discovery") == Some("exclusive")
+    {
+        return None;
+    }
+    let parts: Vec<_> = location.descendants().filter(Node::is_element).collect();
+    match parts[..] {
+        [_] => location.attribute("node").zip(location.attribute("score")),
+        [_, rule, test]
+            if test.attribute("attribute") == Some("#uname")
+                && test.attribute("operation") == Some("eq") =>
+        {
+            test.attribute("value").zip(rule.attribute("score"))
+        }
+        _ => None,
     }
 }
 
-/// Whether a resource has the role `Stopped`. Without a role of its own, it inherits that of its group or clone, or the default.
-fn is_stopped(configuration: &str, id: &str, body: &str) -> bool {
-    let of_parents = parents(configuration, id)
-        .flat_map(|(_, members)| members.split("</primitive>"))
-        .filter_map(|part| part.split("<primitive ").next());
-    let defaults = configuration.split("<rsc_defaults>").skip(1);
-    let defaults = defaults.filter_map(|rest| rest.split("</rsc_defaults>").next());
-    let role = std::iter::once(body)
-        .chain(of_parents)
-        .chain(defaults)
-        .flat_map(|text| elements(text, "nvpair"))
-        .find(|(pair, _)| pair.get("name") == Some(&"target-role"));
-    role.and_then(|(pair, _)| pair.get("value").copied())
-        .is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
+/// Returns all values with this name below an element.
+fn values<'a>(parent: Node<'a, '_>, name: &str) -> impl Iterator<Item = &'a str> {
+    elements(parent, "nvpair")
+        .filter(move |pair| pair.attribute("name") == Some(name))
+        .map(|pair| pair.attribute("value").unwrap_or_default())
 }
 
-/// Returns the groups and clones that contain a resource, as [`elements`] does.
-fn parents<'a>(
-    configuration: &'a str,
-    id: &str,
-) -> impl Iterator<Item = (Attributes<'a>, &'a str)> {
-    let member = format!(" id=\"{id}\"");
-    elements(configuration, "group")
-        .chain(elements(configuration, "clone"))
-        .filter(move |(_, members)| members.contains(&member))
-}
-
-type Attributes<'a> = BTreeMap<&'a str, &'a str>;
-
-/// Returns the attributes and the contents of each element with this name, which must not be nested.
-///
-/// Pacemaker writes `NAME="VALUE"`, and escapes quotes and brackets.
-fn elements<'a>(xml: &'a str, name: &str) -> impl Iterator<Item = (Attributes<'a>, &'a str)> {
-    let end = format!("</{name}>");
-    let starts: Vec<&str> = xml.split(&format!("<{name} ")).skip(1).collect();
-    starts.into_iter().filter_map(move |text| {
-        let (tag, rest) = text.split_once('>')?;
-        let mut parts = tag.split('"');
-        let mut attributes = BTreeMap::new();
-        while let (Some(key), Some(value)) = (parts.next(), parts.next()) {
-            attributes.insert(key.trim().trim_end_matches('='), value);
-        }
-        Some((
-            attributes,
-            rest.split_once(&end).map_or("", |(body, _)| body),
-        ))
-    })
+fn elements<'a, 'xml>(
+    parent: Node<'a, 'xml>,
+    name: &'static str,
+) -> impl Iterator<Item = Node<'a, 'xml>> {
+    parent.descendants().filter(move |it| it.has_tag_name(name))
 }
 
 /// Agents of class `stonith` that do not stop a node which is quorate and cut off.
@@ -267,7 +203,13 @@ mod tests {
     use super::*;
 
     fn pair(name: &str, value: &str) -> String {
-        format!(r#"<nvpair id="p" name="{name}" value="{value}"/>"#)
+        format!(
+            r#"<meta_attributes><nvpair id="p" name="{name}" value="{value}"/></meta_attributes>"#
+        )
+    }
+
+    fn parse(elements: &str) -> Fencing {
+        Fencing::parse(&format!("<configuration>{elements}</configuration>")).unwrap()
     }
 
     /// Whether n1 can fence n2 with a device that has these contents, beside other elements.
@@ -276,7 +218,7 @@ mod tests {
             r#"<primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2"/>
             <primitive id="bmc" class="stonith" type="{agent}">{contents}</primitive>{others}"#
         );
-        Fencing::parse(&xml).can_fence("n1", "n2")
+        parse(&xml).can_fence("n1", "n2")
     }
 
     #[test]
@@ -323,11 +265,7 @@ mod tests {
         let other = format!(r#"<primitive id="other" class="ocf">{stopped}</primitive>"#);
         for (rest, counts) in [(&stopped, false), (&other, true)] {
             let group = format!(r#"<group id="all">{device}{rest}</group>"#);
-            assert_eq!(
-                Fencing::parse(&group).can_fence("n1", "n2"),
-                counts,
-                "{rest}"
-            );
+            assert_eq!(parse(&group).can_fence("n1", "n2"), counts, "{rest}");
         }
     }
 
@@ -346,7 +284,6 @@ mod tests {
             (level(n1, "watchdog"), true),
             (level(n2, "kdump") + &level(n2, "ping,bmc"), true),
             (level(any, "watchdog"), false),
-            (level(any, "bmc"), true),
             (level(any, "bmc") + &level(n2, "watchdog"), false),
         ] {
             assert_eq!(can_fence("fence_ipmilan", "", &levels), counts, "{levels}");
@@ -373,13 +310,29 @@ mod tests {
             (on("n1", r#"score="-1""#), false),
             (on("n2", r#"score="-1""#), true),
             (on("n2", r#"score="INFINITY""#), true),
-            (on("n1", exclusive), true),
             (on("n2", exclusive), false),
             (opt_in.clone(), false),
             (on("n2", r#"score="10""#) + &opt_in, false),
-            (on("n1", r#"score="10""#) + &opt_in, true),
         ] {
             assert_eq!(can_fence("fence_ipmilan", "", &others), counts, "{others}");
+        }
+    }
+
+    #[test]
+    fn unusual_shapes_are_unknown() {
+        let device = r#"<primitive id="bmc" class="stonith" type="fence_ipmilan"/>"#;
+        assert!(!parse(device).has_unknown_device);
+        for shape in [
+            &pair("symmetric-cluster", "false"),
+            r#"<fencing-level target-pattern="n.*" devices="bmc"/>"#,
+            r#"<rsc_location rsc="bmc" node="n1" score="0" resource-discovery="exclusive"/>"#,
+            r#"<rsc_location rsc-pattern="b.*" node="n2" score="-INFINITY"/>"#,
+        ] {
+            let fencing = parse(&format!("{device}{shape}"));
+            assert!(
+                fencing.has_unknown_device && !fencing.can_fence("n1", "n2"),
+                "{shape}"
+            );
         }
     }
 
@@ -408,7 +361,6 @@ mod tests {
             (rule(r##"attribute="#uname" operation="defined""##), false),
             (set("address"), true),
             (set("bmc"), false),
-            (pattern("n2"), true),
             (pattern("n1"), false),
         ] {
             let ban = format!(r#"<rsc_location id="b" {location}</rsc_location>"#);
@@ -416,6 +368,6 @@ mod tests {
         }
         let group = r#"<group id="all"><primitive id="bmc" class="stonith" type="fence_ipmilan"></primitive></group>
             <rsc_location id="b" rsc="all" node="n1" score="-INFINITY"/>"#;
-        assert!(!Fencing::parse(group).can_fence("n1", "n2"));
+        assert!(!parse(group).can_fence("n1", "n2"));
     }
 }

@@ -111,7 +111,7 @@ fn value(set: Node<'_, '_>, name: &str) -> Option<String> {
     pair.attribute("value").map(str::to_lowercase)
 }
 
-fn is_true(word: &str) -> bool {
+pub(super) fn is_true(word: &str) -> bool {
     ["true", "yes", "y", "on", "1"].contains(&word)
 }
 

@@ -233,6 +233,10 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
             "{need_each_other} the other stops. {why}, so its fence devices are unknown. If it has some, start it on both \
              nodes first, and they get two_node."
         ),
+        (2, _, Ok(fencing)) if is_even && fencing.has_unknown_device => format!(
+            "{need_each_other} the other stops. This command cannot tell which nodes may use the fence devices. If you have \
+             tested that each node can fence the other, you can set two_node afterwards."
+        ),
         (2, ..) if is_even => format!("{need_each_other} the other stops."),
         _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
     }

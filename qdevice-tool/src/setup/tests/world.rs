@@ -250,11 +250,11 @@ impl World {
                     .map(|_| Ok(watchdog(sbd, sbd.running_seconds))),
                 configured: Ok(watchdog(sbd, sbd.configured_seconds)),
             }),
-            fencing: Ok(Fencing::parse(if self.has_fence_devices {
-                device
+            fencing: if self.has_fence_devices {
+                Fencing::parse(device)
             } else {
-                ""
-            })),
+                Ok(Fencing::default())
+            },
         }
     }
 
