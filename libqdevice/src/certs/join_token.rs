@@ -202,6 +202,14 @@ pub fn parse_host(text: &str) -> Option<(String, u16)> {
     is_host.then(|| (host.to_owned(), port))
 }
 
+/// Like [`parse_host`], but returns a port only if the text has one.
+#[must_use]
+pub fn parse_address(text: &str) -> Option<(String, Option<u16>)> {
+    let (host, port) = parse_host(text)?;
+    let has_port = text != host && !text.ends_with(']');
+    Some((host, has_port.then_some(port)))
+}
+
 fn is_of_host(c: char) -> bool {
     c.is_ascii_alphanumeric() || ".:%_-".contains(c)
 }

@@ -37,7 +37,7 @@ pub use certificate::{
 pub use deny_list::{DenyList, read_deny_list};
 pub use error::{CertError, DenyFault};
 pub use identity::{AnchorSource, Credential, Identity};
-pub use join_token::{JoinToken, TokenKey, host_text, parse_host};
+pub use join_token::{JoinToken, TokenKey, host_text, parse_address, parse_host};
 pub use key::{Key, KeyKind, generate_key, is_strong, kind_of, random};
 pub use locked_dir::{FileOwner, LockedDir, Staging};
 pub use moved::{MOVED_SUFFIX, moved_database};

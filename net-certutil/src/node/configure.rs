@@ -19,31 +19,43 @@ use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::{set_arbiters, with_port};
 use libqdevice::tls::Connector;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 /// Runs `--configure HOST...` on a node that is enrolled. Each host is an arbiter of the cluster.
 pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    let servers = call
-        .hosts
-        .iter()
-        .map(|host| option_values::host(host))
-        .collect::<Result<Vec<_>, _>>()?;
-    let Some(&(_, port)) = servers.first() else {
+    let mut hosts = Vec::new();
+    let mut ports = BTreeSet::new();
+    for address in &call.hosts {
+        let (host, port) = option_values::address(address)?;
+        hosts.push(host);
+        ports.extend(port);
+    }
+    if hosts.is_empty() {
         return Err(Failure::usage(
             "You have to specify the server: --configure HOST[:PORT]",
         ));
-    };
-    if servers.iter().any(|(_, other)| *other != port) {
+    }
+    if ports.len() > 1 {
         return Err(Failure::usage("All servers must use the same port"));
     }
-    let hosts: Vec<&str> = servers.iter().map(|(host, _)| &**host).collect();
+    let port = ports
+        .pop_first()
+        .or_else(|| present_port(env))
+        .unwrap_or(5403);
     let change = Change::prepare(env, &hosts.join(","), port, None)?;
-    for (host, port) in &servers {
-        check_server(env, host, *port)?;
+    for host in &hosts {
+        check_server(env, host, port)?;
     }
     change.make(env)
+}
+
+/// Returns the port in the file. [`Change::prepare`] reports a file that cannot be read.
+fn present_port(env: &Env<'_>) -> Option<u16> {
+    let conf = CorosyncConf::parse(&corosync_conf::read(&file(env)).ok()?);
+    conf.text("quorum.device.net.port")?.parse().ok()
 }
 
 /// Checks that the server accepts the certificate of this node.
@@ -89,6 +101,8 @@ pub(crate) struct Change {
     port: u16,
     /// Whether the file has a device before the change.
     has_device: bool,
+    /// Whether the present device does not require TLS yet.
+    changes_tls: bool,
     /// Other settings that change.
     conflicts: Vec<Conflict>,
     /// Warnings of the dry run.
@@ -116,6 +130,7 @@ impl Change {
             corosync_conf::read(&file).map_err(|error: io::Error| CertError::file(&file, error))?;
         let mut conf = CorosyncConf::parse(&old);
         let has_device = conf.has_device();
+        let changes_tls = has_device && conf.text(TLS).as_deref() != Some("required");
         let conflicts = conf.add_device(hosts, port).map_err(|refusal| {
             Failure::failed(format!(
                 "{}, {refusal}. Nothing was changed",
@@ -128,6 +143,7 @@ impl Change {
             hosts,
             port,
             has_device,
+            changes_tls,
             conflicts,
             notes: Vec::new(),
         })
@@ -159,6 +175,9 @@ impl Change {
                 "{file} now has the quorum device. The old file is {kept}."
             )),
             None => env.print(format_args!("{file} already has this quorum device.")),
+        }
+        if self.changes_tls {
+            env.print(format_args!("{TLS} is now required."));
         }
         // The tool deletes the key, but beside sbd it writes 0.
         let two_node = "switch off quorum.two_node";
@@ -252,6 +271,8 @@ fn output_of(command: &mut Command, token: Option<&JoinToken>) -> io::Result<Out
     }
     child.wait_with_output()
 }
+
+const TLS: &str = "quorum.device.net.tls";
 
 const TOOL: &str = "corosync-qdevice-tool";
 

@@ -3,7 +3,7 @@
 use crate::shared::failure::Failure;
 use chrono::{Days, TimeDelta};
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_host};
+use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_address};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
@@ -66,8 +66,13 @@ pub(crate) fn directory(value: &OsStr) -> Result<PathBuf, Failure> {
 }
 
 pub(crate) fn host(value: &OsStr) -> Result<(String, u16), Failure> {
-    let host = text(value).and_then(parse_host);
-    host.ok_or_else(|| Failure::usage("The address must be HOST, HOST:PORT or [IPV6]:PORT"))
+    address(value).map(|(host, port)| (host, port.unwrap_or(5403)))
+}
+
+/// Like [`host`], but returns a port only if the value has one.
+pub(crate) fn address(value: &OsStr) -> Result<(String, Option<u16>), Failure> {
+    let address = text(value).and_then(parse_address);
+    address.ok_or_else(|| Failure::usage("The address must be HOST, HOST:PORT or [IPV6]:PORT"))
 }
 
 /// Parses a duration: a number of seconds, or a number with the unit `s`, `m`, `h` or `d`.

@@ -62,6 +62,24 @@ fn node_with_device(server: &Arbiter) -> Host {
 }
 
 #[test]
+fn configure_keeps_port_and_names_tls() {
+    let Some(server) = Arbiter::start() else {
+        return;
+    };
+    let node = node_with_device(&server);
+    let file = node.path("corosync.conf");
+    let conf = fs::read_to_string(&file).unwrap();
+    assert!(conf.contains(&format!("port: {}", server.address.port())));
+    fs::write(&file, conf.replace("tls: required", "tls: on")).unwrap();
+    let shown = node.run_ok(
+        OURS.node,
+        &["--configure", &server.address.ip().to_string()],
+    );
+    assert!(shown.contains("tls is now required"), "{shown}");
+    assert_eq!(fs::read_to_string(&file).unwrap(), conf);
+}
+
+#[test]
 fn replacing_working_certificates_warns() {
     let Some(server) = Arbiter::start() else {
         return;

@@ -7,7 +7,7 @@ use crate::reports;
 use crate::site::Votequorum;
 use anyhow::{Result, bail, ensure};
 use libqdevice::base::Vote;
-use libqdevice::certs::{host_text, parse_host};
+use libqdevice::certs::{host_text, parse_address};
 use libqdevice::io::clock;
 use libqdevice::report::{BackingServer, DeviceReport, Heading};
 use libqdevice::wire::is_same_host;
@@ -46,14 +46,10 @@ impl FromStr for Address {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let Some((host, port)) = parse_host(text) else {
+        let Some((host, port)) = parse_address(text) else {
             bail!("write HOST, HOST:PORT or [IPV6]:PORT, and separate arbiters with blanks");
         };
-        let has_port = text != host && !text.ends_with(']');
-        Ok(Self {
-            host,
-            port: has_port.then_some(port),
-        })
+        Ok(Self { host, port })
     }
 }
 
