@@ -1,11 +1,11 @@
 //! Test connections to the arbiters, and the check of the certificates.
 
 use super::conf::Edit;
-use crate::site::{Addresses, Daemon, resolve};
+use crate::site::{Addresses, Daemon, is_of_family, resolve};
 use corosync_net_certutil::Demand;
 use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
 use libqdevice::certs::host_text;
-use libqdevice::client::{AddressFamily, ClientConfig};
+use libqdevice::client::ClientConfig;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
@@ -108,11 +108,6 @@ fn usable_addresses(
     edit: Edit,
 ) -> Result<Vec<SocketAddr>, Finding> {
     let shown = config.host.escape_debug();
-    let is_allowed = |address: &&IpAddr| match config.addresses {
-        AddressFamily::Any => true,
-        AddressFamily::V4 => address.is_ipv4(),
-        AddressFamily::V6 => address.is_ipv6(),
-    };
     let addresses: Vec<SocketAddr> = match addresses.get(&config.host) {
         None => {
             return Err(Finding::error(
@@ -122,7 +117,9 @@ fn usable_addresses(
             ));
         }
         Some(Ok(found)) => {
-            let allowed = found.iter().filter(is_allowed);
+            let allowed = found
+                .iter()
+                .filter(|it| is_of_family(**it, config.addresses));
             allowed
                 .map(|address| (*address, config.port).into())
                 .collect()

@@ -39,7 +39,7 @@ pub(crate) use daemon::{
     Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
 };
 pub(crate) use fencing::Fencing;
-pub(crate) use names::{Addresses, resolve};
+pub(crate) use names::{Addresses, is_of_family, resolve};
 pub(crate) use outdated::{OldSetting, old_settings};
 pub(crate) use pacemaker::{Pacemaker, PacemakerSettings, QuorumPolicy};
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog};

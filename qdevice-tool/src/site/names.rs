@@ -2,6 +2,7 @@
 
 use super::{Known, Unknown};
 use libqdevice::base::Millis;
+use libqdevice::client::AddressFamily;
 use libqdevice::io::os_error::Plain;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs as _};
@@ -9,6 +10,15 @@ use tool_common::deadline::{ask, within};
 
 /// Results of the look-ups. Names without a reply in time are missing.
 pub(crate) type Addresses = BTreeMap<String, Known<Vec<IpAddr>>>;
+
+/// Whether `force_ip_version` lets the daemon use an address.
+pub(crate) const fn is_of_family(address: IpAddr, family: AddressFamily) -> bool {
+    match family {
+        AddressFamily::Any => true,
+        AddressFamily::V4 => address.is_ipv4(),
+        AddressFamily::V6 => address.is_ipv6(),
+    }
+}
 
 /// Resolves all names at the same time.
 pub(crate) fn resolve(names: BTreeSet<String>) -> Addresses {

@@ -6,7 +6,7 @@ use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
 use crate::setup::wish::{Answer, Answers, SetArbiters};
-use crate::site::{ConfFile, Node, Site};
+use crate::site::{ConfFile, Node, Site, is_of_family};
 use anyhow::{Result, bail, ensure};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{BackingServer, DeviceReport};
@@ -81,6 +81,10 @@ fn check_new_arbiters(
     let known = addresses(before);
     for arbiter in addresses(after).iter().filter(|one| !known.contains(one)) {
         let (fault, fix) = match answers.of(arbiter) {
+            Answer::Accepts if has_other_family(&arbiter.host, after, answers) => (
+                "it has no address of the family that force_ip_version sets".to_owned(),
+                "name another address. Or remove quorum.device.net.force_ip_version from corosync.conf on every node first",
+            ),
             Answer::Accepts => continue,
             Answer::Unreachable(fault) | Answer::WithoutTls(fault) => {
                 (fault, "run corosync-qnetd-tool doctor there")
@@ -94,6 +98,14 @@ fn check_new_arbiters(
         bail!("{arbiter} cannot be an arbiter of this node, because {fault}. Fix: {fix}");
     }
     Ok(())
+}
+
+/// Whether the daemon would use no address of a host. The trial connection takes any.
+fn has_other_family(host: &str, config: &ClientConfig, answers: &Answers) -> bool {
+    answers.hosts.get(host).is_some_and(|host| {
+        let mut addresses = host.addresses.iter();
+        !host.addresses.is_empty() && !addresses.any(|it| is_of_family(*it, config.addresses))
+    })
 }
 
 impl Plan {

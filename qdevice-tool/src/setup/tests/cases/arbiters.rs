@@ -110,6 +110,23 @@ fn warns_of_a_silent_second_address() {
 }
 
 #[test]
+fn set_refuses_another_ip_version() {
+    let (mut world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+    let key = Remedy::Set("quorum.device.net.force_ip_version", "4".to_owned());
+    world.nodes[0].file.apply(&key);
+    let site = world.site(0);
+    for (address, is_refused) in [("192.0.2.9", false), ("2001:db8::9", true)] {
+        let mut answers = world.answers(0, &site, &wish);
+        let host = Host {
+            addresses: vec![address.parse().unwrap()],
+            ..Host::default()
+        };
+        answers.hosts.insert("copy".to_owned(), host);
+        assert_eq!(plan(&site, &wish, &answers).is_err(), is_refused);
+    }
+}
+
+#[test]
 fn arbiter_with_a_namesake_is_no_success() {
     for (state, cause, is_success) in [
         (
