@@ -25,6 +25,12 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         node.corosync.is_some() || !site.is_corosync_masked,
         "corosync is masked. Fix: {MASKED_FIX}"
     );
+    ensure!(
+        node.conf.text.key("totem.cluster_name").is_some(),
+        "{} has no cluster_name, by which the arbiter knows a cluster. Fix: stop the cluster on all nodes, including corosync. \
+         Set totem.cluster_name in corosync.conf on every node, and start the cluster again. Then run this command again",
+        node.conf.file.path()
+    );
     let mut plan = Plan::new(Goal::Running);
     check_own_id(node, &wish.terms, answers)?;
     check_same_nodes(node, &wish.terms)?;
@@ -211,14 +217,24 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     }
     let count = node.conf.nodes.len();
     let of_others = wish.terms.rules.map(|rules| rules.algorithm);
-    match wish.algorithm.or(of_others) {
-        Some(algorithm) => Ok(algorithm),
-        None if count % 2 == 0 => Ok(Algorithm::FfSplit),
-        None => bail!(
-            "{} Fix: if you want that, add --algorithm lms on every node",
-            odd_nodes(count)
-        ),
+    if let Some(algorithm) = wish.algorithm.or(of_others) {
+        return Ok(algorithm);
     }
+    let price = if node
+        .conf
+        .nodes
+        .iter()
+        .any(|id| node.conf.votes_of(*id) != 1)
+    {
+        "The algorithm ffsplit needs one vote on each node. With lms, a single node can continue, but all nodes with votes must \
+         be up while the arbiter is down."
+            .to_owned()
+    } else if count % 2 == 1 {
+        odd_nodes(count)
+    } else {
+        return Ok(Algorithm::FfSplit);
+    };
+    bail!("{price} Fix: if you want that, add --algorithm lms on every node")
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.

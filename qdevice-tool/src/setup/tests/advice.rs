@@ -1,5 +1,6 @@
 //! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and follows its fixes.
 
+use super::cases::whole;
 use super::faults::{When, faults, is_announced};
 use super::trials::Dice;
 use super::world::{Machine, World};
@@ -489,5 +490,42 @@ fn fix_that_ends_the_quorum_waits_for_all_nodes() {
             let waits = found.map(|one| one.text.contains("The fix must wait"));
             assert_eq!(waits, Some(is_down), "{key}: {findings:#?}");
         }
+    }
+}
+
+#[test]
+fn join_and_doctor_give_the_same_advice() {
+    let lms = "--algorithm lms";
+    for (count, old, new, advice) in [
+        (2, "cluster_name: c\n", "", "Set totem.cluster_name"),
+        (2, "nodeid: 1\n", "nodeid: 1\nquorum_votes: 2\n", lms),
+        (3, "nodeid: 3\n", "nodeid: 3\nquorum_votes: 0\n", lms),
+    ] {
+        let mut world = cluster(count, "", None);
+        let text = String::from_utf8(world.nodes[0].file.bytes()).unwrap();
+        let file = CorosyncConf::parse(text.replace(old, new).as_bytes());
+        world.nodes = vec![Machine::new(&file, None); count];
+        let (_, doctor) = diagnoses(&world, 0);
+        let finding = doctor.problems().next().unwrap();
+        assert!(
+            finding.remedy.as_ref().unwrap().contains(advice),
+            "{finding:?}"
+        );
+
+        let Wish::Join(mut wish) = join(ARBITER, Algorithm::Lms) else {
+            unreachable!()
+        };
+        let chosen = Wish::Join(wish.clone());
+        wish.algorithm = None;
+        let refusal = whole(&mut world, 0, &Wish::Join(wish)).unwrap_err();
+        assert!(
+            refusal.contains(advice) && !refusal.contains("survives the loss"),
+            "{refusal}"
+        );
+        assert_eq!(
+            whole(&mut world, 0, &chosen).is_ok(),
+            advice == lms,
+            "{new}"
+        );
     }
 }
