@@ -23,6 +23,10 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         has_new_ca: matches!(wish, Wish::Join(join) if join.enrolled == Some(Enrolled::WithOtherCa)),
         ..Answers::default()
     };
+    if let (Some(token), None) = (token, &cluster) {
+        let addresses = addresses_of(&token.host, &resolve([token.host.clone()].into()));
+        answers.is_on_arbiter = addresses.into_iter().any(leads_to_this_machine);
+    }
     // The planner reports a file that it cannot use.
     let Ok(Some(node)) = site.node() else {
         return answers;

@@ -107,6 +107,8 @@ pub(super) struct Answers {
     pub(super) lost_at_restart: BTreeMap<String, String>,
     /// Whether this command has already got a certificate of another CA.
     pub(super) has_new_ca: bool,
+    /// Whether this machine has no cluster, and is the arbiter of the token.
+    pub(super) is_on_arbiter: bool,
     /// The node whose address this machine has. Only while corosync does not run, and so cannot say it.
     pub(super) own_node: Option<NodeId>,
     /// Why the disk of this node would not take the agreement of the nodes.

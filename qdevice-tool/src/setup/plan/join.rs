@@ -136,6 +136,11 @@ fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
         );
     };
     let mut plan = Plan::new(Goal::Enrolled);
+    if answers.is_on_arbiter {
+        plan.warnings.push(
+            "This machine is the arbiter, and has no cluster. This command belongs on each node of the cluster.".to_owned(),
+        );
+    }
     plan.enrol(arbiter, wish, answers);
     Ok(plan)
 }

@@ -33,6 +33,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             arbiter_on_node,
         ),
         scenario(
+            "mistake-on-arbiter",
+            "join is pasted on the arbiter, and says where it belongs",
+            join_on_arbiter,
+        ),
+        scenario(
             "mistake-named-twice",
             "arbiters set and --configure refuse one server under two names or addresses",
             named_twice,
@@ -188,6 +193,16 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
             expect_warning(cluster, id, &join, &format!("runs on {place}."))?;
         }
         Ok(())
+    })
+}
+
+fn join_on_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        let command =
+            format!("corosync-qdevice-tool {join} --dry-run | grep 'belongs on each node'");
+        run_tool(cluster, cluster.qnetd_host(), &command)?;
+        let new_machine = cluster.add_host("second", addresses(2)[1])?;
+        run_tool(cluster, &new_machine, &format!("! {command}")).map(drop)
     })
 }
 
