@@ -146,7 +146,8 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
     let way_out = if node.site.daemon.is_joining() {
         "To go on while a node is off, run corosync-qdevice-tool join --take-over"
     } else {
-        "To go on without an arbiter while a node is off, run corosync-qdevice-tool force-quorum"
+        "If a node is gone for good, it must never start again: delete it from nodelist in corosync.conf on the other nodes, \
+         and run corosync-cfgtool -R. If that needs a quorum, as on Proxmox VE, corosync-qdevice-tool force-quorum gives one"
     };
     ensure!(
         absent.is_empty() || node.holds_all_votes_back(),

@@ -30,6 +30,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| one_node(stage, " expected_votes: 2\n"),
         ),
         scenario(
+            "site-one-node-alone",
+            "node 2 and the arbiter are gone for good; node 1 forces its quorum, and follows the advice of remove",
+            one_node_alone,
+        ),
+        scenario(
             "site-half-joined-forward",
             "node 1 of three has joined with lms, and node 3 stops; node 2 joins, and node 1 takes over",
             finish_half_joined,
@@ -136,14 +141,34 @@ fn second_server(cluster: &Cluster) -> Result<(crate::host::Host, String)> {
     Ok((host, format!("join {token}")))
 }
 
+const SECOND_NODE: &str = " node {\n  ring0_addr: 10.77.0.2\n  name: n2\n  nodeid: 2\n }\n";
+
+fn one_node_alone(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        type_on(cluster, 2, STOP)?;
+        run_tool(
+            cluster,
+            cluster.qnetd_host(),
+            "systemctl stop corosync-qnetd",
+        )?;
+        expect_partitions(cluster, &[1], &[], &[])?;
+        on_node(cluster, 1, "force-quorum --yes")?;
+        expect_refusal(cluster, 1, "remove --yes", "delete it from nodelist")?;
+        edit(cluster, 1, |text| text.replace(SECOND_NODE, ""))?;
+        type_on(cluster, 1, "corosync-cfgtool -R")?;
+        expect_state(&on_node(cluster, 1, "remove --yes")?, "removed")?;
+        expect_partitions(cluster, &[1], &[], &[1])
+    })
+}
+
 fn one_node(stage: &Stage<'_>, quorum: &str) -> Result<Outcome> {
     with_nodes(stage, 2, quorum, |cluster, join| {
         both_join(cluster, join)?;
         type_on(cluster, 2, STOP)?;
         expect_partitions(cluster, &[1], &[], &[1])?;
         edit(cluster, 1, |text| {
-            let second = " node {\n  ring0_addr: 10.77.0.2\n  name: n2\n  nodeid: 2\n }\n";
-            text.replace(second, "")
+            text.replace(SECOND_NODE, "")
                 .replace("expected_votes: 3", "expected_votes: 2")
         })?;
         type_on(cluster, 1, "corosync-cfgtool -R")?;
