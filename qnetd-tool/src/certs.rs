@@ -132,7 +132,10 @@ impl TokenOptions {
         let request = TokenRequest {
             cluster: cluster.to_owned(),
             uniqueness,
-            address: self.host.clone(),
+            address: self
+                .host
+                .clone()
+                .or(server.host.clone().map(|host| (host, server.port))),
             own_port: server.port,
             lifetime: self.ttl,
             uses: self.uses,

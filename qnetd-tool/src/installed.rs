@@ -2,9 +2,11 @@
 
 use anyhow::{Context as _, Result, ensure};
 use corosync_net_certutil::ServerCertificates;
-use libqdevice::certs::moved_database;
+use libqdevice::certs::{moved_database, parse_host};
 use libqdevice::server::{Memory, QnetdSettings};
+use std::ffi::OsStr;
 use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use tool_common::answer::Source;
 use tool_common::change::Change;
@@ -20,6 +22,8 @@ pub(crate) struct Installed {
     pub(crate) certificates: ServerCertificates,
     /// Port on which the server listens.
     pub(crate) port: u16,
+    /// The only address at which other hosts can reach it, if its option `-l` sets one.
+    pub(crate) host: Option<String>,
     /// Whether its options switch TLS off, so that its nodes need no certificates.
     is_plain: bool,
     /// Whether `backup --move` has retired it.
@@ -55,6 +59,7 @@ impl Installed {
             has_moved: moved_database(&dir).is_some(),
             certificates: ServerCertificates::at(dir),
             port,
+            host: options.value('l').and_then(remote_host),
             state_file: settings.state_file.into(),
             is_plain: options
                 .value('s')
@@ -115,4 +120,14 @@ impl Installed {
         );
         Ok(())
     }
+}
+
+/// Returns the value of `-l`, unless it stands for all addresses, or for the end of a tunnel on this machine.
+fn remote_host(value: &OsStr) -> Option<String> {
+    let (host, _) = parse_host(value.to_str()?)?;
+    let is_local = match host.parse::<IpAddr>() {
+        Ok(address) => address.is_unspecified() || address.is_loopback(),
+        Err(_) => host == "localhost",
+    };
+    (!is_local).then_some(host)
 }

@@ -125,6 +125,24 @@ fn token_has_only_address_of_server() {
 }
 
 #[test]
+fn token_names_the_address_of_option_l() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let script = format!(
+        "ip link set lo up; ip link add one type veth peer name two; \
+         ip link set one up; ip address add 10.9.0.1/24 dev one; ip address add 10.9.1.1/24 dev one; \
+         ip route add default via 10.9.0.2; {} -f -l 10.9.1.1 -p 15403 & trap 'kill $!' EXIT; \
+         timeout 30 sh -c 'until {tool} -s; do sleep 0.1; done'; {tool} token c",
+        ours("corosync-qnetd").display(),
+        tool = ours("corosync-qnetd-tool").display()
+    );
+    let shown = host.run_ok("unshare", &["-n", "sh", "-ec", &script]);
+    assert!(shown.contains("join 10.9.1.1:15403/"), "{shown}");
+}
+
+#[test]
 fn token_warns_of_server_without_tls() {
     for (tls, works) in [("off", false), ("on", true)] {
         let (Some(host), Some(node)) = (Host::new(), Host::new()) else {
