@@ -88,6 +88,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     } else {
         change.warn(danger)?;
     }
+    server.create_dir(change)?;
     if was_running {
         QNETD.stop(change)?;
     }

@@ -95,6 +95,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         }
         if !server.certificates.exist() {
             ServerCertificates::check_create(server.daemon())?;
+            server.create_dir(change)?;
             let create = || Ok(server.certificates.create()?);
             change.step("Create the CA and the certificate of this server", create)?;
         }

@@ -5,9 +5,11 @@ use corosync_net_certutil::ServerCertificates;
 use libqdevice::certs::{moved_database, parse_host};
 use libqdevice::server::{Memory, QnetdSettings};
 use std::ffi::OsStr;
-use std::io::ErrorKind;
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind};
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::change::Change;
 use tool_common::cli::Context;
@@ -19,6 +21,7 @@ pub(crate) const QNETD: Service = Service("corosync-qnetd");
 #[derive(Debug)]
 pub(crate) struct Installed {
     socket: PathBuf,
+    database: PathBuf,
     pub(crate) certificates: ServerCertificates,
     /// Port on which the server listens.
     pub(crate) port: u16,
@@ -57,7 +60,8 @@ impl Installed {
         Ok(Self {
             socket,
             has_moved: moved_database(&dir).is_some(),
-            certificates: ServerCertificates::at(dir),
+            certificates: ServerCertificates::at(dir.clone()),
+            database: dir,
             port,
             host: options.value('l').and_then(remote_host),
             state_file: settings.state_file.into(),
@@ -89,8 +93,24 @@ impl Installed {
     }
 
     fn has_left_clusters(&self) -> bool {
-        let text = std::fs::read(&self.state_file).unwrap_or_default();
+        let text = fs::read(&self.state_file).unwrap_or_default();
         Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
+    }
+
+    /// Creates the directory above the database if it is missing, as the package does. A new database gets its owner.
+    pub(crate) fn create_dir(&self, change: &mut Change) -> Result<()> {
+        let Some(dir) = self
+            .database
+            .parent()
+            .filter(|dir| dir.is_absolute() && !dir.exists())
+        else {
+            return Ok(());
+        };
+        if let Some(user) = QNETD.user() {
+            let action = format!("Create {} for the user of corosync-qnetd", dir.display());
+            change.step(&action, || Ok(create_dir_for(dir, user)?))?;
+        }
+        Ok(())
     }
 
     /// Warns that no node can join a server without TLS.
@@ -130,4 +150,10 @@ fn remote_host(value: &OsStr) -> Option<String> {
         Err(_) => host == "localhost",
     };
     (!is_local).then_some(host)
+}
+
+fn create_dir_for(dir: &Path, (user, group): (u32, u32)) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    fs::set_permissions(dir, Permissions::from_mode(0o770))?;
+    chown(dir, Some(user), Some(group))
 }

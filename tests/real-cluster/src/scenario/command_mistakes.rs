@@ -73,6 +73,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             lost_ca,
         ),
         scenario(
+            "mistake-lost-directory",
+            "the directory of the server is deleted; token and restore give the new database to the user of the service",
+            lost_directory,
+        ),
+        scenario(
             "mistake-late-restore",
             "restore needs no consent on a new server; it refuses beside nodes with TLS, and asks beside nodes without",
             late_restore,
@@ -397,6 +402,27 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
         let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
         on_node(cluster, 1, &format!("join {token}"))?;
         expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
+    })
+}
+
+fn lost_directory(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, _| {
+        let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
+        let restore = back_up_arbiter(cluster)?;
+        on_server(
+            r#"sed -i '2i [ "$2" != --property=User ] || exec echo User=nobody' /run/bin/systemctl"#,
+        )?;
+        for command in [
+            format!("corosync-qnetd-tool token other --host {QNETD} --yes"),
+            restore,
+        ] {
+            on_server(&format!(
+                "systemctl stop corosync-qnetd && rm -r qnetd && {command}"
+            ))?;
+            let owners = on_server("stat -c %U qnetd/nssdb qnetd/nssdb/key4.db")?;
+            ensure!(owners == "nobody\nnobody\n", "{command}: {owners}");
+        }
+        Ok(())
     })
 }
 
