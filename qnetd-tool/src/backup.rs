@@ -43,12 +43,20 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
         if options.relocate {
             return relocate(&server, change, file);
         }
-        server.certificates.check_backup(file)?;
+        let certificates = &server.certificates;
         let action = format!("Write the identity of this server to {}", file.display());
-        if change
-            .step(&action, || Ok(server.certificates.backup(file)?))?
-            .is_some()
-        {
+        let written = if certificates.is_own_backup(file) {
+            certificates.check_usable()?;
+            change.confirm(&format!(
+                "This replaces the earlier backup in {}.",
+                file.display()
+            ))?;
+            change.step(&action, || Ok(certificates.replace_backup(file)?))?
+        } else {
+            certificates.check_backup(file)?;
+            change.step(&action, || Ok(certificates.backup(file)?))?
+        };
+        if written.is_some() {
             server.check_revocations(change);
             change.note(&secrecy_warning(file));
         }

@@ -3,8 +3,8 @@
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
 //! the certificates of all clusters and nodes. It does not contain the tokens.
 
-use crate::server::archive::{self, Files};
-use crate::server::ca::existing_authority;
+use crate::server::archive::{self, Backup, Files};
+use crate::server::ca::{AUTHORITY_FILE, existing_authority};
 use crate::server::database_dir::{self, FILES, beside, is_ours, server_dir};
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
@@ -37,6 +37,27 @@ pub(super) fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(),
     Database::existing_files(dir)?;
     let archive = pack(&lock(dir)?)?;
     write_new(file, out, &archive)
+}
+
+/// Whether a file is a backup with the CA of this server. One with another CA may have the only copy of its key.
+pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
+    if !file.symlink_metadata().is_ok_and(|found| found.is_file()) {
+        return false;
+    }
+    let (Ok(backup), Ok(own)) = (Backup::read(file), fs::read(dir.join(AUTHORITY_FILE))) else {
+        return false;
+    };
+    backup.files().get(Path::new(AUTHORITY_FILE)) == Some(&own)
+}
+
+/// Replaces an earlier backup atomically.
+pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
+    let temporary = write_temporary(file, &pack(&lock(dir)?)?)?;
+    if let Err(error) = durable::rename(&temporary, file) {
+        let _ = fs::remove_file(&temporary);
+        return Err(CertError::file(file, error).into());
+    }
+    Ok(())
 }
 
 /// Returns the warning that belongs to every backup.

@@ -141,6 +141,16 @@ impl ServerCertificates {
         backup::backup(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
+    /// Whether a file is an earlier backup of this server.
+    pub fn is_own_backup(&self, file: &Path) -> bool {
+        backup::is_own_backup(&self.dir, file)
+    }
+
+    /// Writes a backup in place of [an earlier one](Self::is_own_backup).
+    pub fn replace_backup(&self, file: &Path) -> Result<(), CommandError> {
+        backup::replace_backup(&self.dir, file).map_err(error)
+    }
+
     pub fn check_relocate(&self, file: &Path) -> Result<(), CommandError> {
         backup::check_relocate(&self.dir, file).map_err(error)
     }

@@ -46,7 +46,11 @@ fn dry_run_fails_with_unusable_file() {
     };
     host.run_ok(OURS.server, &["-i"]);
     assert_eq!(tool(&host, "backup /etc/corosync/old.tar").exit, Some(0));
-    assert_fails_alike(&host, "backup /etc/corosync/old.tar", "already exists");
+    assert_fails_alike(
+        &host,
+        "backup /etc/corosync/old.tar --move",
+        "already exists",
+    );
     assert_fails_alike(
         &host,
         "backup /etc/corosync/absent/new.tar --move",
@@ -54,6 +58,7 @@ fn dry_run_fails_with_unusable_file() {
     );
     let backup = fs::read(host.path("old.tar")).unwrap();
     fs::write(host.path("cut.tar"), &backup[..backup.len() / 2]).unwrap();
+    assert_fails_alike(&host, "backup /etc/corosync/cut.tar", "already exists");
     assert_fails_alike(
         &host,
         "restore /etc/corosync/cut.tar",
@@ -62,6 +67,8 @@ fn dry_run_fails_with_unusable_file() {
 
     fs::remove_dir_all(host.path("qnetd/nssdb")).unwrap();
     host.run_ok(OURS.server, &["-i"]);
+    // The file has the only copy of the earlier CA.
+    assert_fails_alike(&host, "backup /etc/corosync/old.tar", "already exists");
     let planned = tool(&host, "restore /etc/corosync/old.tar --dry-run");
     assert_eq!(planned.exit, Some(0), "{planned:?}");
     host.run_ok(OURS.server, &["--bundle", "-n", "d"]);
@@ -70,6 +77,23 @@ fn dry_run_fails_with_unusable_file() {
         "restore /etc/corosync/old.tar",
         "has signed certificates for d",
     );
+}
+
+#[test]
+fn backup_replaces_an_earlier_one_with_consent() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let (line, file) = ("backup /etc/corosync/a.tar", host.path("a.tar"));
+    host.run_ok(OURS.server, &["-i"]);
+    assert_eq!(tool(&host, line).exit, Some(0));
+    let earlier = fs::read(&file).unwrap();
+    host.run_ok(OURS.server, &["--bundle", "-n", "d"]);
+    assert!(tool(&host, line).err.contains("needs your consent"));
+    assert_eq!(fs::read(&file).unwrap(), earlier);
+    assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
+    assert!(fs::read(&file).unwrap().len() > earlier.len());
+    assert_eq!(host.files(".")["a.tar"], "600 0:0 filled");
 }
 
 #[test]
