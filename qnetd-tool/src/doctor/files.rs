@@ -60,6 +60,16 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
 pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding> {
     let file = database.join(OpenTokens::FILE);
     let dir = file.parent()?;
+    if dir.is_symlink() && matches!(dir.try_exists(), Ok(false)) {
+        return Some(Finding::warning(
+            Code::KeysUnreadable,
+            format!(
+                "The target of {} is missing, so the nodes that have joined cannot be listed or revoked by name",
+                dir.display()
+            ),
+            "keep /var/lib/corosync-qnetd, in a container as a volume. Then put its files back, or restore a backup",
+        ));
+    }
     let (tokens, of_dir) = (fs::metadata(&file).ok()?, fs::metadata(dir).ok()?);
     if may(&tokens, user, READ) && may(&of_dir, user, WRITE | ENTER) {
         return None;
@@ -170,6 +180,17 @@ mod tests {
 
     /// User id and group id of an unprivileged user.
     const USER: (u32, u32) = (65_534, 65_534);
+
+    #[test]
+    fn reports_lost_state_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let (database, state) = (dir.path(), dir.path().join("state"));
+        std::os::unix::fs::symlink(&state, database.join("joined")).unwrap();
+        let finding = check_tokens(database, USER).unwrap();
+        assert!(finding.text.contains("cannot be listed"), "{finding:?}");
+        fs::create_dir(&state).unwrap();
+        assert!(check_tokens(database, USER).is_none());
+    }
 
     #[test]
     fn proposed_owner_can_read_the_database() {
