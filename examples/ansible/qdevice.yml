@@ -23,6 +23,10 @@
         name: corosync-qdevice
       tags: install
 
+    - name: End a run with --check, which can create no token
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
+
     # If the package has not done so, the command also creates the CA and starts the server.
     - name: Create a token on the server
       ansible.builtin.command:
@@ -32,7 +36,14 @@
       run_once: true
       register: created
       changed_when: false
+      failed_when: false
       no_log: true
+
+    # The task above hides its output, because it has the token.
+    - name: Say why the server has created no token
+      ansible.builtin.fail:
+        msg: "{{ created.stderr | default('', true) or created.msg }} (The C package has no tokens.)"
+      when: created.rc != 0
 
     # The token is on standard input, so that it is not in the process list.
     - name: Set up the device
