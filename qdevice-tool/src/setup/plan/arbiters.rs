@@ -3,7 +3,7 @@
 use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
 use super::first_vote::may_have_new_name;
 use super::join::check_written_device;
-use super::{addresses, check_cluster_name, config};
+use super::{addresses, check_cluster_name, config, with_device};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
 use crate::setup::wish::{Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site, is_of_family};
@@ -12,12 +12,7 @@ use libqdevice::client::ClientConfig;
 use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
-    let Some(node) = site.node()?.filter(|node| node.conf.text.has_device()) else {
-        bail!(
-            "This node has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the line \
-             that it prints"
-        );
-    };
+    let node = with_device(site)?;
     ensure!(
         node.corosync.is_some() || node.conf.file == ConfFile::Own,
         "/etc/pve is read-only, because corosync does not run. Fix: run systemctl start corosync"

@@ -6,7 +6,8 @@ use super::apart::{
 use super::first_vote::{may_have_new_ca, may_have_new_name};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{
-    addresses, check_cluster_name, check_edits, check_lost_device, config, lacks_majority,
+    addresses, check_cluster_name, check_edits, check_lost_device, check_writable, config,
+    lacks_majority, with_device,
 };
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
@@ -41,11 +42,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
 
     let mut edits = Vec::new();
     match (&wish.arbiter, node.conf.text.has_device()) {
-        (None, false) => bail!(
-            "This cluster has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the \
-             line that it prints"
-        ),
-        (None, true) => check_own_arbiters(node, answers)?,
+        (None, _) => check_own_arbiters(with_device(site)?, answers)?,
         (Some(arbiter), false) => {
             plan.enrol(arbiter, wish, answers);
             // The daemon may still work with a device that an editor has removed.
@@ -278,10 +275,7 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
 
 /// Fails if the running cluster cannot take a new device now.
 fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
-    ensure!(
-        node.conf.file != ConfFile::CopyOfShared,
-        "/etc/pve is read-only, because the cluster is not quorate. Fix: start all nodes, then run this command again"
-    );
+    check_writable(node)?;
     let Some(corosync) = node.corosync else {
         return Ok(());
     };

@@ -144,6 +144,27 @@ fn config(node: Node<'_>, text: &CorosyncConf) -> Result<ClientConfig> {
     node.conf.config(text, &node.site.daemon.settings)
 }
 
+/// Returns the node of a site. Fails unless its file has a device.
+fn with_device(site: &Site) -> Result<Node<'_>> {
+    match site.node()? {
+        Some(node) if node.conf.text.has_device() => Ok(node),
+        Some(_) | None => bail!(
+            "This node has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the line \
+             that it prints"
+        ),
+    }
+}
+
+/// Fails if the file that the nodes of Proxmox VE share cannot be changed.
+fn check_writable(node: Node<'_>) -> Result<()> {
+    ensure!(
+        node.conf.file != ConfFile::CopyOfShared,
+        "/etc/pve is read-only, because the cluster is not quorate. Fix: start all nodes, then run this command again. If they \
+         are up, run corosync-qdevice-tool doctor"
+    );
+    Ok(())
+}
+
 /// Fails if corosync runs in another cluster than the file describes.
 fn check_cluster_name(node: Node<'_>) -> Result<()> {
     ensure!(

@@ -1,7 +1,7 @@
 //! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not finished.
 
 use super::join::end_two_node;
-use super::{check_cluster_name, check_edits, danger_of_edits};
+use super::{check_cluster_name, check_edits, check_writable, danger_of_edits};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
 use crate::site::{ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE};
 use anyhow::{Result, ensure};
@@ -154,11 +154,7 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
         "All nodes must be up to remove the quorum device. Fix: start {}. {way_out}",
         node.conf.phrase(&absent)
     );
-    ensure!(
-        node.conf.file != ConfFile::CopyOfShared,
-        "/etc/pve is read-only, because the cluster is not quorate. Fix: run corosync-qdevice-tool doctor"
-    );
-    Ok(())
+    check_writable(node)
 }
 
 /// Reason why the file gets `two_node`.
