@@ -11,7 +11,9 @@ use super::{
 };
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, arbiters_of, awaited_after_join};
+use crate::site::{
+    ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of, awaited_after_join,
+};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
@@ -279,7 +281,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let Some(corosync) = node.corosync else {
         return Ok(());
     };
-    check_edits(node)?;
+    check_edits(node, VOTE_SECTIONS)?;
     // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
     let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
     let absent = node.absent();

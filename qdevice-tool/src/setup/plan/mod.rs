@@ -178,13 +178,16 @@ fn check_cluster_name(node: Node<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the file has edits of the votes that corosync has not loaded. A plan would depend on them, and might load them.
-fn check_edits(node: Node<'_>) -> Result<()> {
+/// Fails if these sections have edits that corosync has not loaded. A plan would depend on them, and might load them.
+///
+/// Nodes with other timers still form a ring, so such an edit is only [a warning](danger_of_edits). Another cipher would split them.
+fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
     let Some(corosync) = node.corosync.filter(|_| !node.is_new_machine()) else {
         return Ok(());
     };
     check_reload(node)?;
-    let edits = corosync.unloaded_edits(&node.conf.text, VOTE_SECTIONS);
+    let mut edits = corosync.unloaded_edits(&node.conf.text, sections);
+    edits.retain(|key| !key.starts_with("totem.token") && key != "totem.consensus");
     ensure!(
         edits.is_empty(),
         "{} has edits that corosync has not loaded: {}. Fix: undo them. Or finish them first: give every node the same file, \
@@ -274,7 +277,7 @@ impl Plan {
             return self.reload(node, new);
         }
         if !corosync.has_loaded(new) {
-            check_edits(node)?;
+            check_edits(node, VOTE_SECTIONS)?;
             ensure!(
                 !corosync.is_stuck_in_reload(),
                 "corosync takes no change, because its last reload has failed. Fix: give every node the same corosync.conf, \
@@ -291,7 +294,7 @@ impl Plan {
             .corosync
             .is_some_and(|it| !it.has_loaded(new) || it.has_refused_reload())
         {
-            check_edits(node)?;
+            check_edits(node, CLUSTER_SECTIONS)?;
             self.steps.push(Step::Reload);
         }
         Ok(())

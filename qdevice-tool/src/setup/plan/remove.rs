@@ -3,7 +3,9 @@
 use super::join::end_two_node;
 use super::{check_cluster_name, check_edits, check_writable, danger_of_edits};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
-use crate::site::{ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE};
+use crate::site::{
+    CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE,
+};
 use anyhow::{Result, ensure};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
@@ -243,7 +245,7 @@ impl Plan {
     /// The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
     fn check_own_file(&mut self, node: Node<'_>) -> Result<()> {
         self.warnings.extend(danger_of_edits(node));
-        check_edits(node)
+        check_edits(node, CLUSTER_SECTIONS)
     }
 
     fn stop_daemon(&mut self, daemon: &Daemon) -> Result<()> {

@@ -248,3 +248,17 @@ fn last_reload_names_two_node() {
     assert_eq!(last.steps, [Step::Reload]);
     assert!(last.questions.contains("both nodes are quorate"));
 }
+
+/// The reload would leave the nodes with different ciphers.
+#[test]
+fn remove_refuses_an_unloaded_cipher() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    let text = String::from_utf8(world.nodes[0].file.bytes()).unwrap();
+    let edited = text.replace("totem {", "totem {\ncrypto_cipher: aes128");
+    world.nodes[0].file = CorosyncConf::parse(edited.as_bytes());
+    let refusal = whole(&mut world, 0, &Wish::Remove).unwrap_err();
+    assert!(
+        refusal.contains("not loaded: totem.crypto_cipher"),
+        "{refusal}"
+    );
+}
