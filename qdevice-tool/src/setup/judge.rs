@@ -34,7 +34,10 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Da
         let text = harm.text(node)?;
         if matches!(
             harm,
-            Harm::DegradedAtRestart { .. } | Harm::EndOfChangedVotes
+            Harm::DegradedAtRestart {
+                ends_quorum: false,
+                ..
+            } | Harm::EndOfChangedVotes
         ) {
             dangers.warnings.push(text);
         } else {
@@ -114,6 +117,8 @@ pub(super) enum Harm {
     /// The daemon restarts while the cluster is not in order, so the vote may end.
     DegradedAtRestart {
         needs_vote: bool,
+        /// Whether the vote is needed, and the next daemon gets it late or with other settings.
+        ends_quorum: bool,
         /// One sentence for each thing that is not in order.
         faults: Vec<String>,
     },
@@ -412,15 +417,24 @@ impl<'a> State<'a> {
             );
         }
         let config = self.config(&self.file);
-        if let Some(settings) = config.and_then(|it| self.node.site.daemon.other_settings(&it)) {
-            faults.push(format!("The daemon still runs {settings}."));
+        let daemon = &self.node.site.daemon;
+        let settings = config.and_then(|it| daemon.other_settings(&it));
+        let is_slow = needs_vote && daemon.has_slow_heuristics();
+        let ends_quorum = needs_vote && settings.is_some() || is_slow;
+        faults.extend(settings.map(|settings| format!("The daemon still runs {settings}.")));
+        if is_slow {
+            faults.push("The next daemon first waits for its heuristics.".to_owned());
         }
         for (arbiter, fault) in &self.answers.lost_at_restart {
             faults.push(format!(
                 "The next daemon cannot connect to {arbiter}, because {fault}."
             ));
         }
-        (!faults.is_empty()).then_some(Harm::DegradedAtRestart { needs_vote, faults })
+        (!faults.is_empty()).then_some(Harm::DegradedAtRestart {
+            needs_vote,
+            ends_quorum,
+            faults,
+        })
     }
 
     fn has_quorum(&self) -> bool {

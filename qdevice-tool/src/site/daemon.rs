@@ -7,7 +7,7 @@ use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::NodeId;
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
 use libqdevice::ipc::{Command, QdeviceJson};
-use libqdevice::report::{AwaitedFor, DeviceReport};
+use libqdevice::report::{AwaitedFor, DeviceReport, HeuristicsMode};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use tool_common::answer::{Failed, Source, TextRequest};
@@ -186,6 +186,15 @@ impl Daemon {
             return Some((server_names(&host).map(str::to_owned).collect(), port));
         };
         Some((started_hosts(report), report.server.port))
+    }
+
+    /// Whether the heuristics of a new daemon can outlast the vote of this one. See "Restarts" in docs/reference/timing.md.
+    pub(crate) fn has_slow_heuristics(&self) -> bool {
+        const SLOW_MS: u64 = 4_000;
+        self.report().is_some_and(|report| {
+            let heuristics = &report.heuristics;
+            heuristics.mode != HeuristicsMode::Off && heuristics.sync_timeout_ms >= SLOW_MS
+        })
     }
 
     /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".

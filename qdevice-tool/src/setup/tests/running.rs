@@ -8,7 +8,7 @@ use crate::setup::step::Step;
 use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, TieBreaker};
-use libqdevice::report::ConnectionState;
+use libqdevice::report::{ConnectionState, HeuristicsMode};
 
 #[test]
 fn restart_asks_only_if_it_ends_a_lasting_vote() {
@@ -46,6 +46,28 @@ fn restart_warns_if_the_vote_is_needed() {
             is_down
         );
         assert_eq!(judge(&site, &restart).unwrap(), [""; 0]);
+    }
+}
+
+#[test]
+fn restart_asks_if_heuristics_delay_the_vote() {
+    for (is_down, millis, asks) in [
+        (true, 4000, true),
+        (true, 3999, false),
+        (false, 4000, false),
+    ] {
+        let mut world = joined(2, Algorithm::FfSplit);
+        if is_down {
+            world.nodes[1].switch_off();
+        }
+        let mut site = world.site(0);
+        let Process::Running(report) = &mut site.daemon.process else {
+            panic!("no daemon");
+        };
+        report.heuristics.mode = HeuristicsMode::Sync;
+        report.heuristics.sync_timeout_ms = millis;
+        let questions = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
+        assert_eq!(questions.contains("heuristics"), asks, "{is_down} {millis}");
     }
 }
 
@@ -134,7 +156,7 @@ fn restart_asks_if_arbiter_is_then_lost() {
 }
 
 #[test]
-fn one_warning_lists_all_faults_of_a_restart() {
+fn one_question_lists_all_faults_of_a_restart() {
     let mut world = joined(3, Algorithm::Lms);
     assert_eq!(warnings(&world.site(0), &[Step::RestartDaemon]), "");
     world.nodes[2].switch_off();
@@ -144,10 +166,10 @@ fn one_warning_lists_all_faults_of_a_restart() {
         panic!("no daemon");
     };
     report.server.tie_breaker = TieBreaker::Highest;
-    let warning = warnings(&site, &[Step::RestartDaemon]);
+    let question = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
     let edits = "the highest node id instead of the lowest node id, and without the options -S server_file=/x";
     for text in [edits, "only with the vote", "the vote may end"] {
-        assert_eq!(warning.matches(text).count(), 1, "{warning}");
+        assert_eq!(question.matches(text).count(), 1, "{question}");
     }
     assert_eq!(warnings(&site, &[Step::Load]), "");
 }
