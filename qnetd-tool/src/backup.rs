@@ -89,7 +89,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     let backup = server.certificates.check_restore(file)?;
     let danger = "If this server takes the name or address of the one that wrote the file, that one must stay off. Otherwise both \
                   halves of a cluster can get a vote.";
-    if has_nodes || server.may_have_nodes()? {
+    if has_nodes || server.has_left_clusters() || server.may_have_nodes()? {
         change.confirm(&format!(
             "{danger}\nThis server has had nodes. They lose their vote if the file has another CA, or lists them as revoked."
         ))?;

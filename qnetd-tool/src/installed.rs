@@ -92,7 +92,8 @@ impl Installed {
         !self.certificates.exist() && !self.has_left_clusters()
     }
 
-    fn has_left_clusters(&self) -> bool {
+    /// Whether the state file names a cluster.
+    pub(crate) fn has_left_clusters(&self) -> bool {
         let text = fs::read(&self.state_file).unwrap_or_default();
         Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
     }

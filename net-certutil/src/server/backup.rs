@@ -11,13 +11,14 @@ use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use chrono::Utc;
 use libqdevice::certs::{
-    CertError, Database, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side, random,
-    shell_word,
+    CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side,
+    random, shell_word,
 };
 use libqdevice::io::lock_file::{LockFile, lock_directory};
 use libqdevice::io::{durable, ipc_client};
 use libqdevice::server::QnetdSettings;
 use rustix::fs::FlockOperation;
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -39,15 +40,33 @@ pub(super) fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(),
     write_new(file, out, &archive)
 }
 
-/// Whether a file is a backup with the CA of this server. One with another CA may have the only copy of its key.
+/// Whether a file is a backup of this server that has nothing more than the server.
+///
+/// Any other backup may have the only copy of a CA, of a node's certificate or of a revocation.
 pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
     if !file.symlink_metadata().is_ok_and(|found| found.is_file()) {
         return false;
     }
-    let (Ok(backup), Ok(own)) = (Backup::read(file), fs::read(dir.join(AUTHORITY_FILE))) else {
+    let (Ok(backup), Ok(own)) = (Backup::read(file), read_files(dir)) else {
         return false;
     };
-    backup.files().get(Path::new(AUTHORITY_FILE)) == Some(&own)
+    let (saved, authority) = (backup.files(), Path::new(AUTHORITY_FILE));
+    let mut certificates = saved
+        .keys()
+        .filter(|name| name.extension().is_some_and(|it| it == "crt"));
+    saved.get(authority) == own.get(authority)
+        && certificates.all(|name| own.contains_key(name))
+        && revocations(saved).is_subset(&revocations(&own))
+}
+
+/// Returns the lines of the list of revoked certificates.
+fn revocations(files: &Files) -> BTreeSet<&[u8]> {
+    let list = files.get(Path::new(DenyList::FILE));
+    list.into_iter()
+        .flat_map(|text| text.split(|byte| *byte == b'\n'))
+        .map(<[u8]>::trim_ascii)
+        .filter(|line| !line.is_empty())
+        .collect()
 }
 
 /// Replaces an earlier backup atomically.

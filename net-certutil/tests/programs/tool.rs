@@ -94,6 +94,12 @@ fn backup_replaces_an_earlier_one_with_consent() {
     assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
     assert!(fs::read(&file).unwrap().len() > earlier.len());
     assert_eq!(host.files(".")["a.tar"], "600 0:0 filled");
+
+    // The server loses a revocation, as after the restore of an older backup.
+    assert_eq!(tool(&host, "certs revoke d --yes").exit, Some(0));
+    assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
+    fs::write(host.path("qnetd/nssdb/revoked.txt"), "").unwrap();
+    assert_fails_alike(&host, line, "already exists");
 }
 
 #[test]
