@@ -427,6 +427,27 @@ mod tests {
     use crate::{Flaw, Plan};
 
     #[test]
+    fn kept_vote_needs_a_vote_beyond_its_lease() {
+        let plan = Plan::quiet(0, Algorithm::Lms, 2);
+        let waiting = Plan {
+            wait_for_all: true,
+            ..plan.clone()
+        };
+        let mut world = World::new(&waiting, Flaw::None);
+        // The second node has restarted without `wait_for_all`.
+        world.nodes[1] = World::new(&plan, Flaw::None).nodes.remove(1);
+        world.nodes[1].started_at = 1_000;
+        let overlap = Overlap {
+            kind: OverlapKind::Forming,
+            node: 0,
+            rival: 1,
+        };
+        assert!(!world.keeps_side_unproved_vote(overlap));
+        world.nodes[0].device.unleased_ring = Some(world.nodes[0].votequorum.ring());
+        assert!(world.keeps_side_unproved_vote(overlap));
+    }
+
+    #[test]
     fn admission_excuses_for_one_round_trip() {
         let mut world = World::new(&Plan::quiet(0, Algorithm::Lms, 2), Flaw::None);
         let overlap = Overlap {
