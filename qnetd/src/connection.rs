@@ -3,14 +3,13 @@ use crate::hub::{Admitted, SharedHub, address_text};
 use crate::joins::Joins;
 use crate::mailbox::Mail;
 use libqdevice::base::{Facts, Level, Repeats};
-use libqdevice::io::fit_backoff;
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::log::tell_of;
 use libqdevice::io::os_error::Numbered;
+use libqdevice::io::{fit_backoff, is_closed_by_peer};
 use libqdevice::server::{ClientCertificate, Event, PeerId};
 use libqdevice::tls::{Shown, Transport};
 use libqdevice::wire::{JoinMessage, Malformed, SendFault};
-use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -193,6 +192,12 @@ impl Connection {
                 self.hub.lock().handle(Event::TlsUp { peer, identity });
                 Some(encrypted)
             }
+            // A node stops or changes its arbiters at any moment.
+            Err(fault) if fault.is_closed_by_peer() => {
+                self.log_end(&LinkError::Closed);
+                self.end(Event::Gone { peer });
+                None
+            }
             Err(fault) => {
                 let reason = fault.to_string();
                 self.end(Event::TlsFailed { peer, reason });
@@ -290,13 +295,6 @@ fn end_event(peer: PeerId, error: &LinkError) -> Event {
     } else {
         Event::Lost { peer }
     }
-}
-
-fn is_closed_by_peer(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
-    )
 }
 
 /// Waits for the end of the pause, if there is one.

@@ -23,4 +23,6 @@ pub mod watched;
 
 pub use help::{help, help_hint, help_options, show_help, show_version, version};
 pub use priority::lower_priority;
-pub use sockets::{AcceptBackoff, Backoff, fit_backoff, host_name, socket_group, tune};
+pub use sockets::{
+    AcceptBackoff, Backoff, fit_backoff, host_name, is_closed_by_peer, socket_group, tune,
+};

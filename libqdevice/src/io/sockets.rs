@@ -14,6 +14,14 @@ use std::time::Duration;
 use std::{env, fs, io};
 use tokio::time::{Instant, sleep_until};
 
+/// Whether an error means only that the peer has closed the connection without reading everything.
+pub fn is_closed_by_peer(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+    )
+}
+
 /// Delay after a failed `accept`, for example because no file descriptor is free.
 ///
 /// Without a delay, the daemon would retry all the time.

@@ -1,5 +1,6 @@
 use super::peer_check::{PeerCheck, Refused, Why};
 use crate::certs::Side;
+use crate::io::is_closed_by_peer;
 use openssl::asn1::Asn1Time;
 use openssl::ssl::{Error, ErrorCode};
 use std::ffi::c_int;
@@ -12,6 +13,7 @@ use std::time::Duration;
 pub struct TlsFault {
     text: String,
     fix: Option<Fix>,
+    is_closed: bool,
 }
 
 /// How to fix a failed handshake.
@@ -37,8 +39,18 @@ impl Fix {
 
 impl TlsFault {
     fn new(text: impl Into<String>, fix: Option<Fix>) -> Self {
-        let text = text.into();
-        Self { text, fix }
+        Self {
+            text: text.into(),
+            fix,
+            is_closed: false,
+        }
+    }
+
+    fn closed_by(other: &str) -> Self {
+        Self {
+            is_closed: true,
+            ..Self::internal(format_args!("the {other} closed the connection"))
+        }
     }
 
     /// Describes a server certificate that is not for the name `wanted`.
@@ -84,6 +96,11 @@ impl TlsFault {
         &self.text
     }
 
+    /// Whether the peer has closed the connection without an alert, as a daemon does that stops.
+    pub const fn is_closed_by_peer(&self) -> bool {
+        self.is_closed
+    }
+
     /// Returns the fix, if it is known.
     pub const fn fix(&self) -> Option<Fix> {
         self.fix
@@ -106,13 +123,15 @@ fn described(error: &Error, side: Side) -> TlsFault {
         Side::Server => ("server", "client"),
         Side::Node => ("node", "server"),
     };
+    let closed = || TlsFault::closed_by(other);
     let Some(stack) = error.ssl_error() else {
-        return TlsFault::internal(match error.io_error() {
-            Some(io) => format!("the connection to the {other} is lost ({io})"),
-            None => format!("the {other} closed the connection"),
-        });
+        return match error.io_error() {
+            Some(io) if !is_closed_by_peer(io) => {
+                TlsFault::internal(format_args!("the connection to the {other} is lost ({io})"))
+            }
+            Some(_) | None => closed(),
+        };
     };
-    let closed = || TlsFault::internal(format_args!("the {other} closed the connection"));
     if error.code() == ErrorCode::ZERO_RETURN {
         return closed();
     }

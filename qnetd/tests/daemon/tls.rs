@@ -6,12 +6,14 @@ use chrono::{TimeDelta, Utc};
 use libqdevice::certs::Credential;
 use libqdevice::wire::{Echo, Message, Plain, PreInit};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslStream, SslVerifyMode};
+use rustix::net::sockopt::set_socket_linger;
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 const C_PROGRAM: &str = "/usr/bin/corosync-qnetd";
 
@@ -68,10 +70,8 @@ impl TestEnv {
 
 /// Whether the server closes the connection. Ignores data received before.
 fn is_closed(client: &mut Client<SslStream<TcpStream>>) -> bool {
-    client
-        .stream
-        .read_to_end(&mut Vec::new())
-        .map_or(true, |_| true)
+    let result = client.stream.read_to_end(&mut Vec::new());
+    !result.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
 #[test]
@@ -147,6 +147,27 @@ fn logs_why_client_certificate_is_rejected() {
     daemon.wait_for_log("the client does not speak TLS");
     let text = env.ask("security\n");
     assert!(text.contains("Failed TLS handshakes:\t\t3\n"), "{text}");
+}
+
+/// A node stops or changes its arbiters at any moment. The doctor must not take that for a rejection.
+#[test]
+fn closing_during_handshake_is_no_failure() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if !keys.install(&env.database()) {
+        return;
+    }
+    let daemon = env.start_tls("on");
+    // The system sends a reset in place of the usual end if the socket does not linger.
+    for linger in [None, Some(Duration::ZERO)] {
+        let client = env.after_starttls("alpha");
+        assert!(env.client().is_served());
+        set_socket_linger(&client.stream, linger).unwrap();
+    }
+    while !env.ask("status\n").contains("Connected clients:\t\t0\n") {
+        assert!(!daemon.log().contains("TLS handshake failed"));
+    }
+    let text = env.ask("security\n");
+    assert!(text.contains("Failed TLS handshakes:\t\t0\n"), "{text}");
 }
 
 #[test]
