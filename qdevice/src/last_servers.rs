@@ -93,11 +93,6 @@ impl LastServers {
         self.list.id(host)
     }
 
-    /// Whether the node would notice another server under the same name.
-    pub(crate) fn identifies_servers(&self) -> bool {
-        self.list.identifies_servers()
-    }
-
     /// Returns the agreement of the nodes. `None` if this node cannot store one, and so must take no part.
     pub(crate) fn agreement(&self) -> Option<StoredAgreement> {
         let stored = self.list.agreement.clone().unwrap_or_default();

@@ -135,28 +135,27 @@ impl Start<'_> {
         let left_vote = left_vote::take(&settings.lock_file);
         let mut last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
         last_servers.bind(&snapshot, config.node);
-        let mut start = StartFacts {
+        let start = StartFacts {
             expected_votes: registration.expected_votes,
             has_old_vote: registration.has_vote,
             facts,
             last_server: None,
             left_vote,
         };
-        let is_joining = joining::is_joining();
-        if is_joining && !last_servers.identifies_servers() {
-            end_old_vote(corosync, &mut start).await?;
-        }
         let mut node =
             Node::new(config, start, |host| last_servers.id(host), seed()).map_err(crit)?;
-        let mut agreement = last_servers.agreement();
-        if is_joining {
-            node = node.joining();
-            // The wait needs an agreement, even one that ends with this process.
-            agreement.get_or_insert_default();
-        }
-        if let Some(agreement) = agreement {
+        let is_joining = joining::is_joining();
+        // The wait needs an agreement, even one that ends with this process.
+        let agreement = last_servers.agreement();
+        if let Some(agreement) = agreement.or_else(|| is_joining.then(Default::default)) {
             node = node.agreeing(agreement, clock::wall_moment(clock::now()).0);
             corosync.join_group();
+        }
+        if is_joining {
+            node = node.joining();
+        }
+        if node.refuses_old_vote() {
+            corosync.end_old_vote().await.map_err(crit)?;
         }
         let links = Links::new(link(node.config(), settings, connector));
         corosync.follow_config().await.map_err(error)?;
@@ -202,20 +201,6 @@ impl Start<'_> {
         hub.heuristics.shutdown().await;
         Ok(ended)
     }
-}
-
-/// Keeps a node from taking the vote of the last process for the end of its wait after `join`.
-///
-/// That vote may be from an earlier arbiter, which only a record with its id would show.
-async fn end_old_vote(
-    corosync: &mut impl Corosync,
-    start: &mut StartFacts,
-) -> Result<(), StartError> {
-    if start.has_old_vote {
-        corosync.end_old_vote().await.map_err(crit)?;
-    }
-    (start.has_old_vote, start.left_vote) = (false, None);
-    Ok(())
 }
 
 /// Waits until corosync has loaded section `quorum.device`, if corosync.conf contains it.

@@ -1,7 +1,6 @@
 use super::arbiters::StoredAgreement;
 use super::config::CmapSnapshot;
-use super::link::last_server_identity;
-use crate::base::{ClusterName, NodeId, ServerIdentity, StoredFault, parse_stored};
+use crate::base::{ClusterName, NodeId, StoredFault, parse_stored};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,10 +103,9 @@ impl LastServers {
         !self.ids.is_empty() || self.has_agreement()
     }
 
-    /// Whether the node would notice another server under the same name. A C server has no id.
-    pub fn identifies_servers(&self) -> bool {
-        let has_id = |id: &u64| matches!(last_server_identity(Some(*id)), ServerIdentity::Known(_));
-        self.ids.values().any(has_id) || self.has_agreement()
+    /// Returns the names of the servers that have given this node the vote.
+    pub fn hosts(&self) -> impl Iterator<Item = &str> {
+        self.ids.keys().map(String::as_str)
     }
 
     /// Whether the nodes have agreed on their servers. A stored agreement can still be without any.
@@ -136,10 +134,8 @@ mod tests {
         servers.agreement = Some(StoredAgreement::default());
         assert!(!servers.knows_servers());
         servers.clear();
-        servers.store("a", u64::MAX, &["a"]);
-        assert!(servers.knows_servers() && !servers.identifies_servers());
         servers.store("a", 5, &["a"]);
-        assert!(servers.knows_servers() && servers.identifies_servers());
+        assert!(servers.knows_servers() && servers.hosts().eq(["a"]));
         assert_eq!(servers.id("a"), Some(5));
         assert_eq!(servers.id("b"), Some(OTHER_SERVER));
         let text = servers.to_text();

@@ -1,6 +1,6 @@
 //! Tries the commands and steps that the doctor wants to propose, on the site alone.
 
-use super::judge::{Harm, judge, new_harms};
+use super::judge::{Harm, Stake, judge, new_harms};
 use super::plan::{arbiters_to_ask, lacks_majority, plan};
 use super::step::{Edit, Edits, Step};
 use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
@@ -115,11 +115,7 @@ pub(crate) fn obstacle(site: &Site, by_hand: StepsByHand) -> Option<Obstacle> {
         }
         let ends_quorum = matches!(
             harm,
-            Harm::NoQuorum
-                | Harm::DegradedAtRestart {
-                    needs_vote: true,
-                    ..
-                }
+            Harm::NoQuorum | Harm::DegradedAtRestart(Stake::Quorum | Stake::CertainlyQuorum, _)
         );
         without_nodes().filter(|_| ends_quorum)
     })

@@ -159,8 +159,12 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         ClusterName::new(cluster.as_bytes()),
         node.site.daemon.certificates(),
     );
-    // A token may name an arbiter of the file by another name.
-    let compares_names = arbiters.len() > 1 && !matches!(wish, Wish::Join(_));
+    let asks_for_process = match wish {
+        Wish::SetArbiters(_) => true,
+        Wish::Configure(..) => arbiters.len() > 1,
+        // A token may name an arbiter of the file by another name.
+        Wish::Join(_) | Wish::Remove => false,
+    };
     let describe = |arbiter: &Address| {
         let addresses = addresses_of(&arbiter.host, &found);
         let has_address = |link: &str| {
@@ -177,7 +181,7 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
             addresses,
             ..Host::default()
         };
-        if compares_names || host.addresses.len() > 1 {
+        if asks_for_process || host.addresses.len() > 1 {
             for address in &host.addresses {
                 match certificates.process_of_server(&address.to_string(), arbiter.port, &cluster) {
                     Ok(process) => host.processes.extend(process),

@@ -34,10 +34,7 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Da
         let text = harm.text(node)?;
         if matches!(
             harm,
-            Harm::DegradedAtRestart {
-                ends_quorum: false,
-                ..
-            } | Harm::EndOfChangedVotes
+            Harm::DegradedAtRestart(Stake::Vote | Stake::Quorum, _) | Harm::EndOfChangedVotes
         ) {
             dangers.warnings.push(text);
         } else {
@@ -114,14 +111,8 @@ pub(super) enum Harm {
     NoStart(Conflict),
     NoQuorum,
     NoQuorumAfterReboot,
-    /// The daemon restarts while the cluster is not in order, so the vote may end.
-    DegradedAtRestart {
-        needs_vote: bool,
-        /// Whether the vote is needed, and the next daemon gets it late or with other settings.
-        ends_quorum: bool,
-        /// One sentence for each thing that is not in order.
-        faults: Vec<String>,
-    },
+    /// The daemon restarts while the cluster is not in order. The list has a sentence for each fault.
+    DegradedAtRestart(Stake, Vec<String>),
     /// corosync reads the votes from the file again, after the administrator has changed them.
     EndOfChangedVotes,
     /// The running sbd does not trust the quorum.
@@ -135,6 +126,17 @@ pub(super) enum Harm {
     AbsentNodeKeepsDevice,
     /// This node can be in a majority without a device while a single other node has the vote.
     MinorityKeepsVote,
+}
+
+/// The cost of a restart of the daemon.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Stake {
+    /// The vote may end, but the partition does not need it.
+    Vote,
+    /// The vote may end, and the quorum with it.
+    Quorum,
+    /// The partition needs the vote, and the next daemon gets it late or with other settings.
+    CertainlyQuorum,
 }
 
 impl Harm {
@@ -151,7 +153,7 @@ impl Harm {
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
                  quorum after a reboot, until every node has finished this command."
                 .to_owned(),
-            Self::DegradedAtRestart { faults, .. } => format!(
+            Self::DegradedAtRestart(_, faults) => format!(
                 "This command restarts corosync-qdevice in a degraded cluster. {} So the vote may end. A partition that needs it \
                  then stops its services, and a watchdog may reset its nodes. It is safer to repair the cluster first.",
                 faults.join(" ")
@@ -261,7 +263,6 @@ struct State<'a> {
     file: CorosyncConf,
     /// The file, once a step has made corosync load it.
     loaded: Option<CorosyncConf>,
-    is_held_back: bool,
     /// Whether the next daemon finds the marker of `join`. A daemon that works ignores it.
     has_joining_file: bool,
     daemon_runs: bool,
@@ -283,7 +284,6 @@ impl<'a> State<'a> {
             answers,
             file: node.conf.text.clone(),
             loaded: None,
-            is_held_back: daemon.is_joining(),
             has_joining_file: daemon.has_joining_file,
             daemon_runs: !matches!(daemon.process, Process::Stopped),
             daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
@@ -296,10 +296,8 @@ impl<'a> State<'a> {
     fn take(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Enrol { is_other_ca, .. } => self.has_changed_ca = *is_other_ca,
-            Step::HoldVoteBack => (self.is_held_back, self.has_joining_file) = (true, true),
-            Step::ReleaseVote | Step::Delete(Stored::Joining) => {
-                (self.is_held_back, self.has_joining_file) = (false, false);
-            }
+            Step::HoldVoteBack => self.has_joining_file = true,
+            Step::ReleaseVote | Step::Delete(Stored::Joining) => self.has_joining_file = false,
             Step::Change(_, edits) => self.file = edits.apply(&self.file)?,
             Step::Reload => {
                 check_reload(self.node)?;
@@ -343,7 +341,7 @@ impl<'a> State<'a> {
 
     /// Whether the next daemon waits for the other nodes even if it finds a vote.
     const fn ends_old_vote(&self) -> bool {
-        self.has_joining_file && !self.node.site.daemon.identifies_arbiters
+        self.has_joining_file && !self.node.site.daemon.has_agreement
     }
 
     /// Whether more than half of the arbiters that count would accept a new connection.
@@ -383,7 +381,8 @@ impl<'a> State<'a> {
         }
         harms.extend(self.harms_of_sbd());
 
-        let can_vote = has_device && !self.is_held_back && (self.daemon_runs || self.daemon_starts);
+        let can_vote =
+            has_device && !self.has_joining_file && (self.daemon_runs || self.daemon_starts);
         let votes_as_before = node.site.daemon.works() && !self.has_restarted_daemon;
         if can_vote && node.conf.nodes.len() > 1 && !node.has_used_device() && !votes_as_before {
             harms.push(Harm::VoteBesideNodeWithoutDevice);
@@ -420,7 +419,11 @@ impl<'a> State<'a> {
         let daemon = &self.node.site.daemon;
         let settings = config.and_then(|it| daemon.other_settings(&it));
         let is_slow = needs_vote && daemon.has_slow_heuristics();
-        let ends_quorum = needs_vote && settings.is_some() || is_slow;
+        let stake = match (needs_vote, is_slow || settings.is_some()) {
+            (false, _) => Stake::Vote,
+            (true, false) => Stake::Quorum,
+            (true, true) => Stake::CertainlyQuorum,
+        };
         faults.extend(settings.map(|settings| format!("The daemon still runs {settings}.")));
         if is_slow {
             faults.push("The next daemon first waits for its heuristics.".to_owned());
@@ -430,11 +433,7 @@ impl<'a> State<'a> {
                 "The next daemon cannot connect to {arbiter}, because {fault}."
             ));
         }
-        (!faults.is_empty()).then_some(Harm::DegradedAtRestart {
-            needs_vote,
-            ends_quorum,
-            faults,
-        })
+        (!faults.is_empty()).then_some(Harm::DegradedAtRestart(stake, faults))
     }
 
     fn has_quorum(&self) -> bool {

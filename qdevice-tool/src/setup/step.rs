@@ -128,12 +128,19 @@ impl Step {
         }
     }
 
-    /// Returns the first of these steps whose effect a site does not show. A start ends the effect of a stop.
+    /// Returns the first of these steps whose effect a site does not show.
+    ///
+    /// A start ends the effect of a stop. A wait has none before a daemon starts.
     pub(super) fn first_without_effect<'a>(steps: &'a [Self], site: &Site) -> Option<&'a Self> {
-        let is_undone = |step| step == &Self::StopDaemon && steps.contains(&Self::StartDaemon);
+        let starts = steps.contains(&Self::StartDaemon) || steps.contains(&Self::RestartDaemon);
+        let hidden = if starts {
+            Self::StopDaemon
+        } else {
+            Self::HoldVoteBack
+        };
         steps
             .iter()
-            .find(|step| !is_undone(*step) && !step.has_worked(site))
+            .find(|step| **step != hidden && !step.has_worked(site))
     }
 
     /// Whether a site shows the effect that this step has, together with the later ones of its plan.

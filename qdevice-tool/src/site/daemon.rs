@@ -38,10 +38,8 @@ pub(crate) struct Daemon {
     pub(crate) has_joining_file: bool,
     /// Whether the daemon has written the file with the arbiters that gave it the vote.
     pub(crate) has_voted: bool,
-    /// Whether that file names an arbiter. The daemon also writes it if it has only met the other nodes.
-    pub(crate) knows_arbiters: bool,
-    /// Whether that file also has an id, by which the daemon would notice another server under the same name.
-    pub(crate) identifies_arbiters: bool,
+    /// The arbiters in that file. The daemon also writes it if it has only met the other nodes.
+    pub(crate) stored_arbiters: Vec<String>,
     /// Whether the nodes have agreed on their arbiters, so that they change them together.
     pub(crate) has_agreement: bool,
     /// See [`INTERRUPTED_FILE`].
@@ -144,8 +142,7 @@ impl Daemon {
             start: known(questions.start),
             has_joining_file: Path::new(JOINING_FILE).exists(),
             has_voted: Path::new(&settings.server_file).exists(),
-            knows_arbiters: stored.knows_servers(),
-            identifies_arbiters: stored.identifies_servers(),
+            stored_arbiters: stored.hosts().map(str::to_owned).collect(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,
@@ -210,6 +207,14 @@ impl Daemon {
     /// Whether our daemon runs, and has started with the arbiters of these settings.
     pub(crate) fn uses_arbiters(&self, config: &ClientConfig) -> bool {
         self.report().is_some() && !self.has_other_arbiters(config)
+    }
+
+    /// Whether these settings have the arbiters of the running daemon, or else those that last gave this node the vote.
+    pub(crate) fn keeps_arbiters(&self, config: &ClientConfig) -> bool {
+        match self.arbiters() {
+            Some(_) => !self.has_other_arbiters(config),
+            None => server_names(&config.host).eq(&self.stored_arbiters),
+        }
     }
 
     /// Whether any daemon runs that has started with other arbiters than those of these settings.

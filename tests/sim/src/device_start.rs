@@ -87,6 +87,10 @@ impl World {
         if device.is_joining {
             client = client.joining();
         }
+        if client.refuses_old_vote() {
+            node_state.votequorum.unregister().ok()?;
+            node_state.votequorum.register().ok()?;
+        }
         Some(DeviceProgram::Ours(Box::new(client)))
     }
 

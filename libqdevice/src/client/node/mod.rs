@@ -30,6 +30,7 @@ pub struct Node {
     parts: Parts,
     /// Vote of the last process. Used for the first membership.
     start: StartFacts,
+    refuses_old_vote: bool,
 }
 
 /// State of votequorum when the daemon registered with it.
@@ -81,6 +82,7 @@ impl Node {
             },
             parts: Parts::new(Servers::new(links)),
             start,
+            refuses_old_vote: false,
         })
     }
 
@@ -101,14 +103,23 @@ impl Node {
     }
 
     /// Lets the node cast no vote until the nodes count the same arbiters. Use it while [`JOINING_FILE`](crate::client::JOINING_FILE)
-    /// exists, and together with [`agreeing`](Self::agreeing): without that, the wait never ends.
+    /// exists, and after [`agreeing`](Self::agreeing): without that, the wait never ends.
     ///
-    /// [`StartFacts::has_old_vote`] ends the wait at once. So the driver must first end that vote, unless it
-    /// [identifies its servers](super::LastServers::identifies_servers).
+    /// Without a stored agreement, the node inherits no vote, because the last process may have used other arbiters.
     #[must_use]
-    pub const fn joining(mut self) -> Self {
+    pub fn joining(mut self) -> Self {
         self.shared.local.is_joining = true;
+        if !self.shared.local.has_agreed_servers() {
+            self.start.left_vote = None;
+            self.refuses_old_vote = std::mem::take(&mut self.start.has_old_vote);
+        }
         self
+    }
+
+    /// Whether votequorum counts a vote of the last process that this node does not inherit. The driver must then register the
+    /// device anew before the first event, which ends that vote without a poll.
+    pub const fn refuses_old_vote(&self) -> bool {
+        self.refuses_old_vote
     }
 
     /// Returns the current configuration, including changes by reloads. Its `host` is the first server.

@@ -4,7 +4,7 @@ use super::agreeing_node::{Node, agreed_on, set};
 use super::group::{hear, join};
 use super::harness::{OTHER_RING, config_with_servers};
 use crate::base::{NodeId, NodeList, Time, Vote};
-use crate::client::{Corosync, Event, StoredAgreement};
+use crate::client::{self, Corosync, Event, StartFacts, StoredAgreement};
 use crate::report::{AwaitedFor, ConnectionState};
 use crate::wire::{Agreement, Announcement, Message, Relay};
 
@@ -306,6 +306,27 @@ fn returns_to_c_server_beside_a_working_device() {
     node.connect_to_c(0, None);
     assert!(!node.servers.view().local.is_joining);
     assert_eq!(connection(&node), ConnectionState::Connected);
+}
+
+/// The last process may have had its vote from another arbiter.
+#[test]
+fn inherits_vote_only_with_agreement() {
+    for (stored, has_old_vote, is_refused, waits) in [
+        (agreed(), true, false, false),
+        (agreed(), false, false, true),
+        (StoredAgreement::default(), true, true, true),
+        (StoredAgreement::default(), false, false, true),
+    ] {
+        let start = StartFacts {
+            has_old_vote,
+            ..StartFacts::default()
+        };
+        let node = client::Node::new(config_with_servers(&["a"]), start, |_| Some(5), 7);
+        let mut node = node.unwrap().agreeing(stored, 1_000).joining();
+        assert_eq!(node.refuses_old_vote(), is_refused);
+        node.handle_timeout(Time::default(), &mut Vec::new());
+        assert_eq!(node.view().local.is_joining, waits);
+    }
 }
 
 #[test]

@@ -108,8 +108,7 @@ impl Node {
                 is_interrupted: false,
                 has_certificates: true,
                 arbiter_in_text: None,
-                knows_arbiters: true,
-                identifies_arbiters: true,
+                stored_arbiters: Vec::new(),
             },
             sbd: Sbd::look(&SbdFiles {
                 conf: place("sbd"),

@@ -1,7 +1,6 @@
 //! Plans `arbiters set`: other arbiters for the device of this node.
 
 use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
-use super::first_vote::may_have_new_name;
 use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config, with_device};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
@@ -26,15 +25,16 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     let before = node.present_device()?;
     let mut plan = Plan::new(Goal::Stopped);
     if node.corosync.is_some() {
-        plan.hold_vote_back(node);
+        plan.hold_new_device_back(node);
     }
-    if may_have_new_name(node, &wish.hosts) {
-        plan.hold_new_arbiter_back(node);
+    if wish.take_over {
+        plan.end_wait_for_absent_nodes(node)?;
     }
     let edits = Edits(vec![Edit::SetArbiters(wish.hosts.clone(), wish.port)]);
     let new = plan.change(node, edits)?;
     let after = config(node, &new)?;
     check_new_arbiters(&before, &after, answers)?;
+    plan.hold_new_arbiters_back(node, &after);
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
         plan.check_list(node, &wish.hosts, answers)?;
@@ -46,7 +46,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
         ));
         plan.warnings
             .extend(danger_of_wasted_vote(node, &after, wish.take_over));
-        plan.change_arbiters(node, &before, &wish.hosts, answers)?;
+        plan.change_arbiters(node, &wish.hosts, answers)?;
     }
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
@@ -104,70 +104,43 @@ fn has_other_family(host: &str, config: &ClientConfig, answers: &Answers) -> boo
 }
 
 impl Plan {
-    /// Guards a change to other arbiters that the nodes cannot make together.
+    /// Guards a change of the arbiters against C programs. Our daemons change together, or wait for each other.
     pub(super) fn change_arbiters(
         &mut self,
         node: Node<'_>,
-        present: &ClientConfig,
         hosts: &[String],
         answers: &Answers,
     ) -> Result<()> {
-        let (daemon, count) = (&node.site.daemon, hosts.len());
-        let mut counted = daemon
-            .report()
-            .map_or(Vec::new(), DeviceReport::all_servers);
-        counted.retain(|server| server.counts);
-        if let Some(report) = daemon.report() {
-            ensure!(
-                count == 1 || report.other_programs.is_empty(),
-                "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
-                node.conf.phrase(&report.other_programs)
-            );
-        }
-        if daemon.has_agreement {
+        let daemon = &node.site.daemon;
+        let c_nodes = daemon.report().map_or(&[][..], |it| &it.other_programs);
+        ensure!(
+            hosts.len() == 1 || c_nodes.is_empty(),
+            "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
+            node.conf.phrase(c_nodes)
+        );
+        if let (Some(report), true) = (daemon.report(), daemon.has_agreement) {
             self.warnings
-                .extend(danger_of_two_names(&counted, hosts, answers));
+                .extend(danger_of_two_names(report, hosts, answers));
         }
-        // A C arbiter does not report a node that runs the C program again. Such a node does not start with several arbiters.
-        let may_hide_c_node = matches!(&counted[..], [only] if is_c_program(only));
-        if daemon.has_agreement && !may_hide_c_node
-            || daemon.is_joining()
-            || node.conf.nodes.len() == 1
-        {
-            return Ok(());
-        }
-        if count > 1 && daemon.report().is_none() && node.has_used_device() {
-            self.warnings.push(
-                "Several arbiters need this release of corosync-qdevice on every node, and this command cannot see the other \
-                 nodes. With the C program on one of them, the failure of a node can end the quorum."
-                    .to_owned(),
-            );
-        }
-        if !may_give_votes(node, present, answers) {
-            self.warnings.push(
-                "The nodes cannot change their arbiters together. Keep the earlier ones off until every node has run this \
-                 command. Otherwise a split can give two quorate halves."
-                    .to_owned(),
-            );
-            return Ok(());
-        }
-        let other_names = daemon.report().map(|report| &report.other_host_names[..]);
-        self.questions.push(match other_names {
-            Some(nodes @ [_, ..]) => format!(
-                "The nodes cannot change their arbiters together, because corosync.conf of {} has other names for them. Go \
-                 on only if the new list has exactly the servers that count now, no more and no fewer. Otherwise a split can \
-                 give two quorate halves.",
-                node.conf.phrase(nodes)
-            ),
-            Some([]) | None => {
-                "The nodes cannot change their arbiters together, because a node or the arbiter runs the C program, the \
-                 nodes have not all met yet, or this node has not stored their agreement. Until every node has run this command, a split can give two quorate halves. To \
-                 prevent that, stop the present arbiter first."
-                    .to_owned()
+        let is_unguarded = !daemon.has_agreement && node.conf.nodes.len() > 1;
+        if is_unguarded && hosts.iter().any(|host| may_be_c_program(host, answers)) {
+            let text = "The new arbiter may run the C program, which does not tell which nodes use it. If another node runs the \
+                        C program too, a split can give two quorate halves until every node has the new arbiter. To prevent that, \
+                        stop the present arbiter first.";
+            if c_nodes.is_empty() {
+                self.warnings.push(text.to_owned());
+            } else {
+                self.questions.push(text.to_owned());
             }
-        });
+        }
         Ok(())
     }
+}
+
+/// Whether no arbiter of ours has answered under this name.
+fn may_be_c_program(host: &str, answers: &Answers) -> bool {
+    let known = answers.hosts.get(host);
+    known.is_none_or(|known| known.processes.is_empty())
 }
 
 /// Warns of new names that may lead to the C arbiters which they replace.
@@ -175,16 +148,14 @@ impl Plan {
 /// During a change, the daemon connects under the old and the new name. A C arbiter admits only one of these connections, and
 /// has no number by which the daemon could recognize it.
 fn danger_of_two_names(
-    counted: &[BackingServer],
+    report: &DeviceReport,
     hosts: &[String],
     answers: &Answers,
 ) -> Option<String> {
-    let may_be_c_program = |host: &String| {
-        !counted.iter().any(|server| server.host == *host)
-            && answers
-                .hosts
-                .get(host)
-                .is_none_or(|known| known.processes.is_empty())
+    let mut counted = report.all_servers();
+    counted.retain(|server| server.counts);
+    let is_new_c_name = |host: &String| {
+        !counted.iter().any(|server| server.host == *host) && may_be_c_program(host, answers)
     };
     let leaves = |server: &&BackingServer| is_c_program(server) && !hosts.contains(&server.host);
     let leaving: Vec<&str> = counted
@@ -197,7 +168,7 @@ fn danger_of_two_names(
         .filter(|server| server.is_connected())
         .count();
     let others_suffice = (connected - leaving.len()) * 2 > counted.len();
-    let is_at_risk = !leaving.is_empty() && !others_suffice && hosts.iter().any(may_be_c_program);
+    let is_at_risk = !leaving.is_empty() && !others_suffice && hosts.iter().any(is_new_c_name);
     is_at_risk.then(|| {
         format!(
             "The C program runs on {}, and admits a node only once. Go on only if no new name or address leads to the same \
@@ -210,18 +181,4 @@ fn danger_of_two_names(
 /// Whether the daemon is connected to a C arbiter there.
 fn is_c_program(server: &BackingServer) -> bool {
     server.is_connected() && server.link.has_lease == Some(false)
-}
-
-/// Whether anything shows that a present arbiter still works, for this node or for another one.
-fn may_give_votes(node: Node<'_>, present: &ClientConfig, answers: &Answers) -> bool {
-    let has_peer_vote = node
-        .view()
-        .is_some_and(|view| node.peers().iter().any(|peer| view.has_vote(*peer)));
-    has_peer_vote
-        || match node.site.daemon.report() {
-            Some(report) => report.all_servers().iter().any(BackingServer::is_connected),
-            None => addresses(present)
-                .iter()
-                .any(|arbiter| answers.of(arbiter) == Answer::Accepts),
-        }
 }

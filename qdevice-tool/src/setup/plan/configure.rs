@@ -21,7 +21,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         ));
     }
     if count > 1 && !node.conf.has_working_device() {
-        plan.hold_vote_back(node);
+        plan.hold_new_device_back(node);
     }
     let mut edits = vec![Edit::SetDevice(hosts.to_vec(), port)];
     edits.extend(end_two_node(node));
@@ -39,9 +39,8 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
             }
         }
     }
-    let present = node.present_device().ok();
-    if let Some(present) = &present {
-        plan.change_port(present, port, answers)?;
+    if let Ok(present) = node.present_device() {
+        plan.change_port(&present, port, answers)?;
     }
     plan.note_shorter_list(node, hosts);
     if count > 1 && arbiters_of(&node.conf.text) != hosts {
@@ -50,8 +49,9 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
                 .extend(danger_of_hidden_node(host, terms, answers));
         }
         plan.check_list(node, hosts, answers)?;
-        if let (Some(present), true) = (&present, node.has_used_device()) {
-            plan.change_arbiters(node, present, hosts, answers)?;
+        if let (Ok(config), true) = (config(node, &new), node.has_used_device()) {
+            plan.hold_new_arbiters_back(node, &config);
+            plan.change_arbiters(node, hosts, answers)?;
         }
     }
     if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {

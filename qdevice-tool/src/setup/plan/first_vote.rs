@@ -1,78 +1,69 @@
-//! Plans the wait of a daemon for the other nodes, before its first vote with a new device or arbiter.
+//! Plans the wait of a daemon for the other nodes.
+//!
+//! A new device waits. So does every change of arbiter without a stored agreement, because the nodes cannot make it together.
 
-use super::{addresses, config};
 use crate::setup::step::{Plan, Step, Stored};
-use crate::setup::wish::{Address, Answer, Answers};
-use crate::site::{Node, Process};
-use anyhow::Result;
+use crate::setup::wish::Answers;
+use crate::site::{Node, awaited_after_join};
+use anyhow::{Result, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
-use libqdevice::report::DeviceReport;
-use libqdevice::wire::is_same_host;
+use libqdevice::report::{AwaitedFor, DeviceReport};
 
 impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.
-    ///
-    /// This comes before the change of the file, so that it also holds after a crash between the two steps.
-    pub(super) fn hold_vote_back(&mut self, node: Node<'_>) {
+    pub(super) fn hold_new_device_back(&mut self, node: Node<'_>) {
         if node.lacks_first_wait() {
-            self.begin_wait();
+            self.begin_wait(node);
         }
     }
 
-    /// Begins the first wait before the enrolment if the service manager keeps starting the daemon. A certificate lets it run.
-    pub(super) fn hold_starting_daemon_back(&mut self, node: Node<'_>) {
-        if matches!(node.site.daemon.process, Process::Starting) {
-            self.hold_vote_back(node);
-        }
-    }
-
-    /// Lets a daemon wait that has no record of its earlier arbiters. It would take a new one for its first, and vote at once.
-    pub(super) fn hold_new_arbiter_back(&mut self, node: Node<'_>) {
+    /// Lets the daemon wait if it changes to these arbiters without a stored agreement.
+    pub(super) fn hold_new_arbiters_back(&mut self, node: Node<'_>, config: &ClientConfig) {
         let daemon = &node.site.daemon;
-        if !daemon.knows_arbiters && !daemon.is_joining() {
-            self.begin_wait();
+        if !daemon.has_agreement && !daemon.keeps_arbiters(config) {
+            self.begin_wait(node);
         }
     }
 
-    /// Begins the wait before the enrolment if the new CA may be that of an arbiter in the file.
+    /// Does the same for another CA, which may be a new arbiter under the old name.
     ///
-    /// The certificate is then the whole change, and our daemon loads it while it runs.
-    pub(super) fn hold_new_ca_back(
-        &mut self,
-        node: Node<'_>,
-        arbiter: &Address,
-        answers: &Answers,
-    ) -> Result<()> {
+    /// This comes before the enrolment, because our daemon loads certificates while it runs.
+    pub(super) fn hold_new_ca_back(&mut self, node: Node<'_>, answers: &Answers) {
         let daemon = &node.site.daemon;
-        let present = addresses(&config(node, &node.conf.text)?);
         let is_connected = daemon.report().is_some_and(DeviceReport::reaches_arbiters);
         let may_change_ca = match answers.enrolment {
             Some(Enrolment::OtherAuthority) => true,
             // The administrator may have deleted the earlier certificates.
-            Some(Enrolment::Missing) => {
-                !daemon.has_certificates && node.has_used_device() && !is_connected
-            }
+            Some(Enrolment::Missing) => !daemon.has_certificates && !is_connected,
             Some(Enrolment::Accepted) | None => false,
         };
-        if may_change_ca
-            && may_have_new_ca(&present, arbiter, answers)
-            && !daemon.identifies_arbiters
-        {
-            if !daemon.is_joining() {
-                self.begin_wait();
-            }
+        if may_change_ca && !daemon.has_agreement {
+            self.begin_wait(node);
             if daemon.works() {
                 self.steps.push(Step::StopDaemon);
             }
         }
-        Ok(())
     }
 
-    fn begin_wait(&mut self) {
-        if !self.steps.contains(&Step::HoldVoteBack) {
-            self.steps.push(Step::HoldVoteBack);
+    /// The wait comes before the change of the file, so that it also holds after a crash between the two steps.
+    fn begin_wait(&mut self, node: Node<'_>) {
+        if !node.site.daemon.is_joining() && !self.steps.contains(&Step::HoldVoteBack) {
+            let done_before = self.up_to_enrolment().map_or(0, |(steps, _)| steps.len());
+            self.steps.insert(done_before, Step::HoldVoteBack);
         }
+    }
+
+    /// Ends the wait for a take-over, if every node that has not joined is down.
+    pub(super) fn end_wait_for_absent_nodes(&mut self, node: Node<'_>) -> Result<()> {
+        let Some(report) = node.site.daemon.report().filter(|it| it.joining.is_some()) else {
+            return Ok(());
+        };
+        if !node.absent().is_empty() && node.peers_without_device().is_empty() {
+            check_peers_agree(node, report)?;
+            self.steps.push(Step::ReleaseVote);
+        }
+        Ok(())
     }
 
     /// Leaves no wait behind if a daemon works with these arbiters, and keeps running.
@@ -92,19 +83,22 @@ impl Plan {
     }
 }
 
-/// Whether one of these hosts may be new to the node. Only a running daemon shows that no editor has changed the list.
-pub(super) fn may_have_new_name(node: Node<'_>, hosts: &[String]) -> bool {
-    let (Ok(present), true) = (node.present_device(), node.site.daemon.process.answers()) else {
-        return true;
-    };
-    let present = addresses(&present);
-    hosts
-        .iter()
-        .any(|host| present.iter().all(|one| !is_same_host(&one.host, host)))
-}
-
-/// Whether one of these arbiters may have the CA of the token, which this node does not have.
-pub(super) fn may_have_new_ca(present: &[Address], of_token: &Address, answers: &Answers) -> bool {
-    let rejects = |one| matches!(answers.of(one), Answer::Rejects(_));
-    present.contains(of_token) || present.iter().any(rejects)
+/// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
+fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
+    let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
+    let differing = awaited_after_join(report, &reasons);
+    ensure!(
+        differing.is_empty(),
+        "This node and {} may use different arbiters, so a split could give two quorate halves. Fix: run \
+         corosync-qdevice-tool doctor here",
+        node.conf.phrase(&differing)
+    );
+    // Beside a device that has the vote of the same arbiters, the daemon ends its wait by itself.
+    ensure!(
+        !node.has_working_peer(),
+        "A device on {} already works, and may use different arbiters. Fix: run this command on a node whose device does not \
+         wait. If that has the vote, run corosync-qdevice-tool doctor here",
+        node.conf.phrase(&node.peers())
+    );
+    Ok(())
 }

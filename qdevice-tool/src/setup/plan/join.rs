@@ -3,7 +3,6 @@
 use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_unseen_nodes, danger_of_wasted_vote,
 };
-use super::first_vote::{may_have_new_ca, may_have_new_name};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, check_writable, config,
@@ -11,14 +10,12 @@ use super::{
 };
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
-use crate::site::{
-    ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of, awaited_after_join,
-};
+use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of};
 use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport, shell_word};
 use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
-use libqdevice::report::{AwaitedFor, BackingServer, DeviceReport};
+use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
@@ -54,8 +51,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             edits.push(Edit::AddDevice(arbiter.clone(), algorithm));
         }
         (Some(arbiter), true) => {
-            plan.hold_starting_daemon_back(node);
-            plan.hold_new_ca_back(node, arbiter, answers)?;
+            // The certificate may be all that the daemon lacks.
+            plan.hold_new_device_back(node);
+            plan.hold_new_ca_back(node, answers);
             plan.enrol(arbiter, wish, answers);
             edits.extend(plan.replace_arbiters(node, arbiter, wish, answers)?);
         }
@@ -69,14 +67,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     edits.extend(end_two_node(node));
 
-    plan.hold_vote_back(node);
-    if !keeps_list || may_have_new_name(node, &arbiters_of(&node.conf.text)) {
-        plan.hold_new_arbiter_back(node);
-    }
+    plan.hold_new_device_back(node);
     plan.notes.extend(danger_of_cold_start(node));
-    if wish.take_over && waits_only_for_absent_nodes(node) {
-        check_peers_agree(node)?;
-        plan.steps.push(Step::ReleaseVote);
+    if wish.take_over {
+        plan.end_wait_for_absent_nodes(node)?;
     }
     let new = plan.change(node, Edits(edits))?;
     check_lost_device(node, &new)?;
@@ -89,6 +83,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         .extend(danger_of_unseen_nodes(node, &new, wish));
     plan.warnings.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
+    plan.hold_new_arbiters_back(node, &config);
     check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
     plan.warnings
@@ -104,11 +99,10 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             plan.warnings
                 .extend(danger_of_wasted_vote(node, &config, wish.take_over));
         }
-        // With a record of the earlier arbiters, the daemon itself guards the change that a token makes.
-        let is_unguarded = keeps_list || !site.daemon.knows_arbiters;
-        if is_unguarded && addresses(&present) != addresses(&config) {
+        // Only our arbiter makes tokens.
+        if keeps_list && addresses(&present) != addresses(&config) {
             plan.note_shorter_list(node, &names);
-            plan.change_arbiters(node, &present, &names, answers)?;
+            plan.change_arbiters(node, &names, answers)?;
         }
     }
     match node.corosync {
@@ -147,37 +141,6 @@ fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
 fn changes_ca(wish: &Join, answers: &Answers) -> bool {
     wish.enrolled == Some(Enrolled::WithOtherCa)
         || answers.enrolment == Some(Enrolment::OtherAuthority)
-}
-
-/// Whether the daemon holds the vote back, and every node that has not joined is down.
-fn waits_only_for_absent_nodes(node: Node<'_>) -> bool {
-    let is_waiting = node
-        .site
-        .daemon
-        .report()
-        .is_some_and(|report| report.joining.is_some());
-    is_waiting && !node.absent().is_empty() && node.peers_without_device().is_empty()
-}
-
-/// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
-fn check_peers_agree(node: Node<'_>) -> Result<()> {
-    let report = node.site.daemon.report();
-    let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
-    let differing = report.map_or(Vec::new(), |report| awaited_after_join(report, &reasons));
-    ensure!(
-        differing.is_empty(),
-        "This node and {} may use different arbiters, so a split could give two quorate halves. Fix: run \
-         corosync-qdevice-tool doctor here",
-        node.conf.phrase(&differing)
-    );
-    // Beside a device that has the vote of the same arbiters, the daemon ends its wait by itself.
-    ensure!(
-        !node.has_working_peer(),
-        "A device on {} already works, and may use different arbiters. Fix: run this command on a node whose device does not \
-         wait. If that has the vote, run corosync-qdevice-tool doctor here",
-        node.conf.phrase(&node.peers())
-    );
-    Ok(())
 }
 
 /// Warns that `wait_for_all` also waits for the votes of the device, which no node casts before the last one has joined.
@@ -413,7 +376,8 @@ impl Plan {
         answers: &Answers,
     ) -> Result<()> {
         let replies: Vec<Answer> = present.iter().map(|one| answers.of(one)).collect();
-        let has_new_ca = may_have_new_ca(present, arbiter, answers);
+        let rejects = |reply: &Answer| matches!(reply, Answer::Rejects(_));
+        let has_new_ca = present.contains(arbiter) || replies.iter().any(rejects);
         let working = replies.iter().position(|reply| *reply == Answer::Accepts);
         if let (true, Some(working)) = (has_new_ca, working) {
             let working = &present[working];

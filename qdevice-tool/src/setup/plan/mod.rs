@@ -111,13 +111,7 @@ pub(super) fn arbiters_to_ask(
         Wish::Configure(_, port) => (Vec::new(), *port),
         Wish::Remove => return Vec::new(),
     };
-    let daemon = &node.site.daemon;
-    let sets_arbiters = matches!(wish, Wish::SetArbiters(_) | Wish::Configure(..));
-    let is_unseen = daemon.report().is_none() && !daemon.has_agreement;
-    if port != loaded.port
-        || of_file.port != loaded.port
-        || is_unseen && (sets_arbiters || !node.runs_with(&of_file))
-    {
+    if port != loaded.port || of_file.port != loaded.port {
         asked.extend(present);
     }
     asked.sort();

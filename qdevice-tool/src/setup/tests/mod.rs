@@ -34,6 +34,7 @@ fn cluster(nodes: usize, quorum: &str, sbd: Option<SbdModel>) -> World {
         arbiters: [("a", 1), ("copy", 1), ("other", 2)].into(),
         has_fence_devices: false,
         has_records: true,
+        has_agreements: false,
     }
 }
 

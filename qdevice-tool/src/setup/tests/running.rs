@@ -175,14 +175,14 @@ fn one_question_lists_all_faults_of_a_restart() {
 }
 
 #[test]
-fn agreement_is_not_enough_beside_c_arbiters() {
+fn warns_of_new_names_of_c_arbiters() {
     // Each letter is an arbiter, and a capital one runs the C program.
-    for (present, wanted, may_hide_node, may_be_renamed) in [
-        ("a", "x", false, false),
-        ("A", "x", true, true),
-        ("aBC", "axy", false, true),
-        ("aBC", "abx", false, false),
-        ("aBC", "b", false, false),
+    for (present, wanted, may_be_renamed) in [
+        ("a", "x", false),
+        ("A", "x", true),
+        ("aBC", "axy", true),
+        ("aBC", "abx", false),
+        ("aBC", "b", false),
     ] {
         let mut site = joined(2, Algorithm::FfSplit).site(0);
         site.daemon.has_agreement = true;
@@ -209,14 +209,7 @@ fn agreement_is_not_enough_beside_c_arbiters() {
             take_over: false,
         });
         let plan = plan(&site, &wish, &answers).unwrap();
-        let found = [
-            plan.questions.concat().contains("two quorate halves"),
-            plan.warnings.concat().contains("admits a node only once"),
-        ];
-        assert_eq!(
-            found,
-            [may_hide_node, may_be_renamed],
-            "{present} to {wanted}"
-        );
+        let warns = plan.warnings.concat().contains("admits a node only once");
+        assert_eq!(warns, may_be_renamed, "{present} to {wanted}");
     }
 }

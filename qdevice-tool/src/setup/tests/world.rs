@@ -26,6 +26,8 @@ pub(super) struct World {
     pub(super) has_fence_devices: bool,
     /// False with an empty `server_file`.
     pub(super) has_records: bool,
+    /// False if the nodes cannot agree on their arbiters, as beside a C program.
+    pub(super) has_agreements: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +46,8 @@ pub(super) struct Machine {
     /// Whether the file that holds the vote back was created beside a daemon that works. Only the next daemon reads it.
     pub(super) has_unread_wait: bool,
     pub(super) has_voted: bool,
+    /// The arbiters of its last vote.
+    pub(super) voted_with: Option<Vec<String>>,
     pub(super) before_join: Option<CorosyncConf>,
     /// The CA of its certificate.
     pub(super) ca: Option<u8>,
@@ -69,6 +73,7 @@ impl Machine {
             is_joining: false,
             has_unread_wait: false,
             has_voted: false,
+            voted_with: None,
             before_join: None,
             ca: None,
             sbd,
@@ -169,6 +174,7 @@ impl World {
             if may_vote && self.reaches_arbiter(&self.nodes[index]) {
                 let node = &mut self.nodes[index];
                 (node.is_joining, node.has_voted, node.before_join) = (false, true, None);
+                node.voted_with.clone_from(&node.daemon);
             }
         }
     }
@@ -199,7 +205,7 @@ impl World {
             Step::StartDaemon | Step::RestartDaemon => node.start_daemon(),
             Step::StopDaemon => node.stop_daemon(),
             Step::Delete(Stored::Interrupted) => {}
-            Step::Delete(Stored::Servers) => node.has_voted = false,
+            Step::Delete(Stored::Servers) => (node.has_voted, node.voted_with) = (false, None),
             Step::Delete(Stored::Certificates) => node.ca = None,
         }
         self.settle();
@@ -234,12 +240,14 @@ impl World {
                 }),
                 has_joining_file: node.is_joining || node.has_unread_wait,
                 has_voted: node.has_voted && self.has_records,
-                has_agreement: false,
+                has_agreement: node.has_voted && self.has_records && self.has_agreements,
                 is_interrupted: false,
                 has_certificates: node.ca.is_some(),
                 arbiter_in_text: None,
-                knows_arbiters: node.has_voted && self.has_records,
-                identifies_arbiters: node.has_voted && self.has_records,
+                stored_arbiters: match &node.voted_with {
+                    Some(hosts) if self.has_records => hosts.clone(),
+                    Some(_) | None => Vec::new(),
+                },
             },
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),

@@ -246,8 +246,8 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
             now["health"]["code"] == "changing-arbiters" && now["health"]["remedy"] == fix
         })?;
 
-        expect_refusal(cluster, 1, &set, "exactly the servers that count now")?;
-        on_node(cluster, 1, &format!("{set} --yes"))?;
+        // Without an agreement, the daemon waits until the other node counts the same arbiter. So nothing asks.
+        expect_state(&on_node(cluster, 1, &set)?, "voting")?;
         wait_for_agreement(cluster)?;
         split(cluster, &[1], &[2], &[1])
     })

@@ -7,7 +7,7 @@ use crate::setup::tests::{cluster, join};
 use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
 use crate::site::Process;
-use libqdevice::base::Algorithm;
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
 
@@ -38,35 +38,24 @@ fn arbiters_set_holds_a_first_vote_back() {
 }
 
 #[test]
-fn change_without_agreement_is_asked_unseen() {
-    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
-    for wish in [set("copy"), configure] {
-        for (has_agreement, is_old_up) in [(false, true), (false, false), (true, true)] {
-            let mut world = joined(2, Algorithm::FfSplit);
-            world.nodes[0].switch_off();
-            if !is_old_up {
-                world.arbiters.remove("a");
-            }
-            let mut site = world.site(0);
-            site.daemon.has_agreement = has_agreement;
-            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-            let said = [plan.questions, plan.warnings]
-                .map(|texts| texts.concat().contains("two quorate halves"));
-            assert_eq!(said, [!has_agreement && is_old_up, !is_old_up]);
-        }
-    }
-}
-
-#[test]
-fn vote_of_peer_shows_that_old_arbiter_works() {
+fn c_node_and_c_arbiter_need_consent() {
     let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
-    let mut site = world.site(0);
-    let Process::Running(report) = &mut site.daemon.process else {
-        panic!("no daemon");
-    };
-    report.link.state = ConnectionState::ConnectFailed;
-    let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-    assert!(plan.questions.concat().contains("two quorate halves"));
+    for (has_c_node, is_ours) in [(true, false), (false, false), (true, true)] {
+        let mut site = world.site(0);
+        if let (Process::Running(report), true) = (&mut site.daemon.process, has_c_node) {
+            report.other_programs = vec![NodeId(2)];
+        }
+        let mut answers = world.answers(0, &site, &wish);
+        let host = Host {
+            processes: is_ours.then_some(7).into_iter().collect(),
+            ..Host::default()
+        };
+        answers.hosts.insert("copy".to_owned(), host);
+        let plan = plan(&site, &wish, &answers).unwrap();
+        let said = [plan.questions, plan.warnings]
+            .map(|texts| texts.concat().contains("two quorate halves"));
+        assert_eq!(said, [has_c_node && !is_ours, !has_c_node && !is_ours]);
+    }
 }
 
 #[test]

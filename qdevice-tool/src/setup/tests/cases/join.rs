@@ -246,11 +246,11 @@ fn join_ends_an_unloaded_two_node() {
 
 /// The nodes of the model have no agreement, like those with a C arbiter.
 #[test]
-fn join_asks_about_edited_arbiters() {
+fn join_waits_with_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
     let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
-    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+    assert_eq!(run.steps[0], Step::HoldVoteBack);
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn join_deletes_a_wait_that_no_daemon_has_read() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].has_unread_wait = true;
     let run = whole(&mut world.clone(), 0, &set("copy")).unwrap();
-    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+    assert_eq!(run.steps[0], Step::HoldVoteBack);
     let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
     assert_eq!(run.steps, [Step::Delete(Stored::Joining)]);
 }
@@ -487,17 +487,17 @@ fn token_does_not_hide_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
     let run = whole(&mut world, 0, &join("copy", Algorithm::FfSplit)).unwrap();
-    assert!(run.questions.contains("two quorate halves"), "{run:?}");
+    assert_eq!(run.steps[0], Step::HoldVoteBack);
 }
 
 #[test]
 fn c_daemon_keeps_its_arbiter() {
-    for (started_with, asks) in [("a", false), ("copy", true)] {
+    for (started_with, waits) in [("a", false), ("copy", true)] {
         let world = joined(2, Algorithm::FfSplit);
         let (mut site, wish) = (world.site(0), Wish::Join(Join::default()));
         site.daemon.process = Process::WithoutReport;
         site.daemon.arbiter_in_text = Some((started_with.to_owned(), 5403));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.questions.concat().contains("two quorate halves"), asks);
+        assert_eq!(plan.steps.contains(&Step::HoldVoteBack), waits);
     }
 }

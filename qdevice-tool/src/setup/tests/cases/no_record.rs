@@ -1,4 +1,4 @@
-//! Nodes whose daemon has no record of its arbiters.
+//! Nodes without a stored agreement on their arbiters.
 
 use super::{joined, judge, set, whole};
 use crate::setup::plan::plan;
@@ -18,26 +18,36 @@ fn without_records() -> World {
     }
 }
 
-/// The C program leaves no record, and our daemon writes one only when it reaches an arbiter.
 #[test]
-fn daemon_without_a_record_waits() {
+fn change_without_agreement_waits() {
     let take_over = Wish::Join(Join {
         arbiter: Some(Address::new("other", 5403)),
         take_over: true,
         ..Join::default()
     });
-    for wish in [join("other", Algorithm::FfSplit), take_over, set("copy")] {
-        for has_record in [false, true] {
-            let world = joined(2, Algorithm::FfSplit);
-            let mut site = world.site(0);
-            (site.daemon.knows_arbiters, site.daemon.has_agreement) = (has_record, has_record);
-            let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-            assert_eq!(plan.steps.contains(&Step::HoldVoteBack), !has_record);
-            assert_eq!(
-                plan.questions.concat().contains("two quorate halves"),
-                !has_record
-            );
+    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
+    let other_ca = join("other", Algorithm::FfSplit);
+    for wish in [other_ca, take_over, set("copy"), configure] {
+        for has_agreement in [false, true] {
+            let mut world = joined(2, Algorithm::FfSplit);
+            world.has_agreements = has_agreement;
+            let run = whole(&mut world, 0, &wish).unwrap();
+            assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_agreement);
         }
+    }
+}
+
+#[test]
+fn take_over_ends_the_wait_of_a_change() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    let Wish::SetArbiters(mut wish) = set("copy") else {
+        unreachable!()
+    };
+    for take_over in [false, false, true] {
+        wish.take_over = take_over;
+        whole(&mut world, 0, &Wish::SetArbiters(wish.clone())).unwrap();
+        assert_eq!(world.can_vote(0), take_over);
     }
 }
 
@@ -46,15 +56,18 @@ fn daemon_without_a_record_waits() {
 fn waiting_daemon_inherits_no_vote() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[1].switch_off();
-    for (has_id, has_marker) in [(true, true), (false, false), (false, true)] {
+    for (has_agreement, has_marker) in [(true, true), (false, false), (false, true)] {
         let mut site = world.site(0);
-        (site.daemon.identifies_arbiters, site.daemon.has_agreement) = (has_id, has_id);
+        site.daemon.has_agreement = has_agreement;
         site.daemon.has_joining_file = has_marker;
         let asks = |site: &Site, step| judge(site, &[step]).unwrap().concat().contains("no quorum");
-        assert_eq!(asks(&site, Step::RestartDaemon), has_marker && !has_id);
+        assert_eq!(
+            asks(&site, Step::RestartDaemon),
+            has_marker && !has_agreement
+        );
         // votequorum still counts the vote of a killed daemon.
         site.daemon.process = Process::Stopped;
-        assert_eq!(asks(&site, Step::StartDaemon), has_marker && !has_id);
+        assert_eq!(asks(&site, Step::StartDaemon), has_marker && !has_agreement);
     }
 }
 
@@ -63,7 +76,7 @@ fn second_look_finds_an_unread_wait() {
     for (has_marker, has_worked) in [(true, false), (false, true)] {
         let mut site = joined(2, Algorithm::FfSplit).site(0);
         site.daemon.has_joining_file = has_marker;
-        let failed = Step::first_without_effect(&[Step::HoldVoteBack], &site);
+        let failed = Step::first_without_effect(&[Step::HoldVoteBack, Step::StartDaemon], &site);
         assert_eq!(failed.is_none(), has_worked);
     }
 }
@@ -71,12 +84,17 @@ fn second_look_finds_an_unread_wait() {
 #[test]
 fn new_arbiter_waits_without_corosync() {
     // An editor may have written "a".
-    for (host, has_records) in [("copy", false), ("a", false), ("copy", true)] {
+    for (host, has_records, waits) in [
+        ("copy", false, true),
+        ("a", false, true),
+        ("copy", true, true),
+        ("a", true, false),
+    ] {
         let mut world = joined(2, Algorithm::FfSplit);
         world.has_records = has_records;
         world.nodes[0].switch_off();
         let run = whole(&mut world, 0, &set(host)).unwrap();
-        assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_records);
+        assert_eq!(run.steps.contains(&Step::HoldVoteBack), waits);
     }
 }
 
@@ -131,23 +149,22 @@ fn wait_comes_before_new_ca() {
     assert!(world.nodes[0].daemon.is_some());
 }
 
-/// A C arbiter has no id. So the daemon would take the new server for the same one after an update.
 #[test]
-fn record_without_id_guards_no_new_ca() {
-    for (has_id, has_certificates) in [(true, true), (false, true), (false, false)] {
+fn new_ca_without_agreement_stops_the_daemon() {
+    for (has_agreement, has_certificates) in [(true, true), (false, true), (false, false)] {
         let mut world = joined(2, Algorithm::FfSplit);
         world.arbiters.insert("a", 2);
         world.nodes[0].ca = has_certificates.then_some(1);
         let (mut site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
-        site.daemon.identifies_arbiters = has_id;
+        site.daemon.has_agreement = has_agreement;
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         let waits = plan
             .steps
             .starts_with(&[Step::HoldVoteBack, Step::StopDaemon]);
-        assert_eq!(waits, !has_id, "{:?}", plan.steps);
+        assert_eq!(waits, !has_agreement, "{:?}", plan.steps);
         assert_eq!(
             plan.steps.ends_with(&[Step::StartDaemon]),
-            !has_id,
+            !has_agreement,
             "{:?}",
             plan.steps
         );
