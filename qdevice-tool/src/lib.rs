@@ -12,6 +12,7 @@ mod metrics;
 mod order;
 mod outcome;
 mod quorum;
+mod refusal;
 mod reports;
 mod setup;
 mod site;

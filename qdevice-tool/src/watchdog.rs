@@ -5,6 +5,7 @@
 
 use crate::site::{Known, Sbd, Watchdog};
 use libqdevice::base::Millis;
+use libqdevice::report::fix::{Fix, Step};
 
 /// A watchdog timeout that is too short for the device, or may be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,7 +13,7 @@ pub(crate) struct Shortfall {
     /// Whether the reset needs no failure.
     pub(crate) is_certain: bool,
     pub(crate) harm: String,
-    pub(crate) fix: String,
+    pub(crate) fix: Fix,
 }
 
 /// Compares a watchdog of this sbd with the time for which corosync waits for the device. `None` if they fit.
@@ -53,25 +54,28 @@ pub(crate) fn shortfall(
         ),
     };
     let needed = sync.div_ceil(1000) + MARGIN;
-    let stop = "stop the cluster on all nodes, including corosync";
+    let twice = needed * 2;
     // If a disk cannot be read, the running sbd still shows that it has disks.
     let fix = match sbd.configured.as_ref().or(watchdog.as_ref()) {
         Ok(configured) if sbd.configured.is_ok() && fits(configured) => {
-            format!("{stop}, and start it again, so that sbd reads its settings")
+            Fix::new([Step::StopCluster, Step::StartCluster]).or("sbd reads its settings only then")
         }
         Ok(Watchdog {
             disk: Some(disk), ..
-        }) => format!(
-            "{stop}. Run sbd -d {disk} -1 {needed} -4 {} create on one node, also for each further disk. Start the cluster \
-             again, and set stonith-timeout above the last number",
-            needed * 2
-        ),
-        Ok(Watchdog { disk: None, .. }) | Err(_) => format!(
-            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {} (also \
-             fencing-watchdog-timeout, if the cluster has that property). Then {stop}, and start it again",
+        }) => Fix::new([
+            Step::StopCluster,
+            Step::ByHand(format!(
+                "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, also for each further disk"
+            )),
+            Step::StartCluster,
+            Step::ByHand(format!("set stonith-timeout above {twice}")),
+        ]),
+        Ok(Watchdog { disk: None, .. }) | Err(_) => Fix::from(format!(
+            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {twice} (also \
+             fencing-watchdog-timeout, if the cluster has that property)",
             sbd.file.display(),
-            needed * 2
-        ),
+        ))
+        .then([Step::StopCluster, Step::StartCluster]),
     };
     Some(Shortfall {
         is_certain,

@@ -123,7 +123,7 @@ impl Qdevice {
         };
         let is_connected = report.link.state == ConnectionState::Connected;
         let Health { state, finding } = judge(report, None);
-        let remedy = finding.remedy.unwrap_or_default();
+        let remedy = finding.remedy.map(String::from).unwrap_or_default();
         let health = (state.word(), finding.text, remedy);
         vec![
             Interface {

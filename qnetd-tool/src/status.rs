@@ -45,7 +45,7 @@ fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
         Some(cause)
             if is_stopped(fault) && ![silence.code, Code::CheckFailed].contains(&cause.code) =>
         {
-            let remedy = Some("follow the next fix".to_owned());
+            let remedy = Some("follow the next fix".into());
             vec![Finding { remedy, ..silence }, cause.clone()]
         }
         Some(_) | None => vec![silence],
@@ -353,11 +353,16 @@ mod tests {
         let cause = Finding::error(Code::NotEnabled, "Masked", "unmask");
         let fixes = |risk| -> Vec<String> {
             let findings = silence(&stopped, Some(risk)).into_iter();
-            findings.filter_map(|one| one.remedy).collect()
+            findings
+                .filter_map(|one| one.remedy.map(String::from))
+                .collect()
         };
         assert_eq!(fixes(&cause), ["follow the next fix", "unmask"]);
         let itself = without_report(DAEMON, &stopped);
-        assert_eq!(fixes(&itself), Vec::from_iter(itself.remedy.clone()));
+        assert_eq!(
+            fixes(&itself),
+            Vec::from_iter(itself.remedy.clone().map(String::from))
+        );
     }
 
     #[test]

@@ -118,7 +118,7 @@ impl CorosyncConf {
                 self.apply(&Remedy::Set(DEVICE_VOTES, device.to_string()));
                 self.apply(&Remedy::Set(EXPECTED, expected.to_string()));
             }
-            Remedy::EvenVotes { .. } | Remedy::FewerVotes => {}
+            Remedy::EvenVotes { .. } | Remedy::FewerVotes | Remedy::ByHand(_) => {}
         }
     }
 

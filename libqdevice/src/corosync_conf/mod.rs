@@ -16,6 +16,4 @@ pub use device::KeyChange;
 pub use edit::{Refusal, device_section};
 pub use fault::{ConfFault, Reason};
 pub use reader::{ConfKey, CorosyncConf, ValueType};
-pub use votequorum::{
-    Conflict, EXCLUDED_UNTIL_RESTART, Problem, RESTART_CLUSTER, Remedy, START_DEVICE,
-};
+pub use votequorum::{Conflict, EXCLUDED_UNTIL_RESTART, Problem, Remedy};

@@ -78,6 +78,15 @@ pub enum Remedy {
     /// Only the administrator can decide this.
     #[error("give the nodes fewer votes")]
     FewerVotes,
+    /// A change that only a person can make.
+    #[error("{0}")]
+    ByHand(String),
+}
+
+impl From<&str> for Remedy {
+    fn from(change: &str) -> Self {
+        Self::ByHand(change.to_owned())
+    }
 }
 
 impl Remedy {
@@ -87,6 +96,7 @@ impl Remedy {
             Self::Remove(key) | Self::Set(key, _) => std::slice::from_ref(key),
             Self::SetVotes { .. } => &[DEVICE_VOTES, EXPECTED],
             Self::EvenVotes { .. } | Self::FewerVotes => &["nodelist.node.quorum_votes"],
+            Self::ByHand(_) => &[],
         }
     }
 
@@ -100,13 +110,6 @@ impl Remedy {
 /// Keys that exclude a quorum device, and that corosync reads only when it starts.
 pub const EXCLUDED_UNTIL_RESTART: [&str; 3] =
     [ALLOW_DOWNSCALE, AUTO_TIE_BREAKER, LAST_MAN_STANDING];
-
-/// Instruction for a change of such a key. If nodes restarted one by one, they would count votes differently meanwhile.
-pub const RESTART_CLUSTER: &str =
-    "stop the cluster on all nodes, including corosync, and only then start it again";
-
-/// Last step of a restart of the cluster.
-pub const START_DEVICE: &str = "Then run systemctl start corosync-qdevice on every node";
 
 impl Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

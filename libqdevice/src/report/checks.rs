@@ -1,6 +1,7 @@
 //! Results of checks: output of `doctor` of the tools and `--check` of the certificate programs.
 
 use super::code::Code;
+use super::fix::Fix;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
@@ -11,7 +12,7 @@ pub struct Finding {
     #[serde(default = "Code::of_earlier_release")]
     pub code: Code,
     pub text: String,
-    pub remedy: Option<String>,
+    pub remedy: Option<Fix>,
 }
 
 /// Severity of a finding. The number is the exit status, as in monitoring plugins.
@@ -36,7 +37,7 @@ impl Finding {
         }
     }
 
-    pub fn warning(code: Code, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn warning(code: Code, text: impl Into<String>, remedy: impl Into<Fix>) -> Self {
         Self {
             severity: Severity::Warning,
             code,
@@ -45,7 +46,7 @@ impl Finding {
         }
     }
 
-    pub fn error(code: Code, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn error(code: Code, text: impl Into<String>, remedy: impl Into<Fix>) -> Self {
         Self {
             severity: Severity::Error,
             ..Self::warning(code, text, remedy)

@@ -8,6 +8,7 @@ pub mod checks;
 mod code;
 mod decision;
 mod device;
+pub mod fix;
 mod forced;
 mod forecast;
 mod heading;
@@ -32,8 +33,7 @@ pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Health, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use judgement::{
-    CANCEL_WAIT, FORCE_IF_NO_ARBITER, RENAME_CLUSTER, check_take_over, diagnose, judge,
-    same_on_all_nodes,
+    CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
 };
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{

@@ -4,6 +4,7 @@ use crate::shared::listing::{SCHEMA, side_name};
 use libqdevice::certs::{CertError, Side};
 use libqdevice::report::Code;
 use libqdevice::report::checks::{self, Finding};
+use libqdevice::report::fix::Fix;
 use serde::Serialize;
 
 pub(crate) use libqdevice::report::checks::Severity;
@@ -35,16 +36,11 @@ impl Findings {
         self.found.push(Finding::ok(text));
     }
 
-    pub(crate) fn warning(
-        &mut self,
-        code: Code,
-        text: impl Into<String>,
-        remedy: impl Into<String>,
-    ) {
+    pub(crate) fn warning(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<Fix>) {
         self.found.push(Finding::warning(code, text, remedy));
     }
 
-    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<String>) {
+    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<Fix>) {
         self.found.push(Finding::error(code, text, remedy));
     }
 
@@ -54,7 +50,7 @@ impl Findings {
             severity: Severity::Error,
             code: code_of(error),
             text: capitalized(&error.to_string()),
-            remedy: error.remedy(self.side),
+            remedy: error.remedy(self.side).map(Fix::from),
         });
     }
 
@@ -70,7 +66,7 @@ impl Findings {
     pub(crate) fn into_list(mut self, env: &Env<'_>) -> Vec<Finding> {
         for finding in &mut self.found {
             if let Some(remedy) = &mut finding.remedy {
-                *remedy = env.with_database(remedy);
+                *remedy = env.with_database(remedy).into();
             }
         }
         self.found

@@ -2,6 +2,7 @@ use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Step};
 use libqdevice::vote::WaitForAll;
 
 /// Finds numbers of nodes with which a quorum device does more harm than good.
@@ -11,7 +12,7 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
         return Some(Finding::warning(
             Code::NoRedundancy,
             "The only node depends on the arbiter: if one of them fails, both stop",
-            "add a second node, or run corosync-qdevice-tool remove",
+            Fix::from(Step::Remove).or("Or add a second node"),
         ));
     }
     let is_lms = config.strategy.algorithm() == Algorithm::Lms;
@@ -36,7 +37,7 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
             nodes_that_may_fail(nodes, 1),
             nodes_that_may_fail(nodes, 0)
         ),
-        "run corosync-qdevice-tool remove on every node. Or add a node",
+        Fix::from(Step::Remove).or("Or add a node"),
     ))
 }
 

@@ -2,6 +2,7 @@ use super::conf::Edit;
 use libqdevice::client::{
     ClientConfig, HeuristicsMode, HeuristicsPlan, QdeviceSettings, split_command,
 };
+use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{CommandEnd, HeuristicsRun};
@@ -57,7 +58,7 @@ pub(crate) fn check(
                 Finding::warning(
                     Code::HeuristicsSlow,
                     format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
-                    edit.remedy(&match edit {
+                    edit.remedy(Remedy::ByHand(match edit {
                         Edit::EachNode | Edit::BeforeStart => format!(
                             "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
                         ),
@@ -66,16 +67,16 @@ pub(crate) fn check(
                             "correct the command, or put \"/usr/bin/timeout 2 {command}\" into a script on every node and \
                              name that in exec_{name}"
                         ),
-                    }),
+                    })),
                 )
             }
             None => Finding::ok(format!("Heuristics command {name} is executable: {shown}")),
             Some(why) => Finding::error(
                 Code::HeuristicsCommand,
                 format!("Heuristics command {name} always fails: {shown} {why}"),
-                edit.remedy(&format!(
+                edit.remedy(Remedy::ByHand(format!(
                     "set quorum.device.heuristics.exec_{name} to the absolute path of an executable"
-                )),
+                ))),
             ),
         }
     };

@@ -1,8 +1,10 @@
+use crate::refusal::START_COROSYNC;
 use crate::site::{CONF, Corosync};
-use libqdevice::corosync_conf::{CorosyncConf, Problem, RESTART_CLUSTER, Remedy, START_DEVICE};
+use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::fix::{Fix, Step};
 
 /// How an administrator changes `corosync.conf`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,51 +18,35 @@ pub(crate) enum Edit {
 }
 
 impl Edit {
-    /// Returns the instruction for a change, such as `set x to 1`.
-    pub(crate) fn remedy(self, change: &str) -> String {
+    /// Returns the fix that makes and loads a change.
+    pub(crate) fn remedy(self, change: impl Into<Remedy>) -> Fix {
+        let change = change.into();
         match self {
-            Self::EachNode => {
-                format!("{change} in corosync.conf on every node, then run corosync-cfgtool -R")
-            }
-            Self::Proxmox => format!("{change} in the file that all nodes share:\n{PROXMOX}"),
-            Self::BeforeStart => format!(
-                "{change} in {CONF} on every node, then run systemctl start corosync. Then run corosync-cfgtool -R"
-            ),
+            Self::EachNode => Fix::new([Step::Edit(change, "corosync.conf"), Step::Reload]),
+            Self::Proxmox => Step::EditShared(change).into(),
+            Self::BeforeStart => Fix::new([Step::Edit(change, CONF), START_COROSYNC, Step::Reload]),
         }
     }
 
-    /// Returns the instruction for a change that `corosync-qdevice` reads only when it starts.
-    pub(crate) fn remedy_for_device(self, change: &str) -> String {
-        let separator = match self {
-            Self::EachNode | Self::BeforeStart => ". ",
-            Self::Proxmox => "\n",
-        };
-        format!("{}{separator}{RESTART_DEVICE}", self.remedy(change))
+    /// Returns the fix for a change that `corosync-qdevice` reads only when it starts.
+    pub(crate) fn remedy_for_device(self, change: impl Into<Remedy>) -> Fix {
+        self.remedy(change).then([Step::RestartDaemons])
     }
 
-    /// Returns the instruction for a change that corosync reads only when it starts.
-    fn remedy_with_restart(self, change: &str) -> String {
+    /// Returns the fix for a change that corosync reads only when it starts.
+    fn remedy_with_restart(self, change: Remedy) -> Fix {
         match self {
-            Self::EachNode | Self::BeforeStart => format!(
-                "stop the cluster on all nodes, including corosync. Then {change} in corosync.conf on every node, and start it \
-                 again. {START_DEVICE}"
-            ),
+            Self::EachNode | Self::BeforeStart => {
+                Fix::restart_cluster([Step::Edit(change, "corosync.conf")])
+            }
             // The shared file can be changed only while the cluster is quorate.
-            Self::Proxmox => format!(
-                "{}\nAt once, {RESTART_CLUSTER}. {START_DEVICE}",
-                self.remedy(change)
-            ),
+            Self::Proxmox => self
+                .remedy(change)
+                .then(Fix::restart_cluster([]).steps().to_vec())
+                .or("Do not pause between these steps"),
         }
     }
 }
-
-pub(super) const RESTART_DEVICE: &str = "Then run systemctl restart corosync-qdevice on every node";
-
-/// Commands that change `corosync.conf` on Proxmox. [Proxmox VE Administration Guide, "Edit corosync.conf"]
-const PROXMOX: &str = "\
-\x20 cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new
-  nano /etc/pve/corosync.conf.new   # also add 1 to config_version
-  mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
 
 /// Finds lines that corosync does not accept. `tested` is its own opinion.
 pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) -> Option<Finding> {
@@ -80,7 +66,7 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
     }
     // [C: exec/totemconfig.c, `read_keyfile`]
     let remedy = if reason.contains("Could not open") || reason.contains("Could only read") {
-        "copy this key file from another node".to_owned()
+        "copy this key file from another node".into()
     } else {
         edit.remedy("correct this line")
     };
@@ -119,9 +105,9 @@ pub(crate) fn check_conflicts(
             text: format!("corosync.conf, {conflict}"),
             remedy: Some(
                 if conflict.remedy.needs_restart() && !is_loaded(&conflict.remedy) {
-                    edit.remedy_with_restart(&conflict.remedy.to_string())
+                    edit.remedy_with_restart(conflict.remedy)
                 } else {
-                    edit.remedy(&conflict.remedy.to_string())
+                    edit.remedy(conflict.remedy)
                 },
             ),
         })

@@ -1,9 +1,11 @@
 //! Finds out why corosync does not run on this node or on another one.
 
 use super::situation::Situation;
+use crate::refusal::START_COROSYNC;
 use crate::site::{MASKED_FIX, Unknown};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Step};
 use tool_common::doctor::no_permission;
 use tool_common::words;
 
@@ -25,13 +27,13 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
         Ok(None) => Finding::error(
             Code::CorosyncStopped,
             "corosync does not answer: it does not run",
-            "run systemctl start corosync",
+            START_COROSYNC,
         ),
         // corosync is late during every failover. One that hangs also halts the daemon.
         Err(_) if situation.late.is_some() && situation.report().is_some() => return None,
         Err(Unknown(why)) => Finding::error(
             Code::CheckFailed,
-            why.split(". Fix: ").next().unwrap_or(why),
+            why,
             "run this command again in some seconds. If corosync still does not answer, run systemctl restart corosync corosync-qdevice",
         ),
     })
@@ -67,7 +69,7 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
             format!(
                 "corosync on {older} runs with config_version {low}, but on {newer} with {high}"
             ),
-            format!("copy corosync.conf from {newer} to {older}, then run corosync-cfgtool -R"),
+            Fix::from(format!("copy corosync.conf from {newer} to {older}")).then([Step::Reload]),
         )
     })
 }

@@ -4,12 +4,11 @@
 
 use super::fixes::JOIN;
 use crate::site::{Corosync, TWO_NODE};
-use libqdevice::corosync_conf::{
-    CorosyncConf, EXCLUDED_UNTIL_RESTART, RESTART_CLUSTER, START_DEVICE,
-};
+use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 use libqdevice::report::Code;
 use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Step};
 
 /// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if the daemon has said it.
 ///
@@ -52,9 +51,10 @@ fn check_links(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
             let loaded = corosync.key(&name).unwrap_or(default);
             let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
             if wanted != loaded {
-                let remedy = format!(
-                    "undo this edit of corosync.conf. If you want it, give every node the same file. Then {RESTART_CLUSTER}"
-                );
+                let remedy = Fix::from(UNDO).or(format!(
+                    "If you want it, give every node the same file. Then {}",
+                    restart()
+                ));
                 return Some(not_loaded(&name, &wanted, loaded, remedy));
             }
         }
@@ -95,17 +95,17 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
     // Another node may run with the higher version already. This one could then not return with the lower one.
     let is_newer = name == VERSION && wanted.parse::<u64>().ok() > loaded.parse().ok();
     let remedy = if is_newer {
-        "give every node this corosync.conf, then run corosync-cfgtool -R".to_owned()
+        Fix::from("give every node this corosync.conf").then([Step::Reload])
     } else {
-        format!(
-            "undo this edit of corosync.conf. If you want it, give every node the same file, and run corosync-cfgtool -R. If \
-             corosync refuses that, {RESTART_CLUSTER}"
-        )
+        Fix::from(UNDO).or(format!(
+            "If you want it, give every node the same file, and run corosync-cfgtool -R. If corosync refuses that, {}",
+            restart()
+        ))
     };
     Some(not_loaded(&name, &wanted, loaded, remedy))
 }
 
-fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: String) -> Finding {
+fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: Fix) -> Finding {
     let (wanted, loaded) = (wanted.escape_debug(), loaded.escape_debug());
     let text = format!("corosync.conf has {name} {wanted}, but corosync runs with {loaded}");
     Finding::error(Code::ConfNotLoaded, text, remedy)
@@ -177,9 +177,11 @@ fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding>
     Some(Finding::warning(Code::RestartCorosync, text, restart()))
 }
 
-fn restart() -> String {
-    format!("corosync reads this only when it starts, so {RESTART_CLUSTER}. {START_DEVICE}")
+fn restart() -> Fix {
+    Fix::restart_cluster([])
 }
+
+const UNDO: &str = "undo this edit of corosync.conf";
 
 fn check_votes(
     conf: &CorosyncConf,
@@ -223,7 +225,7 @@ fn check_votes(
             "corosync runs with other votes than corosync.conf gives: {}",
             differences.join(", ")
         ),
-        "give every node the same corosync.conf, then run corosync-cfgtool -R",
+        Fix::from("give every node the same corosync.conf").then([Step::Reload]),
     ))
 }
 
@@ -267,7 +269,7 @@ pub(super) mod tests {
     fn device_of_another_node_is_not_loaded() {
         let conf = CorosyncConf::parse(include_bytes!("example.conf"));
         let findings = check(&conf, &running_with(&[]), None, false);
-        assert_eq!(findings[0].remedy.as_deref(), Some(JOIN));
+        assert_eq!(findings[0].remedy, Some(JOIN.into()));
     }
 
     #[test]
@@ -290,7 +292,7 @@ pub(super) mod tests {
         ] {
             let found = findings(setting, &running_with(&[flag]), 2);
             assert_eq!(found[0].severity, severity, "{flag}");
-            assert!(text(&found, "Fix").contains(RESTART_CLUSTER), "{found:?}");
+            assert_eq!(found[0].remedy, Some(restart()));
         }
     }
 
@@ -300,7 +302,7 @@ pub(super) mod tests {
             device_votes: 0,
             ..running_with(&[])
         };
-        assert_eq!(findings("", &view, 2)[0].remedy.as_deref(), Some(JOIN));
+        assert_eq!(findings("", &view, 2)[0].remedy, Some(JOIN.into()));
     }
 
     #[test]

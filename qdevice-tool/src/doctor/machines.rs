@@ -5,6 +5,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Step};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -21,7 +22,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
                     "The server {shown} is a node of this cluster: if {} fails, two votes are lost at once",
                     names.phrase(*node)
                 ),
-                format!("set up an arbiter on another machine. {MOVE}"),
+                Fix::from("set up an arbiter on another machine").then([Step::MoveArbiter]),
             ));
         }
         let own = addresses(situation, &server.host);
@@ -36,7 +37,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
                 format!(
                     "The servers {other} and {shown} are the same machine, so they fail together"
                 ),
-                format!("set up each arbiter on a machine of its own. {MOVE}"),
+                Fix::from("set up each arbiter on a machine of its own").then([Step::MoveArbiter]),
             ));
         }
     }
@@ -75,5 +76,3 @@ fn addresses<'a>(situation: &'a Situation, name: &str) -> &'a [IpAddr] {
         Some(Err(_)) | None => &[],
     }
 }
-
-const MOVE: &str = "Then run corosync-qdevice-tool arbiters set HOST... on every node";

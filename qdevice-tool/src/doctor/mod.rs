@@ -51,13 +51,14 @@ mod verdict;
 pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, forecast, is_risk};
 
-use crate::site::{CONF, Corosync, RESTORE_DEVICE, Unknown, Votequorum};
+use crate::site::{CONF, Corosync, RESTORE_DEVICE, Votequorum};
 use crate::timeouts;
 use libqdevice::base::Protection;
 use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity, worst};
+use libqdevice::report::fix::Fix;
 use libqdevice::report::phrases::with_port;
 use libqdevice::report::{Code, DeviceReport};
 use std::cmp::Reverse;
@@ -201,12 +202,9 @@ fn findings(situation: &Situation) -> Vec<Finding> {
         None => {}
     }
     let is_explained = worst(&findings) == Severity::Error || situation.late.is_some();
-    if let (Err(Unknown(why)), false) = (&situation.site.conf, is_explained) {
-        let (text, fix) = why
-            .split_once(". Fix: ")
-            .unwrap_or((why, "correct that, then run this command again"));
+    if let (Err(unknown), false) = (&situation.site.conf, is_explained) {
         findings.push(if machine.is_root {
-            Finding::warning(Code::CheckFailed, text, fix)
+            Finding::warning(Code::CheckFailed, &unknown.reason, unknown.fix.clone())
         } else {
             doctor::no_permission("the shared corosync.conf")
         });
@@ -242,7 +240,7 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         return Finding::error(
             Code::ConfNotLoaded,
             format!("{CONF} has lost the quorum device with which this node still runs"),
-            format!("{RESTORE_DEVICE}. {template}"),
+            Fix::from(RESTORE_DEVICE).or(template),
         );
     }
     if situation.report().is_none() || others.is_empty() {
@@ -297,7 +295,7 @@ fn check_device(
         && tests.iter().any(state::prevents_connection)
     {
         findings.extend(outdated.take().map(|finding| Finding {
-            remedy: Some("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first".to_owned()),
+            remedy: Some("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first".into()),
             ..finding
         }));
     }

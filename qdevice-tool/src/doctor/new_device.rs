@@ -2,10 +2,11 @@
 
 use super::conf::Edit;
 use crate::site::{CONF, TWO_NODE};
-use libqdevice::base::{NodeId, shell_word};
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::fix::{Fix, Place, Step};
 
 /// Says whether the cluster needs a device, and how to add one.
 pub(super) fn check(conf: &CorosyncConf) -> Finding {
@@ -34,17 +35,14 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
         "nothing decides between two equal halves of the cluster"
     };
     // ffsplit counts nodes, and needs one vote on each.
-    let option = if of_nodes.iter().all(|one| *one == 1) {
-        String::new()
-    } else {
-        format!(", with {WITH_LMS} added")
+    let is_uneven = of_nodes.iter().any(|one| *one != 1);
+    let enrol = Step::Enrol {
+        words: vec![cluster_name(conf)],
+        place: Place::EveryNode,
+        algorithm: is_uneven.then_some(Algorithm::Lms),
     };
     // Without --add, the server refuses a name that another cluster has.
-    let remedy = format!(
-        "run corosync-qnetd-tool token {} on the server, and the command that it prints on every node{option}. If the \
-         server knows this cluster from before, add --add",
-        cluster_word(conf)
-    );
+    let remedy = Fix::from(enrol).or("If the server knows this cluster from before, add --add");
     Finding {
         // More nodes survive the failure of some of them.
         severity: if nodes > 2 {
@@ -70,7 +68,7 @@ pub(super) fn check_votes(conf: &CorosyncConf, edit: Edit) -> Option<Finding> {
         }
         (
             format!("two_node with {nodes} nodes"),
-            format!("remove {TWO_NODE}"),
+            Remedy::Remove(TWO_NODE),
         )
     } else {
         let expected = conf.key("quorum.expected_votes")?.number()?;
@@ -79,47 +77,49 @@ pub(super) fn check_votes(conf: &CorosyncConf, edit: Edit) -> Option<Finding> {
         }
         (
             format!("expected_votes {expected}, although the nodes have {all} votes"),
-            format!("set quorum.expected_votes to {all}"),
+            Remedy::Set("quorum.expected_votes", all.to_string()),
         )
     };
     Some(Finding::error(
         Code::ConfConflict,
         format!("{CONF} has {cause}. So two partitions can be quorate at once"),
-        edit.remedy(&change),
+        edit.remedy(change),
     ))
 }
 
 /// Describes a node without a device, while another node has one.
 pub(super) fn beside_device(conf: &CorosyncConf, other: &str, device_votes: u32) -> Finding {
     let nodes = conf.votes().node_count();
-    let option = match (device_votes, nodes) {
-        (2.., _) => format!(", with {WITH_LMS} added"),
-        (_, 3..) if conf.votes().node_votes() == nodes as u64 => {
-            format!(", with {WITH_FFSPLIT} added")
-        }
-        (_, 3..) => format!(", with {WITH_LMS} added"),
+    let algorithm = match (device_votes, nodes) {
+        (..2, 3..) if conf.votes().node_votes() == nodes as u64 => Some(Algorithm::FfSplit),
+        (2.., _) | (_, 3..) => Some(Algorithm::Lms),
         // With two nodes, the device has one vote with either algorithm.
-        (_, _) => format!(". If {other} uses lms, add {WITH_LMS}"),
+        (_, _) => None,
     };
+    let mut remedy = Fix::from(Step::Enrol {
+        words: vec![cluster_name(conf), "--add".to_owned()],
+        place: Place::ThisNode,
+        algorithm,
+    });
+    if algorithm.is_none() {
+        remedy = remedy.or(format!("If {other} uses lms, add --algorithm lms"));
+    }
     Finding::error(
         Code::NoDevice,
         format!("{CONF} has no quorum device, but {other} has one"),
-        format!(
-            "run corosync-qnetd-tool token {} --add on the server, and the command that it prints on this node{option}. If a \
-             template has replaced the file, also put the device into that template. If you are removing the device, run \
-             corosync-qdevice-tool remove on every node instead",
-            cluster_word(conf)
-        ),
+        remedy
+            .or("If a template has replaced the file, also put the device into that template")
+            .or(format!(
+                "If you are removing the device, {} instead",
+                Step::Remove
+            )),
     )
 }
 
-fn cluster_word(conf: &CorosyncConf) -> String {
-    let cluster = conf.text("totem.cluster_name");
-    shell_word(cluster.as_deref().unwrap_or("CLUSTER"))
+fn cluster_name(conf: &CorosyncConf) -> String {
+    let name = conf.text("totem.cluster_name");
+    name.unwrap_or_else(|| "CLUSTER".to_owned())
 }
-
-pub(super) const WITH_FFSPLIT: &str = "--algorithm ffsplit";
-pub(super) const WITH_LMS: &str = "--algorithm lms";
 
 #[cfg(test)]
 mod tests {
@@ -141,7 +141,9 @@ mod tests {
             let list = (1..).zip(votes).map(node).collect::<Vec<_>>().concat();
             let text = format!("nodelist {{\n{list}}}\n");
             let found = check(&CorosyncConf::parse(text.as_bytes()));
-            let names_lms = found.remedy.is_some_and(|fix| fix.contains(WITH_LMS));
+            let names_lms = found
+                .remedy
+                .is_some_and(|fix| fix.contains("--algorithm lms"));
             assert_eq!(
                 (found.severity, found.code, names_lms),
                 (severity, code, needs_lms),

@@ -6,6 +6,7 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Step};
 use libqdevice::report::phrases::set_arbiters;
 use std::path::Path;
 
@@ -51,12 +52,12 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         // A reload of the shared file would take the device from this node alone.
         Edit::Proxmox.remedy("make the same edit")
     } else if counts_own && own != arbiters_of(&conf.text) {
-        format!("run {}", set_arbiters(&own))
+        format!("run {}", set_arbiters(&own)).into()
     } else {
-        format!(
-            "run cp {SHARED_CONF} {CONF}, then run corosync-cfgtool -R. If you want to keep the edit, {}",
-            Edit::Proxmox.remedy("make it again")
-        )
+        let again = Edit::Proxmox.remedy("make it again");
+        Fix::from(format!("run cp {SHARED_CONF} {CONF}"))
+            .then([Step::Reload])
+            .or(format!("If you want to keep the edit, {again}"))
     };
     Some(Finding::warning(
         Code::ProxmoxCopy,

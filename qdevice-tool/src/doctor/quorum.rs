@@ -1,8 +1,9 @@
 use super::conf::Edit;
 use crate::site::TWO_NODE;
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Place, Step};
 use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
 use tool_common::words;
 
@@ -17,10 +18,7 @@ pub(crate) fn without_report(
         "{nodes} {} down or cut off",
         words::verb(absent, "is", "are")
     );
-    let start = format!(
-        "start {nodes}, or repair {} network",
-        words::verb(absent, "its", "their")
-    );
+    let start = Fix::from(Step::start_or_repair(names, absent));
     let (cause, remedy) = match (view.quorate, absent) {
         (true, []) => return None,
         (true, _) => {
@@ -32,11 +30,11 @@ pub(crate) fn without_report(
         }
         (false, []) => (
             "votequorum expects more votes than all nodes have".to_owned(),
-            "run corosync-qdevice-tool quorum, and compare its votes with corosync.conf".to_owned(),
+            "run corosync-qdevice-tool quorum, and compare its votes with corosync.conf".into(),
         ),
         (false, _) if view.waits_for_all() => (
             format!("it waits for all nodes (wait_for_all), and {down}"),
-            format!("{start}. {CANCEL_WAIT}"),
+            start.or(CANCEL_WAIT),
         ),
         (false, _) => (down, start),
     };
@@ -44,7 +42,7 @@ pub(crate) fn without_report(
 }
 
 /// Describes a partition without quorum.
-pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: String) -> Finding {
+pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Fix) -> Finding {
     let (has, needs) = (view.total_votes, view.quorum);
     let text =
         format!("No quorum. This partition has {has} of {needs} necessary votes, and {cause}");
@@ -57,9 +55,9 @@ pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) ->
     let mut findings = Vec::new();
     if has("two-node") {
         let remedy = if conf.is_set(TWO_NODE) {
-            edit.remedy_for_device("remove quorum.two_node")
+            edit.remedy_for_device(Remedy::Remove(TWO_NODE))
         } else {
-            "run corosync-qdevice-tool join on every node".to_owned()
+            Step::Join(Place::EveryNode).into()
         };
         findings.push(Finding::error(
             Code::ConfConflict,

@@ -1,14 +1,16 @@
 //! Test connections to the arbiters, and the check of the certificates.
 
 use super::conf::Edit;
+use crate::refusal::{enrol, token_words};
 use crate::site::{Addresses, Daemon, is_of_family, resolve};
 use corosync_net_certutil::Demand;
 use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
-use libqdevice::certs::host_text;
 use libqdevice::client::ClientConfig;
+use libqdevice::corosync_conf::Remedy;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
+use libqdevice::report::fix::{Fix, Place, Step};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::path::Path;
@@ -175,8 +177,15 @@ fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
     Finding::error(
         Code::ServerUnreachable,
         format!("Cannot connect to the server: {}", reasons.join("; ")),
-        "on the server, run systemctl start corosync-qnetd, and open the port in its firewall (corosync-qnetd-tool \
-         doctor shows how)",
+        Fix::new([
+            Step::Run(
+                "systemctl start corosync-qnetd",
+                Place::On("the server".to_owned()),
+            ),
+            Step::ByHand(
+                "open the port in its firewall (corosync-qnetd-tool doctor shows how)".to_owned(),
+            ),
+        ]),
     )
 }
 
@@ -198,14 +207,12 @@ fn certificates(
     check: impl FnOnce() -> Vec<Finding>,
 ) -> Vec<Finding> {
     if config.tls == TlsSupport::Unsupported {
+        let require =
+            edit.remedy_for_device(Remedy::Set("quorum.device.net.tls", "required".to_owned()));
         return vec![Finding::warning(
             Code::TlsOff,
             "corosync.conf says tls: off: anybody on the network path can change votes",
-            format!(
-                "{}. Then {}",
-                enrol(config, "on every node"),
-                edit.remedy_for_device("set quorum.device.net.tls to required")
-            ),
+            Fix::from(enrol(config, Place::EveryNode)).then(require.steps().to_vec()),
         )];
     }
     let mut findings = check();
@@ -222,44 +229,32 @@ fn certificates(
     clippy::wildcard_enum_match_arm,
     reason = "all other findings keep their fix"
 )]
-fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -> Option<String> {
-    Some(match finding.code {
+fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -> Option<Fix> {
+    let enrol = enrol(config, Place::ThisNode);
+    let text = match finding.code {
         // A wrong password has no fix of this kind, because the database may be intact.
-        Code::DatabaseUnusable if finding.remedy.is_some() => format!("run mv {0} {0}.damaged, then {1}", shell_word(database), enrol(config, "on this node")),
-        Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => enrol(config, "on this node"),
-        Code::ClusterCertificateExpiry => format!(
-            "run corosync-qnetd-tool certs renew {} on the server, and the command that it prints on every node",
-            token_words(config)
-        ),
-        Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server".to_owned(),
-        Code::TlsFailed | Code::TlsOff | Code::NotQnetd | Code::ServerUnreachable => {
-            "run corosync-qnetd-tool doctor on the server".to_owned()
+        Code::DatabaseUnusable if finding.remedy.is_some() => {
+            let away = format!("run mv {0} {0}.damaged", shell_word(database));
+            return Some(Fix::from(away).then([enrol]));
         }
-        Code::NameUnresolved => ADD_NAME.to_owned(),
-        Code::TlsStalls => "lower the MTU on this node and on the server to that of the path, or let the routers between \
-             them clamp the MSS of TCP"
-            .to_owned(),
+        Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => {
+            return Some(enrol.into());
+        }
+        Code::ClusterCertificateExpiry => &format!(
+            "run corosync-qnetd-tool certs renew {} on the server, and the command that it prints on every node",
+            token_words(config).map(|word| shell_word(&word)).join(" ")
+        ),
+        Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server",
+        Code::TlsFailed | Code::TlsOff | Code::NotQnetd | Code::ServerUnreachable => {
+            "run corosync-qnetd-tool doctor on the server"
+        }
+        Code::NameUnresolved => ADD_NAME,
+        Code::TlsStalls => {
+            "lower the MTU on this node and on the server to that of the path, or let the routers between them clamp the MSS of TCP"
+        }
         _ => return None,
-    })
-}
-
-/// Returns the instruction that gives nodes a certificate. `place` says which, such as `on every node`.
-pub(super) fn enrol(config: &ClientConfig, place: &str) -> String {
-    format!(
-        "run corosync-qnetd-tool token {} --add on the server, and the command that it prints {place}",
-        token_words(config)
-    )
-}
-
-/// Returns the arguments for a token of this cluster. With another name of the server in it, `join` would change the arbiter.
-fn token_words(config: &ClientConfig) -> String {
-    let cluster = shell_word(&config.cluster_name.to_text().0);
-    let servers = config.each_server();
-    let host = servers.first().map_or(&config.host, |first| &first.host);
-    format!(
-        "{cluster} --host {}",
-        shell_word(&host_text(host, config.port))
-    )
+    };
+    Some(text.into())
 }
 
 const ADD_NAME: &str = "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, \

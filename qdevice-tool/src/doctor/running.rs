@@ -1,10 +1,9 @@
 //! Compares the running daemon with corosync.conf.
 
-use super::conf::RESTART_DEVICE;
-use super::fixes::JOIN;
 use crate::site::{self, OldSetting};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, Place, Step};
 use libqdevice::report::{Code, DeviceReport};
 
 /// Finds settings in corosync.conf that the daemon reads only when it starts.
@@ -22,9 +21,9 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
         ),
         // Only the command guards a change of the arbiters.
         if settings.iter().any(OldSetting::is_address) {
-            format!("{JOIN} on every node")
+            Step::Join(Place::EveryNode).into()
         } else {
-            format!("run corosync-cfgtool -R. {RESTART_DEVICE}")
+            Fix::new([Step::Reload, Step::RestartDaemons])
         },
     ))
 }

@@ -1,11 +1,13 @@
 //! The state of the daemon and its vote, and how it relates to the causes that the other checks have found.
 
-use super::fixes::JOIN;
+use super::fixes::{JOIN, START_DAEMON};
 use super::situation::Situation;
-use super::{DAEMON, quorum, reach};
+use super::{DAEMON, quorum};
+use crate::refusal::enrol;
 use libqdevice::base::{NodeId, TlsSupport, shell_word};
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{Code, DeviceReport, FORCE_IF_NO_ARBITER, judge};
+use libqdevice::report::fix::{Place, Step};
+use libqdevice::report::{Code, DeviceReport, judge};
 use tool_common::service::Start;
 use tool_common::words;
 
@@ -38,7 +40,7 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
             .iter_mut()
             .filter(|one| unreachable.contains(&one.code))
         {
-            finding.remedy = Some(remedy.clone());
+            finding.remedy = Some(remedy.as_str().into());
         }
     }
 }
@@ -63,12 +65,12 @@ fn beside_causes(mut health: Finding, is_quorate: bool, causes: &[Finding]) -> O
         Some(cause) if is_link && cause.code != Code::ServerUnreachable => {
             // The name server or the router may be lost for good, together with the arbiter.
             let is_network = [Code::NameUnresolved, Code::NoRoute].contains(&cause.code);
-            let guess = health.remedy.take().unwrap_or_default();
-            let last_resort = match guess.find(FORCE_IF_NO_ARBITER) {
-                Some(start) if is_network => format!(". {}", &guess[start..]),
-                Some(_) | None => String::new(),
+            health.remedy = match (health.remedy, &cause.remedy) {
+                (Some(guess), Some(fix)) if is_network => {
+                    Some(guess.with_steps(fix.steps().to_vec()))
+                }
+                _ => cause.remedy.clone(),
             };
-            health.remedy = cause.remedy.clone().map(|remedy| remedy + &last_resort);
         }
         Some(_) | None => {}
     }
@@ -134,8 +136,12 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
             let cause = format!("{DAEMON} does not run");
-            let remedy = format!("run systemctl start {DAEMON}");
-            return vec![quorum::no_quorum(Code::DaemonStopped, view, &cause, remedy)];
+            return vec![quorum::no_quorum(
+                Code::DaemonStopped,
+                view,
+                &cause,
+                START_DAEMON.into(),
+            )];
         }
     }
     [of_daemon].into_iter().chain(of_quorum).collect()
@@ -151,7 +157,7 @@ fn removing(situation: &Situation) -> Option<Finding> {
         Finding::error(
             Code::DaemonStopped,
             format!("{DAEMON} does not run, because the removal of the device is not finished"),
-            "run corosync-qdevice-tool remove on every node",
+            Step::Remove,
         )
     })
 }
@@ -164,7 +170,7 @@ fn not_joined(situation: &Situation) -> Option<Finding> {
         Finding::error(
             Code::DaemonStopped,
             format!("{DAEMON} does not run, because this node has not joined its arbiter"),
-            reach::enrol(&config, "on this node"),
+            enrol(&config, Place::ThisNode),
         )
     })
 }

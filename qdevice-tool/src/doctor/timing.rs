@@ -2,6 +2,7 @@ use super::conf::Edit;
 use crate::timeouts::{self, Misfit};
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::ClientConfig;
+use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
 use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
@@ -24,7 +25,7 @@ pub(super) fn warning(misfit: Misfit, edit: Edit) -> Finding {
     Finding::warning(
         Code::Timeouts,
         misfit.text,
-        edit.remedy_for_device(&misfit.edit),
+        edit.remedy_for_device(misfit.edit.as_str()),
     )
 }
 
@@ -47,9 +48,9 @@ pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> 
         ),
         format!(
             "install this version there. Or {}",
-            edit.remedy_for_device(&format!(
-                "set quorum.device.sync_timeout to {}",
-                status.timeout_ms * 2
+            edit.remedy_for_device(Remedy::Set(
+                "quorum.device.sync_timeout",
+                (status.timeout_ms * 2).to_string()
             ))
         ),
     ))

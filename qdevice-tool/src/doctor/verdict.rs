@@ -6,7 +6,7 @@ use super::situation::Situation;
 use super::state::prevents_connection;
 use crate::site::Pacemaker;
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::forecast;
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::{
@@ -399,7 +399,7 @@ fn lack_of_votes(
     let first = of_nodes.next();
     let is_even = of_nodes.all(|one| Some(one) == first);
     let (cause, remedy) = if u64::from(expected) <= all && is_even {
-        let remedy = "run corosync-qdevice-tool forecast to see what happens".to_owned();
+        let remedy = "run corosync-qdevice-tool forecast to see what happens".into();
         ("too few votes would be left".to_owned(), remedy)
     } else if u64::from(expected) <= all {
         let remedy = edit.remedy("give every node the same number of votes in quorum_votes");
@@ -407,10 +407,10 @@ fn lack_of_votes(
     } else if votes.expected_at_start() > all && conf.is_set("quorum.expected_votes") {
         (
             too_many,
-            edit.remedy(&format!("set quorum.expected_votes to {all}")),
+            edit.remedy(Remedy::Set("quorum.expected_votes", all.to_string())),
         )
     } else {
-        (too_many, format!("run corosync-quorumtool -e {all}"))
+        (too_many, format!("run corosync-quorumtool -e {all}").into())
     };
     Finding::warning(
         Code::NoRedundancy,

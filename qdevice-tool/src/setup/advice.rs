@@ -4,29 +4,16 @@ use super::judge::{Harm, Stake, judge, new_harms};
 use super::plan::{arbiters_to_ask, lacks_majority, plan};
 use super::step::{Edit, Edits, Step};
 use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
-use crate::site::Site;
+use crate::site::{Node, Site};
 use crate::watchdog::Shortfall;
 use anyhow::Result;
-use libqdevice::base::Algorithm;
 use libqdevice::client::server_names;
-use libqdevice::corosync_conf::Remedy;
+use libqdevice::report::fix;
 
-/// A command that a fix names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Proposal {
-    /// `join` with a token of the present arbiter, or of a first one.
-    Enrol(Option<Algorithm>),
-    /// `join` without a token.
-    Join,
-    /// `arbiters set` with a copy of the present arbiter.
-    Move,
-    Remove,
-}
-
-/// Plans and judges a command as `--dry-run` does, but assumes that every arbiter accepts this node.
+/// Plans and judges the command of a step as `--dry-run` does, but assumes that every arbiter accepts this node.
 ///
-/// Returns the dangers of its steps. An error is its refusal.
-pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
+/// Returns the dangers of its steps. An error is its refusal. A token is one of the present arbiter, or of a first one.
+pub(crate) fn dry_run(site: &Site, step: &fix::Step) -> Result<Vec<String>> {
     let node = site.node()?;
     let settings = &site.daemon.settings;
     let config = node.and_then(|node| node.conf.config(&node.conf.text, settings).ok());
@@ -34,20 +21,23 @@ pub(crate) fn dry_run(site: &Site, proposal: Proposal) -> Result<Vec<String>> {
         let host = server_names(&config.host).next()?;
         Some(Address::new(host, config.port))
     });
-    let wish = match proposal {
-        Proposal::Enrol(algorithm) => Wish::Join(Join {
+    let wish = if let fix::Step::Enrol { algorithm, .. } = step {
+        Wish::Join(Join {
             arbiter: Some(present.unwrap_or_else(|| Address::new(NEW_ARBITER, 5403))),
-            algorithm,
+            algorithm: *algorithm,
             enrolled: Some(Enrolled::WithSameCa),
             ..Join::default()
-        }),
-        Proposal::Join => Wish::Join(Join::default()),
-        Proposal::Move => Wish::SetArbiters(SetArbiters {
+        })
+    } else if *step == fix::Step::MoveArbiter {
+        Wish::SetArbiters(SetArbiters {
             hosts: vec![NEW_ARBITER.to_owned()],
             port: None,
             take_over: false,
-        }),
-        Proposal::Remove => Wish::Remove,
+        })
+    } else if *step == fix::Step::Remove {
+        Wish::Remove
+    } else {
+        Wish::Join(Join::default())
     };
     let mut answers = Answers::default();
     for arbiter in node
@@ -81,33 +71,28 @@ pub(crate) enum Obstacle {
     Watchdog(Shortfall),
 }
 
-/// The steps of a fix that the administrator takes by hand, in this order.
-#[derive(Debug)]
-pub(crate) struct StepsByHand {
-    /// The edits of corosync.conf that concern the votes. The fix may have others.
-    pub(crate) edits: Vec<Remedy>,
-    pub(crate) reloads: bool,
-    pub(crate) restarts_daemon: bool,
-    pub(crate) stops_cluster: bool,
-}
-
-/// Judges the steps of a fix. Only those harms count that hardly depend on its other edits.
-pub(crate) fn obstacle(site: &Site, by_hand: StepsByHand) -> Option<Obstacle> {
-    let node = site.node().ok()??;
+/// Judges the steps of a fix that the administrator takes by hand. Only those harms count that hardly depend on its other edits.
+pub(crate) fn obstacle(node: Node<'_>, by_hand: &[fix::Step]) -> Option<Obstacle> {
     let absent = node.absent();
     let without_nodes =
         || (!absent.is_empty()).then(|| Obstacle::Absent(node.conf.phrase(&absent)));
-    if by_hand.stops_cluster {
+    if by_hand.contains(&fix::Step::StopCluster) {
         // After its start, corosync or the arbiter may wait for all nodes.
         return without_nodes().filter(|_| node.view().is_some_and(|view| view.quorate));
     }
-    if !by_hand.reloads && !by_hand.restarts_daemon {
-        return None;
+    let mut steps = Vec::new();
+    for step in by_hand {
+        if let fix::Step::Edit(remedy, _) | fix::Step::EditShared(remedy) = step {
+            let edits = Edits(vec![Edit::Key(remedy.clone())]);
+            steps.push(Step::Change(node.conf.file, edits));
+        }
+        if matches!(step, fix::Step::Reload | fix::Step::EditShared(_)) {
+            steps.push(Step::Reload);
+        }
+        if *step == fix::Step::RestartDaemons {
+            steps.push(Step::RestartDaemon);
+        }
     }
-    let edits = Edits(by_hand.edits.into_iter().map(Edit::Key).collect());
-    let mut steps = vec![Step::Change(node.conf.file, edits)];
-    steps.extend(by_hand.reloads.then_some(Step::Reload));
-    steps.extend(by_hand.restarts_daemon.then_some(Step::RestartDaemon));
     let harms = new_harms(node, &Answers::default(), &steps).ok()?;
     harms.into_iter().find_map(|harm| {
         if let Harm::Distrust(found) = harm {

@@ -5,11 +5,13 @@
 use super::plan::check_reload;
 use super::step::{Step, Stored};
 use super::wish::Answers;
+use crate::refusal::refuse;
 use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
 use crate::watchdog::{self, Shortfall};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
+use libqdevice::report::fix::{self, Place};
 use libqdevice::report::{BackingServer, DeviceReport, QuorumView, VoterReport};
 use std::mem::discriminant;
 use tool_common::service::Start;
@@ -144,11 +146,7 @@ impl Harm {
     fn text(&self, node: Node<'_>) -> Result<String> {
         let absent = sentence(&node.conf.phrase(&node.absent()));
         Ok(match self {
-            Self::NoStart(conflict) => bail!(
-                "{} stays as it is. With the change, {conflict}. Fix: first {}",
-                node.conf.file.path(),
-                conflict.remedy
-            ),
+            Self::NoStart(conflict) => return refuse(format!("{} stays as it is. With the change, {conflict}", node.conf.file.path()), conflict.remedy.to_string()),
             Self::NoQuorum => loss_of_quorum(node),
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
                  quorum after a reboot, until every node has finished this command."
@@ -163,23 +161,17 @@ impl Harm {
                  failures until you change the votes again."
                 .to_owned(),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
-                let text = format!("With the quorum device, {}. Fix: first {}", shortfall.harm, shortfall.fix);
+                let harm = format!("With the quorum device, {}", shortfall.harm);
                 if shortfall.is_certain {
-                    bail!(text);
+                    return refuse(harm, shortfall.fix.clone());
                 }
-                text
+                format!("{harm}. To prevent that, first {}.", shortfall.fix)
             }
-            Self::ResetOfSurvivor => bail!(
-                "The running sbd would not notice that two_node is deleted, and would reset this node when the other one \
-                 fails. Fix: run corosync-qdevice-tool join on every node first"
-            ),
+            Self::ResetOfSurvivor => return refuse("The running sbd would not notice that two_node is deleted, and would reset this node when the other one fails", fix::Step::Join(Place::EveryNode)),
             Self::VoteBesideNodeWithoutDevice
                 if node.absent().is_empty() || !node.peers_without_device().is_empty() =>
             {
-                bail!(
-                    "This node would cast the vote while another one runs without the device, which can cause split brain. \
-                     Fix: run corosync-qdevice-tool join on every node that is up"
-                )
+                return refuse("This node would cast the vote while another one runs without the device, which can cause split brain", fix::Step::Join(Place::On("every node that is up".to_owned())));
             }
             Self::VoteBesideNodeWithoutDevice => format!(
                 "{absent} must be switched off, and must not start corosync before you have run join there. A node without \

@@ -43,5 +43,5 @@ mod tests;
 mod wait;
 mod wish;
 
-pub(crate) use advice::{Obstacle, Proposal, StepsByHand, dry_run, join_needs_arbiters, obstacle};
+pub(crate) use advice::{Obstacle, dry_run, join_needs_arbiters, obstacle};
 pub(crate) use wait::status_unless_joining;

@@ -2,8 +2,8 @@
 
 use super::names::resolve;
 use super::other_file::other_file;
-use super::{Known, Unknown};
-use anyhow::{Context as _, Result, bail};
+use crate::refusal::refuse;
+use anyhow::{Context as _, Result};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::client::{
     ClientConfig, ClusterConfig, CmapSnapshot, CmapValue, ConfigFault, JOINING_FILE,
@@ -51,7 +51,7 @@ impl ConfFile {
             corosync_conf::read(Path::new(path)).with_context(|| format!("Cannot read {path}"))?;
         let conf = CorosyncConf::parse(&bytes);
         if let Some(fault) = conf.fault() {
-            bail!("{path}, {fault}. Fix: correct this line, then run this command again");
+            return refuse(format!("{path}, {fault}"), "correct this line");
         }
         Ok(conf)
     }
@@ -79,17 +79,21 @@ type NodeAddresses = BTreeMap<String, Ipv4Addr>;
 
 impl Conf {
     /// Reads the files. `view` is the state of a corosync that runs.
-    pub(super) fn look(view: Option<&QuorumView>) -> Known<Option<Self>> {
+    pub(super) fn look(view: Option<&QuorumView>) -> Result<Option<Self>> {
         let is_shared = has_shared_conf()?;
         if !exists(CONF)? {
             return Ok(None);
         }
         if let Some(other) = other_file(Path::new(CONF)) {
-            return Err(Unknown(format!(
-                "corosync has the option -c {0}, but this program works only with {CONF}. Fix: move {0} there, and take the \
-                 option out of COROSYNC_OPTIONS or the unit. Then restart corosync",
-                other.display()
-            )));
+            let other = other.display();
+            return refuse(
+                format!(
+                    "corosync has the option -c {other}, but this program works only with {CONF}"
+                ),
+                format!(
+                    "move {other} there, take the option out of COROSYNC_OPTIONS or the unit, and restart corosync"
+                ),
+            );
         }
         let text = ConfFile::Own.read()?;
         let addresses = node_addresses(&text);
@@ -241,9 +245,9 @@ fn has_shared_conf() -> Result<bool> {
         return Ok(true);
     }
     if exists("/var/lib/pve-cluster/config.db")? && !exists("/etc/pve/.version")? {
-        bail!(
-            "/etc/pve is not mounted, so Proxmox VE would overwrite a change of corosync.conf. Fix: run systemctl start \
-             pve-cluster"
+        return refuse(
+            "/etc/pve is not mounted, so Proxmox VE would overwrite a change of corosync.conf",
+            "run systemctl start pve-cluster",
         );
     }
     Ok(false)

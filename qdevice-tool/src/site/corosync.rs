@@ -45,12 +45,7 @@ impl Corosync {
     ///
     /// It does not answer while it starts or forms a membership.
     pub(crate) fn look(votequorum: Votequorum) -> Known<Option<Self>> {
-        let silent = |why: String| {
-            Unknown(format!(
-                "corosync does not answer: {why}. Fix: read journalctl -u corosync. If corosync runs without the provider \
-                 corosync_votequorum, stop it on all nodes. Then run this command again"
-            ))
-        };
+        let silent = |why: String| Unknown(format!("corosync does not answer: {why}"));
         let view = match votequorum.view() {
             Ok(view) => view,
             Err(why) if is_started() => return Err(silent(why)),

@@ -47,6 +47,7 @@ pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
+use crate::refusal::Refusal;
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::CorosyncConf;
@@ -85,7 +86,7 @@ pub(crate) fn known<T>(question: Question<Result<T, impl Into<Unknown>>>) -> Kno
 #[derive(Debug, Clone)]
 pub(crate) struct Site {
     /// `None` if the machine has no corosync.conf.
-    pub(crate) conf: Known<Option<Conf>>,
+    pub(crate) conf: Result<Option<Conf>, Refusal>,
     /// `None` while corosync does not run.
     pub(crate) corosync: Known<Option<Corosync>>,
     /// The guide that removes a node masks the unit of corosync.
@@ -116,9 +117,11 @@ impl Site {
         let corosync = known(ask("corosync", move || Corosync::look(votequorum)));
         let running = corosync.clone().ok().flatten();
         let view = running.as_ref().map(|one| one.view.clone());
-        let conf = known(ask("the file system of corosync.conf", move || {
+        let conf = ask("the file system of corosync.conf", move || {
             Conf::look(view.as_ref())
-        }));
+        });
+        let conf = conf.answer().unwrap_or_else(|late| Err(late.into()));
+        let conf = conf.map_err(Refusal::from);
         let cluster = conf
             .iter()
             .flatten()
@@ -145,14 +148,17 @@ impl Site {
     }
 
     /// Returns the site of a machine with a corosync.conf, or `None` without one.
-    pub(crate) fn node(&self) -> Known<Option<Node<'_>>> {
-        let Some(conf) = self.conf.as_ref().map_err(Unknown::clone)? else {
+    pub(crate) fn node(&self) -> Result<Option<Node<'_>>, Refusal> {
+        let Some(conf) = self.conf.as_ref().map_err(Refusal::clone)? else {
             return Ok(None);
         };
+        let fix = "read journalctl -u corosync. If corosync runs without the provider corosync_votequorum, stop it on all nodes";
+        let corosync = self.corosync.as_ref();
+        let corosync = corosync.map_err(|why| Refusal::new(why.to_string(), fix))?;
         Ok(Some(Node {
             site: self,
             conf,
-            corosync: self.corosync.as_ref().map_err(Unknown::clone)?.as_ref(),
+            corosync: corosync.as_ref(),
         }))
     }
 }

@@ -234,17 +234,20 @@ fn rejected(failure: &Failure) -> Finding {
         failure.text
     );
     let (code, remedy) = match failure.reason.as_str() {
-        "duplicate-node-id" => (Code::NameShared, RENAME_CLUSTER.to_owned()),
+        "duplicate-node-id" => (Code::NameShared, RENAME_CLUSTER.into()),
         "tie-breaker-differs" => (Code::SettingsDiffer, same_on_all_nodes("tie_breaker")),
         "algorithm-differs" => (Code::SettingsDiffer, same_on_all_nodes("algorithm")),
         "other-protocol" => (
             Code::ClientRejected,
-            "if you do not expect this client, close the port for it in the firewall".to_owned(),
+            "if you do not expect this client, close the port for it in the firewall".into(),
         ),
-        "too-many-clients" => (Code::ClientRejected, with_options("raise the limit -m")),
+        "too-many-clients" => (
+            Code::ClientRejected,
+            with_options("raise the limit -m").into(),
+        ),
         _ => (
             Code::ClientRejected,
-            "run corosync-qdevice-tool doctor on that node".to_owned(),
+            "run corosync-qdevice-tool doctor on that node".into(),
         ),
     };
     Finding::warning(code, text, remedy)

@@ -311,18 +311,18 @@ fn check_certificates(places: &Places) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
     let mut findings = doctor::check_certificates(&places.certificate_program, &database);
     for finding in &mut findings {
-        if finding.code == Code::NoDatabase {
+        if let (Code::NoDatabase, Some(new_ca)) = (finding.code, &finding.remedy) {
             // The packages create a database, so clusters may trust the CA that is missing.
-            let new_ca = finding.remedy.take().unwrap_or_default();
-            finding.remedy = Some(format!(
+            let text = format!(
                 "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
                  start it again. Otherwise {new_ca}: all nodes must then join again"
-            ));
+            );
+            finding.remedy = Some(text.into());
         } else if finding.code == Code::ServerCertificateExpiry {
-            finding.remedy = Some("run corosync-qnetd-tool certs renew".to_owned());
+            finding.remedy = Some("run corosync-qnetd-tool certs renew".into());
         } else if finding.code == Code::ClusterCertificateExpiry {
             finding.remedy = Some(
-                "run corosync-qnetd-tool certs renew CLUSTER, and the command that it prints on every node".to_owned(),
+                "run corosync-qnetd-tool certs renew CLUSTER, and the command that it prints on every node".into(),
             );
         }
     }

@@ -142,7 +142,7 @@ fn logs_why_client_certificate_is_rejected() {
     client.stream.write_all(b"no hello of anybody").unwrap();
     // The server may reset the connection, because it has not read everything.
     if let Err(error) = client.stream.read_to_end(&mut Vec::new()) {
-        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset);
     }
     daemon.wait_for_log("the client does not speak TLS");
     let text = env.ask("security\n");

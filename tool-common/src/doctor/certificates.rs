@@ -43,7 +43,7 @@ pub fn of_certificate_check(mut findings: Vec<Finding>, database: &str) -> Vec<F
     for finding in &mut findings {
         // The fixes of the certificate programs are bare commands.
         if let Some(remedy) = &mut finding.remedy {
-            remedy.insert_str(0, "run ");
+            *remedy = format!("run {remedy}").into();
         }
     }
     findings

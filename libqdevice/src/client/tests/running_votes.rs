@@ -7,7 +7,7 @@ use crate::client::tests::harness::{
 use crate::client::{
     ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes, VoteFacts,
 };
-use crate::corosync_conf::RESTART_CLUSTER;
+use crate::report::fix::Fix;
 use crate::report::{HealthState, judge};
 use crate::vote::{Strategy, WaitForAll};
 use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
@@ -30,7 +30,7 @@ fn reloaded_wait_for_all_names_the_restart() {
     bench.config_mut().wait_for_all = WaitForAll::Yes;
     let health = judge(&bench.report(), None);
     assert_eq!(health.state, HealthState::RestartCorosync);
-    assert!(health.to_string().contains(RESTART_CLUSTER));
+    assert_eq!(health.finding.remedy, Some(Fix::restart_cluster([])));
 }
 
 #[test]

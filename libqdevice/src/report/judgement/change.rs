@@ -117,7 +117,7 @@ impl Case<'_> {
                 USE_ONE_SERVER.to_owned(),
             )
         } else if !self.absent.is_empty() {
-            (self.down(), self.start_absent())
+            (self.down(), self.start_absent().to_string())
         } else if let Some(who) = awaited(AwaitedFor::Configuration) {
             (
                 format!("corosync-qdevice on {who} has started with other arbiters"),

@@ -8,9 +8,6 @@ use crate::report::device::BackingServer;
 use crate::report::health::HealthState;
 use crate::report::phrases::verb;
 
-/// First words of the sentence that proposes `force-quorum`. It is the last one of its fix.
-pub const FORCE_IF_NO_ARBITER: &str = "If no arbiter is left";
-
 impl Case<'_> {
     pub(super) fn forced(&self) -> Problem {
         let text = if self.report.forced?.is_cast {
@@ -37,7 +34,7 @@ impl Case<'_> {
             return None;
         }
         Some(format!(
-            "{FORCE_IF_NO_ARBITER} and {} {} certainly off, run corosync-qdevice-tool force-quorum",
+            "If no arbiter is left and {} {} certainly off, run corosync-qdevice-tool force-quorum",
             self.nodes(&self.absent),
             verb(&self.absent, "is", "are")
         ))

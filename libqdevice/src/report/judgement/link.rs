@@ -4,13 +4,14 @@ use super::{Case, Problem};
 use crate::report::checks::{Finding, Severity};
 use crate::report::code::Code;
 use crate::report::device::{BackingServer, FailureCause, LinkFailure};
+use crate::report::fix::{Fix, Step};
 use crate::report::health::HealthState;
 
 /// Why servers are not connected, and the fix.
 pub(super) struct Lost {
     pub(super) code: Code,
     pub(super) text: String,
-    pub(super) remedy: String,
+    pub(super) remedy: Fix,
 }
 
 impl Case<'_> {
@@ -40,7 +41,7 @@ impl Case<'_> {
                 "corosync-qdevice has stood still for {stalled} ms, so it has read the replies of {} too late for the vote",
                 self.hosts(is_slow)
             );
-            finding.remedy = Some(STALL_FIX.to_owned());
+            finding.remedy = Some(STALL_FIX.into());
         }
         let counting = self.servers.iter().filter(|one| one.counts);
         let fast = counting
@@ -85,15 +86,13 @@ impl Case<'_> {
                     "{} rejects this node, because another client with this cluster_name and node id is connected",
                     first.host
                 ),
-                remedy: format!(
-                    "{RENAME_CLUSTER}. If this node has just restarted, wait some seconds instead"
-                ),
+                remedy: Fix::from(RENAME_CLUSTER).or("If this node has just restarted, wait some seconds instead"),
             },
             _ if failure.is_some_and(LinkFailure::is_of_tls) => Lost {
                 code: unexplained,
                 text: not_connected,
                 remedy: "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server"
-                    .to_owned(),
+                    .into(),
             },
             Some(FailureCause::Tls | FailureCause::Unknown) | None => Lost {
                 code: unexplained,
@@ -101,7 +100,7 @@ impl Case<'_> {
                 remedy: format!(
                     "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool doctor \
                      there shows why it rejects this node"
-                ),
+                ).into(),
             },
         })
     }
@@ -119,11 +118,9 @@ fn differs(host: &str, key: &str) -> Lost {
 }
 
 /// Returns the fix for nodes with different values of a key in section `quorum.device.net`.
-pub fn same_on_all_nodes(key: &str) -> String {
-    format!(
-        "make quorum.device.net.{key} the same in corosync.conf on all nodes, then run corosync-cfgtool -R. Then run \
-         systemctl restart corosync-qdevice on every node"
-    )
+pub fn same_on_all_nodes(key: &str) -> Fix {
+    let edit = format!("make quorum.device.net.{key} the same in corosync.conf on all nodes");
+    Fix::from(edit).then([Step::Reload, Step::RestartDaemons])
 }
 
 /// Fix for two clusters with one name.

@@ -5,17 +5,16 @@ mod change;
 mod forced;
 mod link;
 
-pub use forced::FORCE_IF_NO_ARBITER;
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 
 use super::checks::{Finding, Severity};
 use super::code::Code;
 use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport};
+use super::fix::{Fix, Step};
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use super::quorum::QuorumView;
 use crate::base::{Heuristics, NodeId, NodeNames, Vote, escape_controls, is_unprintable};
-use crate::corosync_conf::{RESTART_CLUSTER, START_DEVICE};
 
 /// Returns the most urgent problem of a node. Its text begins with "No quorum" if that is so.
 ///
@@ -236,28 +235,27 @@ impl<'a> Case<'a> {
             None => one.counts,
         };
         let lost = self.lost(Code::NoArbiter, |one| is_needed(one) && !one.is_connected())?;
-        let mut repair = if self.report.quorate || self.absent.is_empty() {
+        let mut remedy = if self.report.quorate || self.absent.is_empty() {
             lost.remedy
-        } else if lost.code == Code::NoArbiter && self.is_cut_off() {
-            format!(
-                "this node reaches no other machine, so check its own network first. If that works, start {}, or {}",
-                self.nodes(&self.absent),
-                lost.remedy
-            )
         } else {
-            format!("start {}, or {}", self.nodes(&self.absent), lost.remedy)
+            let start = format!("{}, or {}", self.nodes(&self.absent), lost.remedy);
+            if lost.code == Code::NoArbiter && self.is_cut_off() {
+                let check = "this node reaches no other machine, so check its own network first";
+                format!("{check}. If that works, start {start}").into()
+            } else {
+                Step::StartNodes(start).into()
+            }
         };
         // The other nodes may have taken over with another arbiter before this daemon started.
         if lost.code == Code::NoArbiter && self.servers.iter().all(|one| one.link.connects == 0) {
             let hosts = self.hosts(is_needed);
-            repair = format!(
-                "{repair}. If the arbiter was replaced while this node was down, leave {hosts} off"
-            );
+            remedy = remedy.or(format!(
+                "If the arbiter was replaced while this node was down, leave {hosts} off"
+            ));
         }
-        let remedy = match self.force_as_last_resort(lost.code) {
-            Some(last_resort) => format!("{repair}. {last_resort}"),
-            None => repair,
-        };
+        if let Some(last_resort) = self.force_as_last_resort(lost.code) {
+            remedy = remedy.or(last_resort);
+        }
         Some((
             HealthState::NoArbiter,
             Finding::error(lost.code, lost.text, remedy),
@@ -297,7 +295,7 @@ impl<'a> Case<'a> {
             Finding::error(
                 Code::NotChosen,
                 format!("{text}, and {}{heuristics}", self.down()),
-                self.start_absent() + ": corosync-cfgtool -s shows the links",
+                Fix::from(self.start_absent()).or("corosync-cfgtool -s shows the links"),
             )
         };
         Some((HealthState::NotChosen, finding))
@@ -317,7 +315,7 @@ impl<'a> Case<'a> {
             Finding::error(
                 Code::NoQuorum,
                 format!("This node has the vote, but {} (wait_for_all)", self.down()),
-                format!("start {}. {CANCEL_WAIT}", self.nodes(&self.absent)),
+                Fix::from(Step::StartNodes(self.nodes(&self.absent))).or(CANCEL_WAIT),
             )
         } else if self.votequorum.is_some_and(has_lost_wait) {
             let text = format!(
@@ -419,7 +417,7 @@ impl<'a> Case<'a> {
         let finding = Finding::warning(
             Code::RestartCorosync,
             format!("{keys} has changed, but corosync reads it only when it starts"),
-            format!("{RESTART_CLUSTER}. {START_DEVICE}"),
+            Fix::restart_cluster([]),
         );
         Some((HealthState::RestartCorosync, finding))
     }
@@ -475,12 +473,8 @@ impl<'a> Case<'a> {
         format!("{} {verb} down or cut off", self.nodes(&self.absent))
     }
 
-    fn start_absent(&self) -> String {
-        let whose = verb(&self.absent, "its", "their");
-        format!(
-            "start {}, or repair {whose} network",
-            self.nodes(&self.absent)
-        )
+    fn start_absent(&self) -> Step {
+        Step::start_or_repair(&self.names, &self.absent)
     }
 }
 

@@ -7,6 +7,7 @@ use super::*;
 use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
 use libqdevice::base::{NodeId, NodeState};
 use libqdevice::report::checks::text;
+use libqdevice::report::fix::{Place, Step};
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
 use serde_json::{from_value, json};
 use std::collections::BTreeMap;
@@ -53,11 +54,14 @@ pub(crate) fn model_test_connection(situation: &mut Situation, is_up: bool, has_
         tests.push(Finding::error(
             Code::ServerUnreachable,
             "It is off",
-            "start corosync-qnetd",
+            Step::Run(
+                "systemctl start corosync-qnetd",
+                Place::On("the server".to_owned()),
+            ),
         ));
     }
     if !has_certificate {
-        let remedy = reach::enrol(&config, "on this node");
+        let remedy = crate::refusal::enrol(&config, Place::ThisNode);
         tests.push(Finding::error(Code::NoDatabase, "There is none", remedy));
     }
 }
@@ -94,7 +98,7 @@ impl Node {
         let file = CorosyncConf::parse(&fs::read(place("conf")).unwrap());
         let conf = Conf::new(file.clone(), BTreeMap::new());
         let site = Site {
-            conf: conf.map(Some).map_err(Unknown::from),
+            conf: conf.map(Some).map_err(crate::refusal::Refusal::from),
             corosync: Ok(None),
             is_corosync_masked: false,
             daemon: Daemon {
@@ -277,7 +281,7 @@ fn reports_unreachable_server_with_fix() {
         "{text}"
     );
     assert!(
-        text.contains("Fix: on the server, run systemctl start corosync-qnetd"),
+        text.contains("Fix: run systemctl start corosync-qnetd on the server"),
         "{text}"
     );
     assert_eq!(worst, Severity::Error);

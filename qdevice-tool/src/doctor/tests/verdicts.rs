@@ -105,7 +105,7 @@ fn stopped_corosync_is_started_before_the_reload() {
     fs::write(node.0.path().join("pve"), "").unwrap();
     let fix = node.findings().remove(0).remedy.unwrap();
     let expected =
-        "in /etc/corosync/corosync.conf on every node, then run systemctl start corosync.";
+        "in /etc/corosync/corosync.conf on every node. Then run systemctl start corosync,";
     assert!(fix.contains(expected), "{fix}");
 }
 
@@ -264,7 +264,7 @@ fn unknown_watchdog_is_no_harm() {
         node.enable_sbd(&format!("SBD_WATCHDOG_TIMEOUT={seconds}"));
         let mut situation = node.running(|_, _| {});
         let sbd = situation.site.sbd.as_mut().unwrap();
-        sbd.running = Some(Err(Unknown("it cannot be read".to_owned())));
+        sbd.running = Some(Err(crate::site::Unknown("it cannot be read".to_owned())));
         sbd.is_file_newer = is_file_newer;
         let verdict = diagnose(&situation).verdict;
         assert_eq!(verdict.survives, survives, "{seconds} {is_file_newer}");
@@ -363,7 +363,7 @@ fn without_daemons(node: &Node, peer: NodeState, has_voted: bool) -> Situation {
 fn fix_of(situation: &Situation, code: Code) -> String {
     let mut findings = diagnose(situation).findings.into_iter();
     let found = findings.find(|one| one.code == code);
-    found.unwrap().remedy.unwrap()
+    found.unwrap().remedy.unwrap().into()
 }
 
 #[test]

@@ -3,25 +3,31 @@
 use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
 use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config, with_device};
+use crate::refusal::{START_COROSYNC, refuse};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
 use crate::setup::wish::{Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site, is_of_family};
 use anyhow::{Result, bail, ensure};
 use libqdevice::client::ClientConfig;
+use libqdevice::report::fix::{self, Place};
 use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
     let node = with_device(site)?;
-    ensure!(
-        node.corosync.is_some() || node.conf.file == ConfFile::Own,
-        "/etc/pve is read-only, because corosync does not run. Fix: run systemctl start corosync"
-    );
+    if node.corosync.is_none() && node.conf.file != ConfFile::Own {
+        return refuse(
+            "/etc/pve is read-only, because corosync does not run",
+            START_COROSYNC,
+        );
+    }
     check_cluster_name(node)?;
-    ensure!(
-        node.conf.has_working_device(),
-        "{} has two_node beside the quorum device. Fix: run corosync-qdevice-tool join, then this command again",
-        node.conf.file.path()
-    );
+    if !node.conf.has_working_device() {
+        let path = node.conf.file.path();
+        return refuse(
+            format!("{path} has two_node beside the quorum device"),
+            fix::Step::Join(Place::Here),
+        );
+    }
     let before = node.present_device()?;
     let mut plan = Plan::new(Goal::Stopped);
     if node.corosync.is_some() {

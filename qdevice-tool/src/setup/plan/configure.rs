@@ -16,7 +16,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     let count = node.conf.nodes.len();
     if count > 1 && count % 2 == 1 && !node.conf.text.has_device() {
         plan.warnings.push(format!(
-            "{} This command writes ffsplit. Only corosync-qdevice-tool join has the option --algorithm.",
+            "{}. This command writes ffsplit. Only corosync-qdevice-tool join has the option --algorithm.",
             odd_nodes(count)
         ));
     }

@@ -3,34 +3,42 @@
 use super::apart::{
     danger_of_mixed_keys, danger_of_moved_vote, danger_of_unseen_nodes, danger_of_wasted_vote,
 };
-use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
+use super::terms::{
+    OTHER_ALGORITHM, check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node,
+};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, check_writable, config,
     lacks_majority, with_device,
 };
+use crate::refusal::{enrol, refuse};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
 use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
 use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
-use libqdevice::base::{Algorithm, TlsSupport, shell_word};
+use libqdevice::base::{Algorithm, TlsSupport};
 use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
+use libqdevice::report::fix::{self, Fix, Place};
 use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
         return enrol_ahead(wish, answers);
     };
-    ensure!(
-        node.corosync.is_some() || !site.is_corosync_masked,
-        "corosync is masked. Fix: {MASKED_FIX}"
-    );
-    ensure!(
-        node.conf.text.key("totem.cluster_name").is_some(),
-        "{} has no cluster_name, by which the arbiter knows a cluster. Fix: stop the cluster on all nodes, including corosync. \
-         Set totem.cluster_name in corosync.conf on every node, and start the cluster again. Then run this command again",
-        node.conf.file.path()
-    );
+    if node.corosync.is_none() && site.is_corosync_masked {
+        return refuse("corosync is masked", MASKED_FIX);
+    }
+    if node.conf.text.key("totem.cluster_name").is_none() {
+        let name =
+            fix::Step::ByHand("set totem.cluster_name in corosync.conf on every node".to_owned());
+        return refuse(
+            format!(
+                "{} has no cluster_name, by which the arbiter knows a cluster",
+                node.conf.file.path()
+            ),
+            Fix::new([fix::Step::StopCluster, name, fix::Step::StartCluster]),
+        );
+    }
     let mut plan = Plan::new(Goal::Running);
     check_own_id(node, &wish.terms, answers)?;
     check_same_nodes(node, &wish.terms)?;
@@ -124,8 +132,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
 /// Enrols a machine that a cluster tool will add to its cluster.
 fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(arbiter) = &wish.arbiter else {
-        bail!(
-            "This machine has no corosync.conf with other nodes. Fix: add it to its cluster, then run this command again"
+        return refuse(
+            "This machine has no corosync.conf with other nodes",
+            "add it to its cluster",
         );
     };
     let mut plan = Plan::new(Goal::Enrolled);
@@ -174,12 +183,15 @@ pub(super) fn end_two_node(node: Node<'_>) -> Option<Edit> {
 fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     if node.conf.text.has_device() {
         let present = node.conf.text.algorithm();
-        ensure!(
-            wish.algorithm.is_none_or(|chosen| chosen == present),
-            "The quorum device already has the algorithm {}. Fix: leave out --algorithm. For another algorithm, run \
-             corosync-qdevice-tool remove on every node first",
-            present.word()
-        );
+        if wish.algorithm.is_some_and(|chosen| chosen != present) {
+            return refuse(
+                format!(
+                    "The quorum device already has the algorithm {}",
+                    present.word()
+                ),
+                Fix::from("leave out --algorithm").or(OTHER_ALGORITHM),
+            );
+        }
         return Ok(present);
     }
     let count = node.conf.nodes.len();
@@ -194,33 +206,33 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
         .any(|id| node.conf.votes_of(*id) != 1)
     {
         "The algorithm ffsplit needs one vote on each node. With lms, a single node can continue, but all nodes with votes must \
-         be up while the arbiter is down."
+         be up while the arbiter is down"
             .to_owned()
     } else if count % 2 == 1 {
         odd_nodes(count)
     } else {
         return Ok(Algorithm::FfSplit);
     };
-    bail!("{price} Fix: if you want that, add --algorithm lms on every node")
+    refuse(price, "if you want that, add --algorithm lms on every node")
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.
 pub(super) fn odd_nodes(count: usize) -> String {
     format!(
         "A cluster of {count} nodes survives the loss of one without an arbiter. With the algorithm ffsplit, it would do so \
-         only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter is down."
+         only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter is down"
     )
 }
 
 /// Fails if this node cannot use the arbiters in its file.
 fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     let config = config(node, &node.conf.text)?;
-    ensure!(
-        config.tls != TlsSupport::Required || node.site.daemon.has_certificates,
-        "This node has no certificate. Fix: run corosync-qnetd-tool token --add {} on the server, and here the line that it \
-         prints",
-        shell_word(&config.cluster_name.to_text().0)
-    );
+    if config.tls == TlsSupport::Required && !node.site.daemon.has_certificates {
+        return refuse(
+            "This node has no certificate",
+            enrol(&config, Place::ThisNode),
+        );
+    }
     // Arbiters that corosync has loaded may be down. The command does not make that worse.
     if node.runs_with(&config) {
         return Ok(());
@@ -230,9 +242,9 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     let faults: Vec<_> = listed.iter().filter_map(with_fault).collect();
     let has_no_vote = lacks_majority(faults.len(), listed.len());
     if let (Some((arbiter, fault)), true) = (faults.first(), has_no_vote) {
-        bail!(
-            "{arbiter} cannot be an arbiter of this node, because {fault}. Fix: run corosync-qnetd-tool doctor there, or \
-             correct the arbiters in corosync.conf"
+        return refuse(
+            format!("{arbiter} cannot be an arbiter of this node, because {fault}"),
+            "run corosync-qnetd-tool doctor there, or correct the arbiters in corosync.conf",
         );
     }
     Ok(())
@@ -248,17 +260,21 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
     let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
     let absent = node.absent();
-    ensure!(
-        absent.is_empty() || of_others != 0,
-        "All nodes must be up to add a quorum device. Fix: start {}, then run this command again",
-        node.conf.phrase(&absent)
-    );
+    if !absent.is_empty() && of_others == 0 {
+        return refuse(
+            "All nodes must be up to add a quorum device",
+            fix::Step::StartNodes(node.conf.phrase(&absent)),
+        );
+    }
     check_excluding_keys(node)?;
-    ensure!(
-        of_others == 0 || u64::from(of_others) == own,
-        "The device of another node has {of_others} votes, but that of this node would have {own}. Fix: use the same \
-         --algorithm on every node"
-    );
+    if of_others != 0 && u64::from(of_others) != own {
+        return refuse(
+            format!(
+                "The device of another node has {of_others} votes, but that of this node would have {own}"
+            ),
+            "use the same --algorithm on every node",
+        );
+    }
     Ok(())
 }
 
@@ -267,10 +283,9 @@ pub(super) fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result
     let mut conflicts = new.conflicts().into_iter();
     if let Some(conflict) = conflicts.find(|it| !matches!(it.problem, Problem::VotesWithLms { .. }))
     {
-        bail!(
-            "{}, {conflict}. Fix: first {}",
-            node.conf.file.path(),
-            conflict.remedy
+        return refuse(
+            format!("{}, {conflict}", node.conf.file.path()),
+            conflict.remedy.to_string(),
         );
     }
     check_excluding_keys(node)
@@ -282,21 +297,29 @@ fn check_excluding_keys(node: Node<'_>) -> Result<()> {
         return Ok(());
     };
     let excluding = corosync.excluding_keys().join(" and ");
-    ensure!(
-        excluding.is_empty(),
-        "corosync runs with {excluding}, which excludes a quorum device until corosync starts again. Fix: {}",
-        match node.conf.file {
-            ConfFile::Own if node.site.sbd.is_some() =>
-                "follow the section SBD in cluster-tools.md of the manual. It prepares sbd first, so that you need to stop the \
-                 cluster only once",
-            ConfFile::Own =>
-                "stop the cluster on all nodes, including corosync. Then run this command on every node",
-            ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared =>
-                "remove that from /etc/pve/corosync.conf, and stop corosync on all nodes. Start it again, then run this \
-                 command on every node",
+    if excluding.is_empty() {
+        return Ok(());
+    }
+    let fix = match node.conf.file {
+        ConfFile::Own if node.site.sbd.is_some() => Fix::from(
+            "follow the section SBD in cluster-tools.md of the manual. It prepares sbd first, so that you need to stop the \
+             cluster only once",
+        ),
+        ConfFile::Own => Fix::new([fix::Step::StopCluster, fix::Step::AgainOnEveryNode]),
+        ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared => {
+            Fix::from("remove that from /etc/pve/corosync.conf").then([
+                fix::Step::StopCluster,
+                fix::Step::StartCluster,
+                fix::Step::AgainOnEveryNode,
+            ])
         }
-    );
-    Ok(())
+    };
+    refuse(
+        format!(
+            "corosync runs with {excluding}, which excludes a quorum device until corosync starts again"
+        ),
+        fix,
+    )
 }
 
 impl Plan {

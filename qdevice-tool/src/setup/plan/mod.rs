@@ -15,6 +15,7 @@ mod terms;
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};
+use crate::refusal::refuse;
 use crate::site::{
     CLUSTER_SECTIONS, CONF, ConfFile, Corosync, Node, RESTORE_DEVICE, SHARED_CONF, Site,
     VOTE_SECTIONS, arbiters_of,
@@ -24,6 +25,7 @@ use anyhow::{Result, bail, ensure};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::report::fix::{self, Fix, Place};
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
@@ -45,11 +47,12 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
 /// Fails if corosync runs with a device, but its file is missing. The plan would take the node for a machine without a cluster.
 fn check_file_exists(site: &Site) -> Result<()> {
     let has_device = matches!(&site.corosync, Ok(Some(corosync)) if corosync.has_device());
-    ensure!(
-        !has_device || !matches!(site.conf, Ok(None)),
-        "corosync runs with a quorum device, but {CONF} is missing. Fix: copy that file from another node, then run this \
-         command again"
-    );
+    if has_device && matches!(site.conf, Ok(None)) {
+        return refuse(
+            format!("corosync runs with a quorum device, but {CONF} is missing"),
+            "copy that file from another node",
+        );
+    }
     Ok(())
 }
 
@@ -63,12 +66,15 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let Some(corosync) = node.corosync.filter(has_lost_it) else {
         return Ok(());
     };
-    ensure!(
-        corosync.other_device_keys(new).is_empty() && daemon.uses_arbiters(&config(node, new)?),
-        "{} has lost the quorum device with which this node still runs, and this command would write another one. Fix: \
-         {RESTORE_DEVICE}",
-        node.conf.file.path()
-    );
+    if !corosync.other_device_keys(new).is_empty() || !daemon.uses_arbiters(&config(node, new)?) {
+        let path = node.conf.file.path();
+        return refuse(
+            format!(
+                "{path} has lost the quorum device with which this node still runs, and this command would write another one"
+            ),
+            RESTORE_DEVICE,
+        );
+    }
     Ok(())
 }
 
@@ -142,33 +148,41 @@ fn config(node: Node<'_>, text: &CorosyncConf) -> Result<ClientConfig> {
 fn with_device(site: &Site) -> Result<Node<'_>> {
     match site.node()? {
         Some(node) if node.conf.text.has_device() => Ok(node),
-        Some(_) | None => bail!(
-            "This node has no quorum device yet. Fix: run corosync-qnetd-tool token CLUSTER on the server, and here the line \
-             that it prints"
+        Some(_) | None => refuse(
+            "This node has no quorum device yet",
+            fix::Step::Enrol {
+                words: vec!["CLUSTER".to_owned()],
+                place: Place::ThisNode,
+                algorithm: None,
+            },
         ),
     }
 }
 
 /// Fails if the file that the nodes of Proxmox VE share cannot be changed.
 fn check_writable(node: Node<'_>) -> Result<()> {
-    ensure!(
-        node.conf.file != ConfFile::CopyOfShared,
-        "/etc/pve is read-only, because the cluster is not quorate. Fix: start all nodes, then run this command again. If they \
-         are up, run corosync-qdevice-tool doctor"
-    );
+    if node.conf.file == ConfFile::CopyOfShared {
+        return refuse(
+            "/etc/pve is read-only, because the cluster is not quorate",
+            Fix::from(fix::Step::StartNodes("all nodes".to_owned()))
+                .or("If they are up, run corosync-qdevice-tool doctor"),
+        );
+    }
     Ok(())
 }
 
 /// Fails if corosync runs in another cluster than the file describes.
 fn check_cluster_name(node: Node<'_>) -> Result<()> {
-    ensure!(
-        !node
-            .corosync
-            .is_some_and(|it| it.has_other_name(&node.conf.text)),
-        "corosync still runs with another cluster_name than {} has. Fix: stop the cluster on all nodes, including corosync. \
-         Then run this command again",
-        node.conf.file.path()
-    );
+    if node
+        .corosync
+        .is_some_and(|it| it.has_other_name(&node.conf.text))
+    {
+        let path = node.conf.file.path();
+        return refuse(
+            format!("corosync still runs with another cluster_name than {path} has"),
+            fix::Step::StopCluster,
+        );
+    }
     Ok(())
 }
 
@@ -182,13 +196,13 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
     check_reload(node)?;
     let mut edits = corosync.unloaded_edits(&node.conf.text, sections);
     edits.retain(|key| !key.starts_with("totem.token") && key != "totem.consensus");
-    ensure!(
-        edits.is_empty(),
-        "{} has edits that corosync has not loaded: {}. Fix: undo them. Or finish them first: give every node the same file, \
-         and run corosync-cfgtool -R. Then run this command again",
-        node.conf.file.path(),
-        edits.join(", ")
-    );
+    if !edits.is_empty() {
+        let (path, edits) = (node.conf.file.path(), edits.join(", "));
+        return refuse(
+            format!("{path} has edits that corosync has not loaded: {edits}"),
+            "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+        );
+    }
     Ok(())
 }
 
@@ -207,10 +221,14 @@ fn danger_of_edits(node: Node<'_>) -> Option<String> {
 /// Fails if corosync would refuse to load the file, whatever the command changes in it.
 pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
     if let Some((loaded, of_file)) = node.corosync.and_then(|it| it.moved_address.as_ref()) {
-        bail!(
-            "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
-             reload until it starts again. Fix: put {loaded} back into the file. Or stop the cluster on all nodes, including \
-             corosync, and start it again. Then run this command again"
+        return refuse(
+            format!(
+                "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
+                 reload until it starts again"
+            ),
+            format!(
+                "put {loaded} back into the file. Or stop the cluster on all nodes, including corosync, and start it again"
+            ),
         );
     }
     Ok(())
@@ -272,11 +290,12 @@ impl Plan {
         }
         if !corosync.has_loaded(new) {
             check_edits(node, VOTE_SECTIONS)?;
-            ensure!(
-                !corosync.is_stuck_in_reload(),
-                "corosync takes no change, because its last reload has failed. Fix: give every node the same corosync.conf, \
-                 and run corosync-cfgtool -R. Then run this command again"
-            );
+            if corosync.is_stuck_in_reload() {
+                return refuse(
+                    "corosync takes no change, because its last reload has failed",
+                    "give every node the same corosync.conf, and run corosync-cfgtool -R",
+                );
+            }
             self.steps.push(Step::Load);
         }
         Ok(())

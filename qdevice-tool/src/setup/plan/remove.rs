@@ -2,13 +2,15 @@
 
 use super::join::end_two_node;
 use super::{check_cluster_name, check_edits, check_writable, danger_of_edits};
+use crate::refusal::{START_COROSYNC, refuse};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step, Stored};
 use crate::site::{
     CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE,
 };
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::report::fix::{self, Fix};
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site) -> Result<Plan> {
@@ -90,14 +92,16 @@ fn check_expected_votes(node: Node<'_>) -> Result<()> {
     // An interrupted command has lowered the number already.
     let is_loaded =
         |it: &Corosync| it.has_device() && it.key(KEY).and_then(|it| it.parse().ok()) == expected;
-    ensure!(
-        text.has_device()
-            || expected <= Some(text.votes().node_votes())
-            || !node.corosync.is_some_and(is_loaded),
-        "{} has no quorum device, but still expects its votes. Fix: remove {KEY} from that file on every node, then run this \
-         command again",
-        node.conf.file.path()
-    );
+    if !text.has_device()
+        && expected > Some(text.votes().node_votes())
+        && node.corosync.is_some_and(is_loaded)
+    {
+        let path = node.conf.file.path();
+        return refuse(
+            format!("{path} has no quorum device, but still expects its votes"),
+            format!("remove {KEY} from that file on every node"),
+        );
+    }
     Ok(())
 }
 
@@ -139,11 +143,11 @@ fn uses_device(node: Node<'_>) -> bool {
 
 /// Fails while a node is down. It would keep the device, and could be quorate with it beside the others.
 fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
-    ensure!(
-        node.corosync.is_some() || node.conf.nodes.len() == 1,
-        "All nodes must be up to remove the quorum device. Fix: run systemctl start corosync, then this command again. If \
-         corosync does not start, run corosync-qdevice-tool doctor"
-    );
+    let reason = "All nodes must be up to remove the quorum device";
+    if node.corosync.is_none() && node.conf.nodes.len() != 1 {
+        let doctor = "If corosync does not start, run corosync-qdevice-tool doctor";
+        return refuse(reason, Fix::from(START_COROSYNC).or(doctor));
+    }
     let absent = node.absent();
     let way_out = if node.site.daemon.is_joining() {
         "To go on while a node is off, run corosync-qdevice-tool join --take-over"
@@ -151,11 +155,10 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
         "If a node is gone for good, it must never start again: delete it from nodelist in corosync.conf on the other nodes, \
          and run corosync-cfgtool -R. If that needs a quorum, as on Proxmox VE, corosync-qdevice-tool force-quorum gives one"
     };
-    ensure!(
-        absent.is_empty() || node.holds_all_votes_back(),
-        "All nodes must be up to remove the quorum device. Fix: start {}. {way_out}",
-        node.conf.phrase(&absent)
-    );
+    if !absent.is_empty() && !node.holds_all_votes_back() {
+        let start = fix::Step::StartNodes(node.conf.phrase(&absent));
+        return refuse(reason, Fix::from(start).or(way_out));
+    }
     check_writable(node)
 }
 

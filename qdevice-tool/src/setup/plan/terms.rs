@@ -52,8 +52,7 @@ pub(super) fn check_same_rules(
     let (own, other) = (config.strategy.algorithm(), rules.algorithm);
     ensure!(
         own == other,
-        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. For another algorithm, run \
-         corosync-qdevice-tool remove on every node first",
+        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. {OTHER_ALGORITHM}",
         other.word(),
         own.word(),
         if chosen.is_some() {
@@ -68,6 +67,9 @@ pub(super) fn check_same_rules(
     );
     Ok(())
 }
+
+pub(super) const OTHER_ALGORITHM: &str =
+    "For another algorithm, run corosync-qdevice-tool remove on every node first";
 
 const COPY_DEVICE: &str =
     "copy the section quorum of corosync.conf from one of them, then run this command again";

@@ -8,12 +8,13 @@ use super::{cluster, join, run};
 use crate::doctor::tests::{model_test_connection, situation_of};
 use crate::doctor::{Diagnosis, Situation, diagnose};
 use crate::setup::step::Step;
-use crate::setup::wish::{Join, Wish};
+use crate::setup::wish::{Address, Join, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, NodeId, NodeState, SplitMix64, Vote};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{ConfiguredNode, QuorumView};
+use libqdevice::report::fix::{self, Place};
+use libqdevice::report::{Code, ConfiguredNode, QuorumView};
 use std::collections::BTreeSet;
 
 const ARBITER: &str = "a";
@@ -159,141 +160,136 @@ fn mishap(world: &mut World, dice: &mut Dice, first_file: &CorosyncConf) -> Stri
     format!("n{}: {kind}", index + 1)
 }
 
-/// An administrator who does what the first alternative of a fix says, from left to right.
-struct Reader<'a> {
+/// An administrator who takes the steps of a fix.
+struct Administrator<'a> {
     world: &'a mut World,
     here: usize,
 }
 
-impl Reader<'_> {
+impl Administrator<'_> {
     fn follow(&mut self, finding: &Finding) -> Result<(), String> {
-        let mut fix = finding.remedy.as_deref().unwrap();
-        if fix.starts_with("if all nodes have run with this device") {
-            let runs_with_it = |node: &Machine| {
-                node.has_voted && node.loaded.as_ref().is_none_or(CorosyncConf::has_device)
-            };
-            let (start, join) = fix.split_once(". Otherwise ").unwrap();
-            fix = if self.world.nodes.iter().all(runs_with_it) {
-                start.split_once("since, ").unwrap().1
-            } else {
-                join.split_once(": ").unwrap().1
-            };
+        let mut steps = finding.remedy.as_ref().unwrap().steps();
+        let runs_with_device = |node: &Machine| {
+            node.has_voted && node.loaded.as_ref().is_none_or(CorosyncConf::has_device)
+        };
+        if let [fix::Step::IfDeviceWasUsed(plain), others @ ..] = steps {
+            let was_used = self.world.nodes.iter().all(runs_with_device);
+            steps = if was_used { plain } else { others };
         }
-        let mut has_acted = false;
-        for (at, _) in fix
-            .char_indices()
-            .filter(|(at, _)| *at == 0 || fix[..*at].ends_with([' ', '\n']))
-        {
-            let rest = &fix[at..];
-            if has_acted
-                && ["If ", "Or ", "To go on", "or start"]
-                    .iter()
-                    .any(|word| rest.starts_with(word))
-            {
-                break;
+        for step in steps {
+            match step {
+                // The only work of this model that needs a stopped cluster.
+                fix::Step::ByHand(_) if steps.contains(&fix::Step::StopCluster) => {
+                    let all = self.world.nodes.iter_mut();
+                    for sbd in all.filter_map(|node| node.sbd.as_mut()) {
+                        sbd.configured_seconds = 35;
+                    }
+                }
+                fix::Step::ByHand(_) if steps[0] == *step => self.repair(finding.code)?,
+                _ => self.take(step)?,
             }
-            has_acted |= self.act(rest)?;
             self.world.settle();
         }
-        has_acted.then_some(()).ok_or("nothing to do".to_owned())
+        Ok(())
     }
 
-    /// Does the step with which `rest` begins. Returns whether there is one.
-    fn act(&mut self, rest: &str) -> Result<bool, String> {
-        let clause = rest
-            .split(". ")
-            .next()
-            .unwrap()
-            .split(", or ")
-            .next()
-            .unwrap();
-        let all = 0..self.world.nodes.len();
-        let mut places: Vec<usize> = all
-            .clone()
-            .filter(|node| clause.contains(&format!(" n{}", node + 1)))
-            .collect();
-        if clause.contains("every node") || clause.contains("all nodes") {
-            places = all.collect();
-        } else if places.is_empty() {
-            places.push(self.here);
+    fn take(&mut self, step: &fix::Step) -> Result<(), String> {
+        let all: Vec<usize> = (0..self.world.nodes.len()).collect();
+        let places = |place: &Place| match place {
+            Place::Here | Place::ThisNode => vec![self.here],
+            Place::EveryNode | Place::On(_) => all.clone(),
+        };
+        match step {
+            fix::Step::Enrol {
+                place, algorithm, ..
+            } => {
+                let places = places(place);
+                // token also starts the server.
+                self.world.arbiters.insert(ARBITER, 1);
+                self.enrol(&places, *algorithm)?;
+            }
+            fix::Step::Join(place) => self.command(&places(place), &Wish::Join(Join::default()))?,
+            fix::Step::Remove => self.command(&all, &Wish::Remove)?,
+            fix::Step::Run("systemctl start corosync", place) => self.start(&places(place)),
+            fix::Step::Run("systemctl start corosync-qdevice", place) => {
+                for node in places(place) {
+                    self.world.take(node, &Step::StartDaemon);
+                }
+            }
+            fix::Step::Run("systemctl start corosync-qnetd", _) => {
+                self.world.arbiters.insert(ARBITER, 1);
+            }
+            fix::Step::Edit(remedy, _) => {
+                for node in &mut self.world.nodes {
+                    node.file.apply(remedy);
+                }
+            }
+            fix::Step::Reload => self.world.take(self.here, &Step::Reload),
+            fix::Step::RestartDaemons => {
+                for node in all {
+                    self.world.take(node, &Step::RestartDaemon);
+                }
+            }
+            fix::Step::StartNodes(_) => self.start(&all),
+            fix::Step::StartCluster => self.world.nodes.iter_mut().for_each(Machine::boot),
+            fix::Step::StopCluster | fix::Step::Again | fix::Step::ByHand(_) => {}
+            fix::Step::Run(..)
+            | fix::Step::MoveArbiter
+            | fix::Step::EditShared(_)
+            | fix::Step::IfDeviceWasUsed(_)
+            | fix::Step::AgainOnEveryNode => return Err(format!("the model cannot {step}")),
         }
-        let begins = |words: &[&str]| words.iter().any(|one| rest.starts_with(one));
-        if begins(&[
-            "the command that it prints",
-            "the line that it prints",
-            "run corosync-qdevice-tool join TOKEN",
-        ]) {
-            let Wish::Join(mut wish) = join(ARBITER, Algorithm::Lms) else {
-                unreachable!()
-            };
-            // The fix asks for the algorithm of the other nodes where it cannot know it.
-            let mut files = self.world.nodes.iter().map(|node| &node.file);
-            let is_lms_elsewhere =
-                files.any(|file| file.has_device() && file.algorithm() == Algorithm::Lms);
-            let asks = is_lms_elsewhere
-                && (rest.contains(" uses lms, add") || rest.contains("join TOKEN"));
-            wish.algorithm = if asks || clause.contains("--algorithm lms") {
-                Some(Algorithm::Lms)
-            } else {
-                (clause.contains("--algorithm ffsplit") || rest.contains("join TOKEN"))
-                    .then_some(Algorithm::FfSplit)
-            };
-            self.command(&places, &Wish::Join(wish))?;
-        } else if begins(&["run corosync-qdevice-tool join"]) {
-            self.command(&places, &Wish::Join(Join::default()))?;
-        } else if begins(&["run corosync-qdevice-tool remove"]) {
-            self.command(&places, &Wish::Remove)?;
-        } else if begins(&["run corosync-qdevice-tool doctor on"]) {
-            let (_, doctor) = diagnoses(self.world, places[0]);
-            let finding = doctor.problems().next().ok_or("that doctor is content")?;
-            Reader {
-                world: self.world,
-                here: places[0],
+        Ok(())
+    }
+
+    /// Does the work by hand that a finding asks for. The scenarios `cure-…` follow its words on real nodes.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the model has no other faults"
+    )]
+    fn repair(&mut self, code: Code) -> Result<(), String> {
+        let count = self.world.nodes.len();
+        let others = (0..count).filter(|node| *node != self.here);
+        let mut others: Vec<usize> = others.collect();
+        match code {
+            Code::NoArbiter => drop(self.world.arbiters.insert(ARBITER, 1)),
+            Code::DaemonStopped => self.world.take(self.here, &Step::StartDaemon),
+            Code::Joining => {
+                others.retain(|node| self.world.nodes[*node].daemon.is_none());
+                let algorithm = self.world.nodes[self.here].file.algorithm();
+                self.enrol(&others, Some(algorithm))?;
             }
-            .follow(finding)?;
-        } else if begins(&["run corosync-qnetd-tool token", "start corosync-qnetd"]) {
-            // token also starts the server.
-            self.world.arbiters.insert(ARBITER, 1);
-        } else if begins(&["run systemctl start corosync-qdevice"]) {
-            self.start(&places);
-            self.world.take(self.here, &Step::StartDaemon);
-        } else if begins(&["run systemctl start corosync", "start n"]) {
-            self.start(&places);
-        } else if begins(&["start it again"]) {
-            self.world.nodes.iter_mut().for_each(Machine::boot);
-        } else if begins(&["run corosync-cfgtool -R"]) {
-            self.world.take(self.here, &Step::Reload);
-        } else if begins(&["undo this edit"]) {
-            let node = &mut self.world.nodes[self.here];
-            node.file = node.loaded.clone().unwrap();
-        } else if begins(&["run corosync-cmapctl quorum"]) {
-            let running = self.world.nodes[self.here].loaded.clone().unwrap();
-            for node in &mut self.world.nodes {
-                node.file = running.clone();
+            Code::NodeApart => {
+                let mut apart = others.into_iter();
+                let here = apart.find(|node| !self.world.can_vote(*node)).unwrap();
+                let (_, doctor) = diagnoses(self.world, here);
+                let finding = doctor.problems().next().ok_or("that doctor is content")?;
+                let world = &mut *self.world;
+                Administrator { world, here }.follow(finding)?;
             }
-        } else if begins(&["copy corosync.conf from n"]) {
-            let copy = self.world.nodes[places[0]].file.clone();
-            if !copy.has_device() && rest.contains("has lost the device too") {
-                let running = self.world.nodes[self.here].loaded.clone().unwrap();
+            // Every other finding or refusal with such a fix concerns a file that a template has replaced.
+            _ => {
+                let running = self.world.nodes[self.here].loaded.clone();
+                let running = running.ok_or("the model has nothing to repair")?;
                 for node in &mut self.world.nodes {
                     node.file = running.clone();
                 }
-            } else {
-                self.world.nodes[self.here].file = copy;
             }
-        } else if begins(&["set SBD_WATCHDOG_TIMEOUT=35", "Run sbd -d"]) {
-            let all = self
-                .world
-                .nodes
-                .iter_mut()
-                .filter_map(|node| node.sbd.as_mut());
-            all.for_each(|sbd| sbd.configured_seconds = 35);
-        } else if begins(&["Start the cluster again"]) {
-            self.world.nodes.iter_mut().for_each(Machine::boot);
-        } else {
-            return Ok(false);
         }
-        Ok(true)
+        Ok(())
+    }
+
+    /// Runs `join` with a token. The fix asks for the algorithm of the other nodes where it cannot know it.
+    fn enrol(&mut self, places: &[usize], algorithm: Option<Algorithm>) -> Result<(), String> {
+        let mut files = self.world.nodes.iter().map(|node| &node.file);
+        let has_lms = files.any(|file| file.has_device() && file.algorithm() == Algorithm::Lms);
+        let is_asked = has_lms && self.world.nodes.len() == 2;
+        let wish = Join {
+            arbiter: Some(Address::new(ARBITER, 5403)),
+            algorithm: algorithm.or(is_asked.then_some(Algorithm::Lms)),
+            ..Join::default()
+        };
+        self.command(places, &Wish::Join(wish))
     }
 
     fn start(&mut self, places: &[usize]) {
@@ -387,7 +383,7 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
         earlier.push(world.clone());
         codes.push(finding.code.word());
         let before = world.clone();
-        let followed = Reader {
+        let followed = Administrator {
             world: &mut world,
             here,
         }
@@ -400,8 +396,8 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
 /// Panics if a fix has harmed the running cluster without saying so.
 fn check_harm(before: &World, after: &World, finding: &Finding, history: &[String]) {
     let mut known = faults(before);
-    let fix = finding.remedy.as_deref().unwrap();
-    if before.up() != after.up() || fix.to_lowercase().contains("stop the cluster") {
+    let steps = finding.remedy.as_ref().unwrap().steps();
+    if before.up() != after.up() || steps.contains(&fix::Step::StopCluster) {
         // Any start of these nodes would have these effects.
         let at_start: Vec<_> = known.iter().map(|(fault, _)| (*fault, When::Now)).collect();
         known.extend(at_start);
@@ -497,7 +493,7 @@ fn fix_that_ends_the_quorum_waits_for_all_nodes() {
 fn join_and_doctor_give_the_same_advice() {
     let lms = "--algorithm lms";
     for (count, old, new, advice) in [
-        (2, "cluster_name: c\n", "", "Set totem.cluster_name"),
+        (2, "cluster_name: c\n", "", "set totem.cluster_name"),
         (2, "nodeid: 1\n", "nodeid: 1\nquorum_votes: 2\n", lms),
         (3, "nodeid: 3\n", "nodeid: 3\nquorum_votes: 0\n", lms),
     ] {

@@ -103,7 +103,7 @@ impl Reader<'_> {
             ["stop", "the", "cluster", ..] => {
                 machines.run("nodes", "systemctl stop corosync")?;
             }
-            ["start", "it", "again", ..] => {
+            ["start", "it", "again", ..] | ["start", "the", "cluster", "again", ..] => {
                 machines.run("nodes", "systemctl start corosync")?;
             }
             ["start", node @ ("n1" | "n2"), ..] => {

@@ -32,6 +32,7 @@ pub(super) fn first_fix(machines: Machines<'_>, node: &str, code: Code) -> Resul
             .filter(|one| one.code == code)?
             .remedy
             .clone()
+            .map(String::from)
     })
 }
 
