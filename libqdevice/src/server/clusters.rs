@@ -1,6 +1,6 @@
 use super::Refusal;
 use super::cluster::{Candidate, Cluster};
-use super::turn::Turn;
+use super::context::Turn;
 use crate::base::{ClusterName, Deadlines, Time};
 use crate::vote::guard::GuardStore;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The arbiter: all decisions of `corosync-qnetd`.
 //!
-//! [`Server`] is the interface. `parts` passes each event to the parts that it concerns, and each part keeps its state private:
+//! [`Server`] is the interface. `routing` passes each event to the parts that it concerns, and each part keeps its state private:
 //!
 //! | Part | Knows |
 //! |---|---|
@@ -17,17 +17,17 @@ mod cluster;
 mod clusters;
 mod config;
 mod connections;
+mod context;
 mod diagnostics;
 mod event;
 #[cfg(test)]
 mod fixture;
 mod memory;
-mod parts;
 mod refusal;
+mod routing;
 mod settings;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 pub use cluster::NoTakeOver;
 pub use config::ServerConfig;
@@ -43,9 +43,9 @@ pub use crate::report::Protection;
 
 use crate::base::{ClusterName, Diagnostic, NodeId, Time};
 use crate::vote::Grant;
+use context::Turn;
 use diagnostics::ServerHistory;
-use parts::Parts;
-use turn::Turn;
+use routing::Parts;
 
 /// Released name of [`ClientCertificate`].
 #[doc(hidden)]

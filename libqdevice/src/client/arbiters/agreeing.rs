@@ -10,11 +10,11 @@ use super::consensus::{Consensus, StoredAgreement};
 use super::outsiders::Outsiders;
 use super::servers::Servers;
 use crate::base::{Millis, NodeId, Quorate, ServerIdentity, vote_times};
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
 use crate::client::event::{Action, PROCESS_GROUP};
 use crate::client::guard::{Guard, Quorum};
 use crate::client::local::{Agreed, Local};
-use crate::client::timers::Timer;
-use crate::client::turn::Turn;
 use crate::wire::{Announcement, Relay};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,7 @@
 mod agreeing;
 mod consensus;
 mod joining;
+pub(super) mod last_servers;
 mod outsiders;
 mod progress;
 mod return_plan;

@@ -7,9 +7,9 @@
 //! until corosync has delivered a new announcement of this node.
 
 use crate::base::{Millis, NodeId, vote_times};
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
 use crate::client::event::Action;
-use crate::client::timers::Timer;
-use crate::client::turn::Turn;
 use std::collections::BTreeSet;
 
 /// Members of the ring from which this node hears nothing.

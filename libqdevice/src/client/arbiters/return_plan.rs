@@ -4,9 +4,9 @@
 
 use super::servers::Servers;
 use crate::base::{Millis, Quorate, SplitMix64, Time};
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
 use crate::client::guard::Quorum;
-use crate::client::timers::Timer;
-use crate::client::turn::Turn;
 
 /// Schedules when a node gives its votes back.
 ///

@@ -4,10 +4,10 @@
 //! the new one counts, or the other way round.
 
 use crate::base::{Millis, ServerIdentity, Time, Vote};
+use crate::client::call::context::Turn;
 use crate::client::guard::{Guard, Quorum};
 use crate::client::link::{ServerLink, Session};
 use crate::client::reason::Reason;
-use crate::client::turn::Turn;
 use crate::report::ConnectionState;
 use crate::wire::{Agreement, Arbiter, is_same_host};
 use std::collections::{BTreeMap, BTreeSet};

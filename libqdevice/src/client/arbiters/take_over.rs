@@ -6,8 +6,8 @@
 use super::agreeing::Agreeing;
 use super::servers::Servers;
 use crate::base::{Millis, ServerIdentity, vote_times};
-use crate::client::timers::Timer;
-use crate::client::turn::Turn;
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
 
 /// The take-over that waits, if there is one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]

@@ -1,6 +1,6 @@
 use super::{CmapSnapshot, CmapValue, ConfigFault, QdeviceSettings, split_command};
 use crate::base::Millis;
-use crate::client::notice::Notice;
+use crate::client::diagnostics::notice::Notice;
 use crate::report::HeuristicsMode;
 use crate::settings::{bool_word, number};
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
 use super::CmapSnapshot;
-use crate::client::notice::Notice;
+use crate::client::diagnostics::notice::Notice;
 use crate::settings::bool_word;
 
 /// Returns whether corosync.conf enables debug messages, and notices about invalid values.

@@ -23,7 +23,7 @@ pub use node_list::{node_addresses, node_names, unresolved_names};
 pub use settings::{MasterWins, QdeviceSettings};
 pub use start_keys::StartKeys;
 
-use super::notice::Notice;
+use super::diagnostics::notice::Notice;
 use crate::base::{
     AboutNode, ClusterName, ConfiguredVotes, KeepActivePartition, Millis, NodeId, NodeList,
     NodeNames, TieBreaker, TlsSupport, vote_times,

@@ -3,10 +3,10 @@
 //! This is policy: it asks the guard to keep or end a grant, and logs the result.
 
 use crate::base::{Diagnostic, Millis, Quorate, Time, Vote, VoteReason, vote_times};
+use crate::client::call::context::Turn;
+use crate::client::diagnostics::notice::Notice;
 use crate::client::guard::Grant;
-use crate::client::notice::Notice;
 use crate::client::reason::Next;
-use crate::client::turn::Turn;
 use crate::vote::WaitForAll;
 
 /// Vote of a server that the previous daemon on this node has left behind.

@@ -4,10 +4,10 @@ use super::address_change::AddressChange;
 use super::handshake::Handshake;
 use super::session::{LastSeq, News, Session};
 use crate::base::{Millis, Protection, Quorate, SplitMix64, Time};
+use crate::client::call::context::Turn;
+use crate::client::diagnostics::notice::Notice;
 use crate::client::event::{Action, Link};
-use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Next, Reason};
-use crate::client::turn::Turn;
 use crate::report::ConnectionState;
 
 /// The connection to one server.

@@ -5,12 +5,12 @@
 use super::pace::Pace;
 use super::session::{Features, LastSeq, Session, server_error};
 use crate::base::{Millis, Protection, RingId, ServerIdentity, Time, TlsSupport};
+use crate::client::call::context::Turn;
+use crate::client::diagnostics::notice::Notice;
 use crate::client::event::Action;
 use crate::client::guard::{Greeting, Lease};
 use crate::client::local::Local;
-use crate::client::notice::Notice;
 use crate::client::reason::Reason;
-use crate::client::turn::Turn;
 use crate::report::HeuristicsMode;
 use crate::vote::WaitForAll;
 use crate::wire::{

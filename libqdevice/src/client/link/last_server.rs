@@ -3,9 +3,9 @@
 //! Nodes without an agreement tell a new server of it. That server then gives no vote until all nodes have left the last one.
 
 use crate::base::{ServerIdentity, Vote};
+use crate::client::call::context::Turn;
 use crate::client::event::Action;
 use crate::client::local::Local;
-use crate::client::turn::Turn;
 use crate::wire::LeaseUpdate;
 
 /// Id of the server that has sent the last vote.

@@ -1,9 +1,9 @@
 //! Log lines and counters of a link. Diagnostic only.
 
 use crate::base::Time;
-use crate::client::notice::Notice;
+use crate::client::call::context::Turn;
+use crate::client::diagnostics::notice::Notice;
 use crate::client::reason::{LinkFault, Next, Reason};
-use crate::client::turn::Turn;
 use crate::report::ConnectionState;
 
 /// Connections and failures of a link, and the rate limit for its log lines.

@@ -16,12 +16,12 @@ pub(super) use connection::SOON;
 pub(super) use last_server::last_server_identity;
 pub(super) use session::{News, Session};
 
+use super::call::context::Turn;
 use super::event::Link;
 use super::guard::Lease;
-use super::heuristics::Outcome;
 use super::local::Local;
+use super::policy::heuristics::Outcome;
 use super::reason::{Next, Reason};
-use super::turn::Turn;
 use crate::base::{Diagnostic, Heuristics, ServerIdentity, Time, Vote, VoteReason};
 use crate::report::{ConnectionState, HeuristicsMode};
 use crate::vote::Persistence;

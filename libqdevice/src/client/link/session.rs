@@ -12,12 +12,12 @@ use super::pace::Pace;
 use crate::base::{
     Diagnostic, Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote,
 };
+use crate::client::call::context::Turn;
 use crate::client::config::ClientConfig;
+use crate::client::diagnostics::notice::Notice;
 use crate::client::guard::{Lease, Report};
 use crate::client::local::Local;
-use crate::client::notice::Notice;
 use crate::client::reason::{LinkFault, Reason};
-use crate::client::turn::Turn;
 use crate::wire::{
     HeuristicsReport, LeaseUpdate, Message, MsgType, NodeListKind, NodeListReport, Options, Relay,
     ReplyErrorCode, ServerError,

@@ -2,14 +2,14 @@
 
 use super::Node;
 use crate::base::{NodeList, Quorate, RingId, Time};
+use crate::client::call::context::Shared;
+use crate::client::call::output::Output;
 use crate::client::config::{ClusterConfig, ConfigFault, same_nodes};
+use crate::client::diagnostics::notice::Notice;
 use crate::client::event::{Action, CastFault, Corosync};
-use crate::client::heuristics::{Purpose, Runs};
 use crate::client::link::{OldVote, ReloadedNodes, ServerLink};
-use crate::client::notice::Notice;
-use crate::client::output::Output;
+use crate::client::policy::heuristics::{Purpose, Runs};
 use crate::client::reason::Reason;
-use crate::client::turn::Shared;
 use crate::vote::{StrategyFault, VoteFacts};
 
 impl Node {

@@ -1,21 +1,21 @@
 //! The node: passes each event to its guard and its parts, then lets the guard decide on the poll.
 
 mod corosync;
-mod parts;
+mod routing;
 
 use super::arbiters::{Agreeing, Joining, Servers, StoredAgreement};
+use super::call::context::Shared;
+use super::call::output::{Actions, Output};
+use super::call::timers::Timers;
 use super::config::ClientConfig;
+use super::diagnostics::observer::View;
 use super::event::{Event, Link};
 use super::guard::{Guard, LeftVote};
 use super::link::{ServerLink, last_server_identity};
 use super::local::Local;
-use super::observer::View;
-use super::output::{Actions, Output};
-use super::timers::Timers;
-use super::turn::Shared;
 use crate::base::Time;
 use crate::vote::{StrategyFault, VoteFacts};
-use parts::{End, Parts};
+use routing::{End, Parts};
 
 /// One cluster node with the links to its servers.
 ///

@@ -3,7 +3,7 @@
 use super::agreeing_node::{Node, agreed_on, set};
 use super::harness::{RING, init_reply};
 use crate::base::{NodeId, NodeList, Time, Vote};
-use crate::client::timers::Timer;
+use crate::client::call::timers::Timer;
 use crate::client::{Action, Corosync, Event, Link, LinkFault, StoredAgreement};
 use crate::report::ConnectionState;
 use crate::wire::{Message, Relay, ReplyErrorCode};

@@ -1,11 +1,11 @@
 use crate::base::{Algorithm, Millis, Quorate, Time, Vote};
-use crate::client::output::Output;
+use crate::client::call::output::Output;
+use crate::client::call::timers::Timer;
+use crate::client::policy::voter::has_cast_recently;
 use crate::client::tests::harness::confirmation;
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, init_reply, list_reply, vote_info,
 };
-use crate::client::timers::Timer;
-use crate::client::voter::has_cast_recently;
 use crate::client::{
     Action, CastFault, ClientConfig, Corosync, Event, Link, LinkFault, Next, Notice, Reason,
 };

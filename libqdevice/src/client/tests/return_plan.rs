@@ -3,12 +3,12 @@
 use super::servers::{decide, node_with_three_servers};
 use crate::base::{Heuristics, Quorate, RingId, ServerIdentity, Time, Vote};
 use crate::client::arbiters::{ReturnPlan, Servers};
+use crate::client::call::context::Shared;
+use crate::client::call::output::Output;
+use crate::client::call::timers::{Timer, Timers};
 use crate::client::guard::Quorum;
 use crate::client::guard::Report;
 use crate::client::link::ServerLink;
-use crate::client::output::Output;
-use crate::client::timers::{Timer, Timers};
-use crate::client::turn::Shared;
 
 /// The plan of a node without quorum, with the parts that it reads.
 struct Planner {

@@ -1,9 +1,9 @@
 //! Tests of a node that returns with the agreement from before the device was set up again.
 
 use crate::base::{Millis, NodeId, NodeList, Quorate, Vote};
+use crate::client::call::timers::Timer;
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::{OTHER_RING, quorum_nodes};
-use crate::client::timers::Timer;
 use crate::client::{Corosync, Event, StoredAgreement};
 
 fn report_quorum(node: &mut Node, quorate: Quorate) {

@@ -3,7 +3,7 @@
 use crate::base::{Algorithm, ClusterName, Millis};
 use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
 use crate::server::connections::Connections;
-use crate::server::turn::Turn;
+use crate::server::context::Turn;
 use crate::server::{PeerId, Refusal, ServerConfig};
 use crate::wire::{Init, InitReply, MsgType, OptType, algorithm_number, algorithm_of};
 use std::sync::Arc;

@@ -5,8 +5,8 @@ mod init;
 pub(super) use init::{check_init, init_reply};
 
 use super::connections::Connection;
+use super::context::Turn;
 use super::refusal::Fault;
-use super::turn::Turn;
 use super::{Cause, ClientInfo, Notice, PeerId, Protection, Refusal};
 use crate::base::{ClusterName, Fingerprint, TlsSupport};
 use crate::wire::{Message, MsgType, PreInit, PreInitReply};

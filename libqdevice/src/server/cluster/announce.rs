@@ -3,8 +3,8 @@
 use super::Cluster;
 use crate::base::{Algorithm, NodeId, Time, Trigger, Vote, VoteReason};
 use crate::report::Told;
+use crate::server::context::{Turn, VoteMessage};
 use crate::server::diagnostics::Entry;
-use crate::server::turn::{Turn, VoteMessage};
 use crate::server::{Notice, VoteChange};
 use crate::vote::guard::{Ballot, BlockingGrant};
 use crate::vote::{Finding, View};

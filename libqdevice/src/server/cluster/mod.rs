@@ -11,8 +11,8 @@ pub use relay::NoTakeOver;
 pub(super) use requests::Request;
 pub(super) use session::Session;
 
+use super::context::Turn;
 use super::diagnostics::ClusterHistory;
-use super::turn::Turn;
 use super::{ClientInfo, Notice, PeerId, Protection, Refusal, VoteChange};
 use crate::base::{
     Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, TieBreaker,

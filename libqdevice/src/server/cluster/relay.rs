@@ -4,7 +4,7 @@
 
 use super::candidate::{Candidate, lists_relay};
 use crate::base::{Millis, NodeId, Time};
-use crate::server::turn::Turn;
+use crate::server::context::Turn;
 use crate::server::{Action, PeerId, Protection, ServerConfig};
 use crate::wire::{Announcement, Init, MAX_TEXT, Message, Relay};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use super::{Cluster, MAX_NODES};
 use crate::base::{Change, Heuristics, Millis, NodeId, Quorate, Time, Trigger};
-use crate::server::turn::{Turn, VoteMessage};
+use crate::server::context::{Turn, VoteMessage};
 use crate::server::{Notice, Refusal};
 use crate::vote::guard::{Ballot, Farewell, GuardStore};
 use crate::vote::{Member, View};

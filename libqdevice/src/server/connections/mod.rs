@@ -6,7 +6,7 @@ mod protection;
 
 pub(super) use connection::Connection;
 
-use super::turn::Turn;
+use super::context::Turn;
 use super::{Notice, PeerId, QnetdSettings, Refusal};
 use crate::base::{DisconnectReason, Millis, Time};
 use dead_peer_detection::DeadPeerDetection;

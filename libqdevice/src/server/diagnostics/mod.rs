@@ -1,8 +1,8 @@
 //! Log lines, the history of decisions, and reports. No decision depends on them.
 
 mod decision_log;
-mod facts;
 mod history;
+mod log_fields;
 mod notice;
 mod report;
 mod status;

@@ -153,7 +153,7 @@ fn reconnect(setup: Setup, node: usize, vote: Vote) -> Vec<Step> {
     let reply = [LinkStep::Reply(vote), LinkStep::ToNode];
     let mut steps = on_links(setup, node, &[&REPORT[..], &reply].concat());
     if vote == Vote::Nack {
-        // As in `client/voter.rs`. The guard does not enforce this poll if it is the first of a daemon.
+        // As in `client/policy/voter.rs`. The guard does not enforce this poll if it is the first of a daemon.
         let poll = [
             NodeStep::Wish(Wish::Withdraw),
             NodeStep::Settle,

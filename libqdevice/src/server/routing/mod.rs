@@ -6,7 +6,7 @@ use super::admission::Admission;
 use super::cluster::Cluster;
 use super::clusters::Clusters;
 use super::connections::{Connection, Connections};
-use super::turn::Turn;
+use super::context::Turn;
 use super::{Cause, ClientCertificate, ClientInfo, Event, Notice, PeerId, QnetdSettings};
 use crate::base::{ClusterName, Fingerprint, NodeId, RingId, Trigger};
 use crate::vote::guard::{ConnectionEnd, GuardStore};

@@ -1,7 +1,7 @@
 //! Log level and structured fields of the client's notices.
 
-use super::{LinkFault, Next, Notice, Reason};
 use crate::base::{Facts, Heuristics, Level, Repeats, ServerLoss, Vote, VoteReason};
+use crate::client::{LinkFault, Next, Notice, Reason};
 
 impl Notice {
     /// Returns the log level, as in the C program, and the structured fields of the log line.

@@ -2,18 +2,18 @@
 
 use crate::base::{Diagnostic, Vote, VoteReason};
 use crate::client::arbiters::{Agreeing, Joining, ReturnPlan, Servers, TakeOver};
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
+use crate::client::diagnostics::observer::{Observer, View};
 use crate::client::event::{Action, Link};
-use crate::client::forced::{self, Forced};
 use crate::client::guard::{Guard, Quorum};
-use crate::client::heuristics::{Outcome, Purpose, Runs};
 use crate::client::link::{News, ServerLink, needs_echo};
 use crate::client::local::Local;
-use crate::client::observer::{Observer, View};
+use crate::client::policy::forced::{self, Forced};
+use crate::client::policy::heuristics::{Outcome, Purpose, Runs};
+use crate::client::policy::voter::{self, Voter};
+use crate::client::policy::wait_for_all;
 use crate::client::reason::Reason;
-use crate::client::timers::Timer;
-use crate::client::turn::Turn;
-use crate::client::voter::{self, Voter};
-use crate::client::wait_for_all;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Parts {

@@ -5,7 +5,7 @@
 use crate::base::Time;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Timer {
+pub(in crate::client) enum Timer {
     /// When to poll votequorum again.
     Poll,
     /// When the first result of the heuristics is overdue.
@@ -32,35 +32,35 @@ const TIMERS: usize = Timer::Outsiders as usize + 1;
 
 /// The time of each [`Timer`] that runs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct Timers([Option<Time>; TIMERS]);
+pub(in crate::client) struct Timers([Option<Time>; TIMERS]);
 
 impl Timers {
-    pub(super) const fn get(&self, timer: Timer) -> Option<Time> {
+    pub(in crate::client) const fn get(&self, timer: Timer) -> Option<Time> {
         self.0[timer as usize]
     }
 
-    pub(super) const fn is_running(&self, timer: Timer) -> bool {
+    pub(in crate::client) const fn is_running(&self, timer: Timer) -> bool {
         self.get(timer).is_some()
     }
 
-    pub(super) const fn set(&mut self, timer: Timer, at: Time) {
+    pub(in crate::client) const fn set(&mut self, timer: Timer, at: Time) {
         self.0[timer as usize] = Some(at);
     }
 
-    pub(super) const fn stop(&mut self, timer: Timer) {
+    pub(in crate::client) const fn stop(&mut self, timer: Timer) {
         self.0[timer as usize] = None;
     }
 
-    pub(super) fn is_expired(&self, timer: Timer, now: Time) -> bool {
+    pub(in crate::client) fn is_expired(&self, timer: Timer, now: Time) -> bool {
         self.get(timer).is_some_and(|at| at <= now)
     }
 
     /// Stops a timer if it has expired. Returns whether it has.
-    pub(super) fn take_expired(&mut self, timer: Timer, now: Time) -> bool {
+    pub(in crate::client) fn take_expired(&mut self, timer: Timer, now: Time) -> bool {
         self.0[timer as usize].take_if(|at| *at <= now).is_some()
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Time> {
+    pub(in crate::client) fn next_deadline(&self) -> Option<Time> {
         self.0.iter().flatten().min().copied()
     }
 }

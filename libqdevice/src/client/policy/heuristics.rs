@@ -2,18 +2,18 @@
 //!
 //! [C: qdevice-heuristics.c, qdevice-net-heuristics.c]
 
-use super::config::HeuristicsPlan;
-use super::event::Action;
-use super::notice::Notice;
-use super::timers::Timer;
-use super::turn::Turn;
 use crate::base::{Heuristics, Millis, Time};
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
+use crate::client::config::HeuristicsPlan;
+use crate::client::diagnostics::notice::Notice;
+use crate::client::event::Action;
 use crate::report::{HeuristicsMode, HeuristicsReport};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reason for a run. A run can have several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Purpose {
+pub(in crate::client) enum Purpose {
     /// corosync is forming a new membership.
     Membership,
     /// The regular interval is over, or an administrator requested the run.
@@ -24,15 +24,15 @@ pub(super) enum Purpose {
 
 /// Result of a run. It also serves all links that wait for their first one.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Outcome {
-    pub(super) result: Heuristics,
-    pub(super) of_membership: bool,
-    pub(super) is_regular: bool,
+pub(in crate::client) struct Outcome {
+    pub(in crate::client) result: Heuristics,
+    pub(in crate::client) of_membership: bool,
+    pub(in crate::client) is_regular: bool,
 }
 
 /// The current run and the last results.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct Runs {
+pub(in crate::client) struct Runs {
     /// Number of the last run. Results of older runs are ignored.
     run: u32,
     /// Purposes of the current run; empty if none is running.
@@ -52,7 +52,11 @@ impl Runs {
     ///
     /// Returns the result if it is known at once: heuristics are off, or the last regular run was slow. Waiting again would
     /// only delay the vote, so the run counts as failed. If the commands have recovered, that is the result of a regular run.
-    pub(super) fn request(&mut self, purpose: Purpose, turn: &mut Turn<'_>) -> Option<Outcome> {
+    pub(in crate::client) fn request(
+        &mut self,
+        purpose: Purpose,
+        turn: &mut Turn<'_>,
+    ) -> Option<Outcome> {
         let plan = &turn.local.config.heuristics;
         let is_idle = self.awaited.is_empty();
         if self.run == 0 {
@@ -79,7 +83,7 @@ impl Runs {
     }
 
     /// Returns the result of the last run. `None` before the first one, and while a membership waits for a new one.
-    pub(super) fn last_outcome(&self) -> Option<Outcome> {
+    pub(in crate::client) fn last_outcome(&self) -> Option<Outcome> {
         if self.results.is_empty() || self.awaited.contains(&Purpose::Membership) {
             return None;
         }
@@ -108,7 +112,7 @@ impl Runs {
     }
 
     /// Handles the end of a run. `None` if nobody waits for it.
-    pub(super) fn on_result(
+    pub(in crate::client) fn on_result(
         &mut self,
         run: u32,
         result: Heuristics,
@@ -153,7 +157,7 @@ impl Runs {
     }
 
     /// Starts the regular run if it is due. If another run is active, schedules the next one instead.
-    pub(super) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
         if turn.timers.take_expired(Timer::RegularHeuristics, turn.now) && !self.start_regular(turn)
         {
             Self::schedule(turn);
@@ -161,7 +165,7 @@ impl Runs {
     }
 
     /// Starts a regular run. Returns false if heuristics are off, if a run is active, or before the first membership.
-    pub(super) fn start_regular(&mut self, turn: &mut Turn<'_>) -> bool {
+    pub(in crate::client) fn start_regular(&mut self, turn: &mut Turn<'_>) -> bool {
         let is_on = turn.local.config.heuristics.mode != HeuristicsMode::Off;
         let may_start = is_on && self.run > 0 && self.awaited.is_empty();
         if may_start {
@@ -171,7 +175,7 @@ impl Runs {
     }
 
     /// Repeats the current run, because a reload has changed the commands. Returns its result if heuristics are now off.
-    pub(super) fn on_new_commands(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
+    pub(in crate::client) fn on_new_commands(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
         self.is_slow = false;
         let purpose = *self.awaited.first()?;
         self.start(turn);
@@ -183,7 +187,7 @@ impl Runs {
     }
 
     /// Schedules the next regular run, unless one is scheduled. Only the mode `on` has them.
-    pub(super) fn schedule(turn: &mut Turn<'_>) {
+    pub(in crate::client) fn schedule(turn: &mut Turn<'_>) {
         let plan = &turn.local.config.heuristics;
         if plan.mode != HeuristicsMode::On {
             turn.timers.stop(Timer::RegularHeuristics);
@@ -198,7 +202,7 @@ impl Runs {
     }
 
     /// Returns the last results.
-    pub(super) fn report(&self, plan: &HeuristicsPlan) -> HeuristicsReport {
+    pub(in crate::client) fn report(&self, plan: &HeuristicsPlan) -> HeuristicsReport {
         HeuristicsReport {
             mode: plan.mode,
             latest: self.latest,

@@ -1,5 +1,5 @@
-use super::{ConfigFault, LinkFault, Reason};
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
+use crate::client::{ConfigFault, LinkFault, Reason};
 use crate::report::ForcedEnd;
 use crate::report::phrases::with_port;
 

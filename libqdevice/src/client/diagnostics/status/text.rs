@@ -7,9 +7,9 @@ use crate::base::{
     Vote,
 };
 use crate::client::config::AddressFamily;
+use crate::client::diagnostics::observer::View;
 use crate::client::link::ServerLink;
 use crate::client::node::Node;
-use crate::client::observer::View;
 use crate::report::phrases::with_port;
 use crate::report::{ConnectionState, HeuristicsMode};
 use std::fmt::{self, Write};

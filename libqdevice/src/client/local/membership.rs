@@ -1,41 +1,41 @@
-use super::RunningVotes;
 use crate::base::{ConfiguredVotes, NodeList, Quorate, RingId};
+use crate::client::RunningVotes;
 use crate::vote::WaitForAll;
 
 /// Last state reported by votequorum.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct Membership {
+pub(in crate::client) struct Membership {
     /// Ring id that this node votes in and reports to the server.
-    pub(super) ring: Option<RingId>,
-    pub(super) nodes: NodeList,
+    pub(in crate::client) ring: Option<RingId>,
+    pub(in crate::client) nodes: NodeList,
     /// Whether the membership is still being formed.
-    pub(super) forming: bool,
-    pub(super) quorate: Quorate,
+    pub(in crate::client) forming: bool,
+    pub(in crate::client) quorate: Quorate,
     /// All nodes known to votequorum, including the device.
-    pub(super) quorum_nodes: NodeList,
-    pub(super) running: RunningVotes,
+    pub(in crate::client) quorum_nodes: NodeList,
+    pub(in crate::client) running: RunningVotes,
     /// Whether votequorum has said that it does not wait for all nodes.
     ///
     /// That can be so without quorum. When the members withdraw their votes, the message of the last one still has the flag
     /// "quorate", which ends the wait of the others. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
-    pub(super) has_ended_wait: bool,
+    pub(in crate::client) has_ended_wait: bool,
 }
 
 impl Membership {
     /// Returns the ring as reported to the server.
-    pub(super) fn ring(&self) -> RingId {
+    pub(in crate::client) fn ring(&self) -> RingId {
         self.ring.unwrap_or_default()
     }
 
     /// Whether the members need the vote of the device to be quorate.
-    pub(super) fn needs_device(&self, votes: &ConfiguredVotes) -> bool {
+    pub(in crate::client) fn needs_device(&self, votes: &ConfiguredVotes) -> bool {
         votes.votes_of(self.nodes.ids()) < self.quorum()
     }
 
     /// Whether the members can be quorate with the vote of the device.
     ///
     /// A node that waits for all nodes needs all expected votes.
-    pub(super) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
+    pub(in crate::client) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
         if self.is_waiting_for_all() {
             with_device >= self.running.expected_votes.into()
@@ -45,7 +45,7 @@ impl Membership {
     }
 
     /// Whether the votes of the members and the device are a quorum, once votequorum does not wait for all nodes.
-    pub(super) fn has_quorum_with_vote(&self, votes: &ConfiguredVotes) -> bool {
+    pub(in crate::client) fn has_quorum_with_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
         with_device >= quorum
     }
@@ -58,7 +58,7 @@ impl Membership {
     }
 
     /// Returns the votes of the members together with those of the device, and the votes that a partition needs.
-    pub(super) fn votes_and_quorum(&self, votes: &ConfiguredVotes) -> (u64, u64) {
+    pub(in crate::client) fn votes_and_quorum(&self, votes: &ConfiguredVotes) -> (u64, u64) {
         let device = votes.device_votes().max(self.running.device_votes.into());
         (votes.votes_of(self.nodes.ids()) + device, self.quorum())
     }

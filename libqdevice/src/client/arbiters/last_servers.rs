@@ -1,6 +1,6 @@
-use super::arbiters::StoredAgreement;
-use super::config::CmapSnapshot;
 use crate::base::{ClusterName, NodeId, StoredFault, parse_stored};
+use crate::client::arbiters::StoredAgreement;
+use crate::client::config::CmapSnapshot;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub struct LastServers {
     addresses: BTreeSet<String>,
     /// Server ids by host name.
     ids: BTreeMap<String, u64>,
-    /// See [`Action::StoreAgreement`](super::Action::StoreAgreement).
+    /// See [`Action::StoreAgreement`](crate::client::Action::StoreAgreement).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<StoredAgreement>,
 }
@@ -89,7 +89,7 @@ impl LastServers {
         serde_json::to_string(self).expect("all keys are texts or numbers") + "\n"
     }
 
-    /// Returns [`StartFacts::last_server`](super::StartFacts::last_server) for the connection to `host`.
+    /// Returns [`StartFacts::last_server`](crate::client::StartFacts::last_server) for the connection to `host`.
     pub fn id(&self, host: &str) -> Option<u64> {
         match self.ids.get(host) {
             Some(id) => Some(*id),

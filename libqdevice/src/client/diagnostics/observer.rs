@@ -1,29 +1,29 @@
 //! History of a node, and a read-only view of its parts. No decision depends on this file.
 
-use super::arbiters::{Agreeing, Peers, Servers};
-use super::config::{ClientConfig, StartKeys};
-use super::forced::{self, Forced};
-use super::guard::{Guard, Quorum};
-use super::heuristics::Runs;
-use super::local::Local;
-use super::notice::Notice;
-use super::turn::Turn;
 use crate::base::{NodeId, RingId, Time, Vote, VoteReason};
+use crate::client::arbiters::{Agreeing, Peers, Servers};
+use crate::client::call::context::Turn;
+use crate::client::config::{ClientConfig, StartKeys};
+use crate::client::diagnostics::notice::Notice;
+use crate::client::guard::{Guard, Quorum};
+use crate::client::local::Local;
+use crate::client::policy::forced::{self, Forced};
+use crate::client::policy::heuristics::Runs;
 use crate::report::{AgreementReport, Moment, NoForce, VoteChange};
 use crate::wire::is_same_host;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Read-only view of a [`Node`](super::Node).
+/// Read-only view of a [`Node`](crate::client::Node).
 #[derive(Debug)]
 pub struct View<'a> {
-    pub(super) local: &'a Local,
-    pub(super) guard: &'a Guard,
-    pub(super) heuristics: &'a Runs,
-    pub(super) servers: &'a Servers,
-    pub(super) agreeing: Option<&'a Agreeing>,
-    pub(super) quorum: Quorum,
-    pub(super) forced: &'a Forced,
-    pub(super) observer: &'a Observer,
+    pub(in crate::client) local: &'a Local,
+    pub(in crate::client) guard: &'a Guard,
+    pub(in crate::client) heuristics: &'a Runs,
+    pub(in crate::client) servers: &'a Servers,
+    pub(in crate::client) agreeing: Option<&'a Agreeing>,
+    pub(in crate::client) quorum: Quorum,
+    pub(in crate::client) forced: &'a Forced,
+    pub(in crate::client) observer: &'a Observer,
 }
 
 impl View<'_> {
@@ -33,12 +33,12 @@ impl View<'_> {
     }
 
     /// Describes the agreement. `None` if there is none.
-    pub(super) fn agreement(&self) -> Option<AgreementReport> {
+    pub(in crate::client) fn agreement(&self) -> Option<AgreementReport> {
         self.agreeing?.consensus().report()
     }
 
     /// Returns what this node knows of the others. `None` if it takes no part in the agreement.
-    pub(super) fn peers(&self) -> Option<Peers<'_>> {
+    pub(in crate::client) fn peers(&self) -> Option<Peers<'_>> {
         Some(Peers {
             agreeing: self.agreeing?,
             servers: self.servers,
@@ -99,7 +99,7 @@ impl View<'_> {
 
 /// Records and logs the changes of a node, in bounded memory.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Observer {
+pub(in crate::client) struct Observer {
     /// Last changes of the node's vote. Their `at_ms` has the node's time, not calendar time.
     changes: VecDeque<VoteChange>,
     /// Last seen values of the keys that the daemon reads only at start.
@@ -110,17 +110,17 @@ pub(super) struct Observer {
 
 impl Observer {
     /// Returns the changes of the vote, oldest first.
-    pub(super) fn changes(&self) -> impl Iterator<Item = &VoteChange> {
+    pub(in crate::client) fn changes(&self) -> impl Iterator<Item = &VoteChange> {
         self.changes.iter()
     }
 
     /// Returns the nodes that must have reached a copy of a server if they have the vote, and since when.
-    pub(super) const fn apart(&self) -> &BTreeMap<NodeId, Time> {
+    pub(in crate::client) const fn apart(&self) -> &BTreeMap<NodeId, Time> {
         &self.apart
     }
 
     /// Looks at the state and the actions at the end of a call.
-    pub(super) fn observe(
+    pub(in crate::client) fn observe(
         &mut self,
         servers: &Servers,
         agreeing: Option<&Agreeing>,
@@ -236,7 +236,7 @@ impl Observer {
     }
 
     /// Returns a warning about reloaded keys that only take effect after a restart. Each change is logged once.
-    pub(super) fn restart_needed(
+    pub(in crate::client) fn restart_needed(
         &mut self,
         config: &ClientConfig,
         keys: &StartKeys,

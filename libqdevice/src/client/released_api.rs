@@ -2,9 +2,9 @@
 
 use super::arbiters::StoredAgreement;
 use super::config::{ClientConfig, HeuristicsPlan};
+use super::diagnostics::status::link_text;
 use super::event::{Action, Event, Link};
 use super::node::{Node, StartFacts};
-use super::status::link_text;
 use crate::base::{Diagnostic, Time, Verbosity};
 use crate::vote::StrategyFault;
 use std::ops::Deref;

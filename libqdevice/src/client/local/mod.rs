@@ -1,10 +1,13 @@
 //! The facts of the own cluster, and their meaning for the vote.
 
+pub(super) mod membership;
+pub(super) mod running_votes;
+
 use super::config::ClientConfig;
-use super::membership::Membership;
-use super::running_votes::RunningVotes;
 use crate::base::{ConfiguredVotes, Millis, NodeList, Quorate, RingId, Vote, vote_times};
 use crate::vote::WaitForAll;
+use membership::Membership;
+use running_votes::RunningVotes;
 
 /// Facts about this node that its guard and its policy read. Only the events of corosync and the agreement change them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -2,23 +2,23 @@
 //!
 //! This is policy: it keeps the vote without a gap, and does not let corosync wait in vain. [C: qdevice-net-cast-vote-timer.c]
 
-use super::arbiters::Servers;
-use super::guard::{Guard, Polls, Quorum, Wish};
-use super::timers::Timer;
-use super::turn::Turn;
 use crate::base::{Millis, Time};
+use crate::client::arbiters::Servers;
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
+use crate::client::guard::{Guard, Polls, Quorum, Wish};
 use crate::vote::WaitForAll;
 
 /// Schedule of the polls.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct Voter {
+pub(in crate::client) struct Voter {
     /// Latest time for a poll in favour, as far as it was known at the last poll. `None` if that was against, or by the last daemon.
     limit: Option<Time>,
     /// When to repeat the last poll.
     again_at: Time,
     /// Whether votequorum has rejected the last withdrawal, because it was already in the next ring.
     has_missed_withdrawal: bool,
-    /// When a ring of all nodes stops waiting for the servers, or a new daemon stops [doubting](super::guard::Proof::doubts_quorum)
+    /// When a ring of all nodes stops waiting for the servers, or a new daemon stops [doubting](crate::client::guard::Proof::doubts_quorum)
     /// its quorum and withdraws the vote. `None` in other rings, and once the vote is cast.
     wait_ends_at: Option<Time>,
 }
@@ -34,8 +34,8 @@ enum Choice {
 
 /// The poll that the voter asks for, and the facts behind it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Proposal {
-    pub(super) wish: Wish,
+pub(in crate::client) struct Proposal {
+    pub(in crate::client) wish: Wish,
     choice: Choice,
     /// Latest time for a poll in favour.
     limit: Option<Time>,
@@ -44,19 +44,19 @@ pub(super) struct Proposal {
 }
 
 /// Whether the vote was cast within the last quarter of votequorum's timeout.
-pub(super) fn has_cast_recently(turn: &Turn<'_>) -> bool {
+pub(in crate::client) fn has_cast_recently(turn: &Turn<'_>) -> bool {
     let quarter = Millis(turn.local.config.timeout.0 / 4);
     let cast_at = turn.guard.polls().cast_at();
     cast_at.is_some_and(|at| turn.now < at.after(quarter))
 }
 
 /// Lets the node poll in this call, even if the vote is unchanged.
-pub(super) const fn repeat_poll(turn: &mut Turn<'_>) {
+pub(in crate::client) const fn repeat_poll(turn: &mut Turn<'_>) {
     turn.timers.set(Timer::Poll, turn.now);
 }
 
 impl Voter {
-    pub(super) fn on_membership(&mut self, turn: &Turn<'_>) {
+    pub(in crate::client) fn on_membership(&mut self, turn: &Turn<'_>) {
         // corosync does not wait for a daemon that has never polled.
         let is_awaited = turn.guard.polls().last().is_some();
         // A member that waits for all nodes also waits for the vote. If the ring formed without it, that wait could spread to
@@ -71,7 +71,7 @@ impl Voter {
     /// After a token loss, delayed `nodeinfo` messages can make votequorum restore an old vote. Two partitions could then be
     /// quorate until the next regular poll. Such a message may arrive later and cause no notification on this node. [C:
     /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
-    pub(super) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
         repeat_poll(turn);
         if turn.guard.polls().is_withdrawn() {
             self.limit = None;
@@ -80,7 +80,7 @@ impl Voter {
     }
 
     /// Polls again soon, because corosync was too busy.
-    pub(super) fn on_busy(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn on_busy(&mut self, turn: &mut Turn<'_>) {
         turn.guard.on_busy(turn.now);
         self.again_at = turn.now.after(Polls::RETRY_DELAY);
     }
@@ -88,13 +88,13 @@ impl Voter {
     /// Handles a poll that votequorum has rejected, because it is in another ring.
     ///
     /// corosync claims the quorum of the old vote until the node polls in that ring. So a withdrawal is repeated there.
-    pub(super) fn on_old_ring(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn on_old_ring(&mut self, turn: &mut Turn<'_>) {
         turn.guard.on_old_ring();
         self.has_missed_withdrawal = matches!(turn.guard.polls().last(), Some((_, false)));
     }
 
     /// Chooses the poll at the end of a call.
-    pub(super) fn propose(
+    pub(in crate::client) fn propose(
         &mut self,
         servers: &Servers,
         quorum: &Quorum,
@@ -120,7 +120,7 @@ impl Voter {
     }
 
     /// Plans the next poll, after the guard has decided on the proposal.
-    pub(super) fn on_settled(
+    pub(in crate::client) fn on_settled(
         &mut self,
         proposal: Proposal,
         servers: &Servers,

@@ -1,15 +1,15 @@
 //! The result of one call of the node.
 
-use super::event::Action;
-use super::guard::{Permit, Settlement};
-use super::notice::Notice;
+use crate::client::diagnostics::notice::Notice;
+use crate::client::event::Action;
+use crate::client::guard::{Permit, Settlement};
 
 /// Actions for the driver, each with the index of its server.
-pub(super) type Actions = Vec<(usize, Action)>;
+pub(in crate::client) type Actions = Vec<(usize, Action)>;
 
 /// The actions of one call. The driver gets them in the order of the fields.
 #[derive(Debug, Default)]
-pub(super) struct Output {
+pub(in crate::client) struct Output {
     /// First, because the vote must be withdrawn before any server can notice that.
     poll: Option<Permit>,
     steps: Actions,
@@ -22,7 +22,7 @@ pub(super) struct Output {
 
 impl Output {
     /// Adds an action of the policy. Drops one that only the guard may create.
-    pub(super) fn add(&mut self, server: usize, action: Action) {
+    pub(in crate::client) fn add(&mut self, server: usize, action: Action) {
         if Permit::is_needed_for(&action) {
             debug_assert!(false, "the policy has no permit for {action:?}");
         } else {
@@ -30,29 +30,29 @@ impl Output {
         }
     }
 
-    pub(super) fn add_permitted(&mut self, permit: Permit) {
+    pub(in crate::client) fn add_permitted(&mut self, permit: Permit) {
         self.steps.push(permit.into_action());
     }
 
-    pub(super) fn settle(&mut self, settlement: Settlement) {
+    pub(in crate::client) fn settle(&mut self, settlement: Settlement) {
         self.poll = settlement.poll;
         self.settled_steps = self.steps.len();
         self.confirmations = settlement.confirmations;
     }
 
-    pub(super) const fn exit(&mut self, ok: bool) {
+    pub(in crate::client) const fn exit(&mut self, ok: bool) {
         self.exit = Some(ok);
     }
 
     /// Returns the vote of the poll. `None` if this call does not poll.
-    pub(super) fn polled_vote(&self) -> Option<bool> {
+    pub(in crate::client) fn polled_vote(&self) -> Option<bool> {
         let Action::Cast { vote, .. } = self.poll.as_ref()?.action() else {
             return None;
         };
         Some(*vote)
     }
 
-    pub(super) fn notices(&self) -> impl Iterator<Item = &Notice> {
+    pub(in crate::client) fn notices(&self) -> impl Iterator<Item = &Notice> {
         self.steps.iter().filter_map(|(_, action)| {
             let Action::Tell(notice) = action else {
                 return None;
@@ -61,7 +61,7 @@ impl Output {
         })
     }
 
-    pub(super) fn append_to(self, out: &mut Actions) {
+    pub(in crate::client) fn append_to(self, out: &mut Actions) {
         out.extend(self.poll.map(Permit::into_action));
         for (index, step) in self.steps.into_iter().enumerate() {
             if index >= self.settled_steps && matches!(step, (_, Action::SendGoodbye(_))) {

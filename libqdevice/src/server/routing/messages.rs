@@ -5,8 +5,8 @@ use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
 use crate::server::cluster::{Request, lists_option, lists_relay};
 use crate::server::clusters::ClusterId;
+use crate::server::context::Turn;
 use crate::server::refusal::Fault;
-use crate::server::turn::Turn;
 use crate::server::{Cause, Notice, PeerId, Refusal};
 use crate::vote::guard::ConnectionEnd;
 use crate::wire::{

@@ -2,18 +2,18 @@
 //!
 //! It is not stored, and holds for one ring. So there is nothing to undo. The guard decides when it backs the vote.
 
-use super::arbiters::Servers;
-use super::guard::Quorum;
-use super::local::Local;
-use super::notice::Notice;
-use super::timers::Timer;
-use super::turn::Turn;
 use crate::base::{Quorate, RingId};
+use crate::client::arbiters::Servers;
+use crate::client::call::context::Turn;
+use crate::client::call::timers::Timer;
+use crate::client::diagnostics::notice::Notice;
+use crate::client::guard::Quorum;
+use crate::client::local::Local;
 use crate::report::{ForcedEnd, NoForce};
 
 /// The administrator's order to cast the vote, if there is one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) struct Forced(Option<Order>);
+pub(in crate::client) struct Forced(Option<Order>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Order {
@@ -29,7 +29,11 @@ enum Phase {
 }
 
 /// Checks whether an administrator may force the vote. Returns the ring for which the order would hold.
-pub(super) fn check(local: &Local, servers: &Servers, quorum: &Quorum) -> Result<RingId, NoForce> {
+pub(in crate::client) fn check(
+    local: &Local,
+    servers: &Servers,
+    quorum: &Quorum,
+) -> Result<RingId, NoForce> {
     let membership = &local.membership;
     let ring = membership.ring.ok_or(NoForce::NoMembership)?;
     if membership.quorate == Quorate::Yes && !local.needs_device() {
@@ -60,7 +64,7 @@ fn answering_arbiter<'a>(servers: &'a Servers, quorum: &Quorum) -> Option<&'a st
 
 impl Forced {
     /// Accepts an order for `ring`. A repeated order does not restart the wait.
-    pub(super) fn order(&mut self, ring: RingId, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn order(&mut self, ring: RingId, turn: &mut Turn<'_>) {
         if self.0.is_some() {
             return;
         }
@@ -74,14 +78,14 @@ impl Forced {
     }
 
     /// Ends an order that still waits, because the administrator has interrupted the command.
-    pub(super) fn abandon(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn abandon(&mut self, turn: &mut Turn<'_>) {
         if !self.is_cast() {
             self.end(ForcedEnd::Abandoned, turn);
         }
     }
 
     /// Whether the order backs the vote.
-    pub(super) const fn is_cast(&self) -> bool {
+    pub(in crate::client) const fn is_cast(&self) -> bool {
         matches!(
             self.0,
             Some(Order {
@@ -92,7 +96,12 @@ impl Forced {
     }
 
     /// Ends the order or takes its next step. Call this after the links have handled an event, and before the voter decides.
-    pub(super) fn update(&mut self, servers: &Servers, quorum: &Quorum, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn update(
+        &mut self,
+        servers: &Servers,
+        quorum: &Quorum,
+        turn: &mut Turn<'_>,
+    ) {
         let Some(order) = &mut self.0 else {
             return;
         };

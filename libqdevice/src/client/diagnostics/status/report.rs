@@ -4,10 +4,10 @@ use super::run_report::Wall;
 use crate::base::{KeepActivePartition, NodeId, Quorate, Time, Vote};
 use crate::client::arbiters::{Agreeing, Peers};
 use crate::client::config::ClientConfig;
+use crate::client::diagnostics::observer::View;
 use crate::client::link::{ServerLink, Session};
 use crate::client::local::Local;
 use crate::client::node::Node;
-use crate::client::observer::View;
 use crate::client::reason::{LinkFault, Reason};
 use crate::report::{
     ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, ForcedReport,

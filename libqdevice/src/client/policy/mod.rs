@@ -1,0 +1,6 @@
+//! What a node asks of its guard and of corosync. Only the guard decides whether a poll is safe.
+
+pub(super) mod forced;
+pub(super) mod heuristics;
+pub(super) mod voter;
+pub(super) mod wait_for_all;
