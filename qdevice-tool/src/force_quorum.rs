@@ -1,7 +1,7 @@
 //! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter answers.
 
 use crate::outcome::{self, problem};
-use crate::{order, reports, setup};
+use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::NodeId;
 use libqdevice::ipc::Command;
@@ -15,7 +15,7 @@ use tool_common::words;
 pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
     change::run(context, "force-quorum", options, |change| {
         let daemon = context.daemon();
-        let status = setup::status_unless_joining(daemon)?;
+        let status = reports::status(daemon)?;
         daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
         change.confirm(&danger(&status))?;
         let action = "Cast the vote of the device without an arbiter";

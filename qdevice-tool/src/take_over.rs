@@ -2,7 +2,7 @@
 
 use crate::outcome::{self, problem};
 use crate::site::Votequorum;
-use crate::{order, setup};
+use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::Vote;
 use libqdevice::report::{NoTakeOver, check_take_over, judge};
@@ -16,7 +16,7 @@ pub(crate) const WARNING: &str = "A take-over causes split brain if a missing no
 pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
-        let status = setup::status_unless_joining(daemon)?;
+        let status = reports::status(daemon)?;
         match check_take_over(&status) {
             Ok(()) => {}
             Err(why @ NoTakeOver::Unnecessary(_)) if status.quorate => {

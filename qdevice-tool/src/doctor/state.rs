@@ -4,12 +4,11 @@ use super::fixes::{JOIN, START_DAEMON};
 use super::situation::Situation;
 use super::{DAEMON, quorum};
 use crate::refusal::enrol;
-use libqdevice::base::{NodeId, TlsSupport, shell_word};
+use libqdevice::base::{TlsSupport, shell_word};
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::fix::{Place, Step};
 use libqdevice::report::{Code, DeviceReport, judge};
 use tool_common::service::Start;
-use tool_common::words;
 
 /// Adds the state of the node to the results of the other checks. Leaves it out where one of them says more.
 pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
@@ -131,7 +130,7 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
     };
     let mut of_daemon = silence.clone();
     if silence.code == Code::DaemonStopped {
-        let causes = [removing, not_joined, joining, first_start];
+        let causes = [removing, not_joined, first_start];
         if let Some(finding) = causes.iter().find_map(|cause| cause(situation)) {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
@@ -173,30 +172,6 @@ fn not_joined(situation: &Situation) -> Option<Finding> {
             enrol(&config, Place::ThisNode),
         )
     })
-}
-
-/// Finds a daemon that has no socket yet, because it waits for the devices of the other nodes.
-fn joining(situation: &Situation) -> Option<Finding> {
-    let view = situation.view()?;
-    let mut awaited: Vec<NodeId> = situation.nodes();
-    awaited.retain(|node| !view.is_device_registered(*node));
-    if !situation.site.daemon.is_joining() || awaited.is_empty() || awaited.contains(&view.node) {
-        return None;
-    }
-    let nodes = words::nodes(&situation.names(), &awaited);
-    let mut remedy = format!(
-        "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that this node has used"
-    );
-    if !awaited.iter().any(|node| view.is_member(*node)) {
-        remedy.push_str(
-            ". To go on while a node is off, run corosync-qdevice-tool join --take-over here",
-        );
-    }
-    Some(Finding::warning(
-        Code::Joining,
-        format!("The device casts no vote until all nodes have joined. It waits for {nodes}"),
-        remedy,
-    ))
 }
 
 /// Finds the marker of a wait beside a daemon that works, as an interrupted command leaves it.

@@ -4,7 +4,7 @@ use super::plan::{addresses, arbiters_to_ask};
 use super::wish::{Address, Answer, Answers, Enrolled, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
-use libqdevice::base::{ClusterName, NodeId, TlsSupport};
+use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::os_error::Plain;
@@ -77,18 +77,6 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
                     .insert(server.host, fault.to_owned());
             }
         }
-    }
-    if let (Wish::Configure(hosts, _), false) = (wish, config.tls == TlsSupport::Required) {
-        let accepts = |arbiter: &Address, tls| {
-            certificates
-                .check_server(&arbiter.host, arbiter.port, &config.cluster_name, tls)
-                .is_ok()
-        };
-        answers.only_without_tls = addresses(&config).into_iter().find(|arbiter| {
-            !hosts.contains(&arbiter.host)
-                && accepts(arbiter, config.tls)
-                && !accepts(arbiter, TlsSupport::Required)
-        });
     }
     answers
 }

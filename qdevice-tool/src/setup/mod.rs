@@ -44,4 +44,3 @@ mod wait;
 mod wish;
 
 pub(crate) use advice::{Obstacle, dry_run, join_needs_arbiters, obstacle};
-pub(crate) use wait::status_unless_joining;

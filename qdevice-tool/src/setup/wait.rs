@@ -5,15 +5,14 @@ use crate::site::{Node, Site, Votequorum, awaited_after_join, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use libqdevice::base::{NodeId, Vote};
-use libqdevice::client::JOINING_FILE;
 use libqdevice::io::clock;
 use libqdevice::report::{
     AwaitedFor, BackingServer, DeviceReport, FailureCause, Health, QuorumView, check_take_over,
     judge,
 };
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
-use tool_common::answer::{Failed, Source};
+use tool_common::answer::Source;
 use tool_common::change::Change;
 
 /// State of the cluster after `join` or `arbiters set`.
@@ -35,17 +34,6 @@ pub(super) enum State {
     OtherServer(Vec<NodeId>),
     /// This node is new, and these nodes at its arbiters have another list of nodes.
     OtherNodeList(Vec<NodeId>),
-}
-
-/// Returns the status of the daemon. One of an earlier release has no socket while it waits for nodes to join.
-pub(crate) fn status_unless_joining(daemon: Source<'_>) -> Result<DeviceReport> {
-    match reports::status(daemon) {
-        Err(Failed::Connect(_)) if Path::new(JOINING_FILE).exists() => bail!(
-            "The device casts no vote until all nodes have joined. Fix: run corosync-qdevice-tool join TOKEN on the other \
-             nodes. If they are off, run corosync-qdevice-tool join --take-over here"
-        ),
-        other => Ok(other?),
-    }
 }
 
 /// Watches votequorum and the daemon after the last step.

@@ -101,8 +101,6 @@ pub(super) struct Answers {
     /// Statements of the arbiter of the token, if it has been asked.
     pub(super) terms: Option<Terms>,
     pub(super) arbiters: BTreeMap<Address, Answer>,
-    /// A present arbiter that the wish replaces, and that accepts this node only without TLS.
-    pub(super) only_without_tls: Option<Address>,
     /// Arbiters that count and are connected, but that would not accept a new connection. Each has a reason.
     pub(super) lost_at_restart: BTreeMap<String, String>,
     /// Whether this command has already got a certificate of another CA.

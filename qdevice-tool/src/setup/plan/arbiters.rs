@@ -1,6 +1,5 @@
 //! Plans `arbiters set`: other arbiters for the device of this node.
 
-use super::apart::{danger_of_moved_vote, danger_of_wasted_vote};
 use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config, with_device};
 use crate::refusal::{START_COROSYNC, refuse};
@@ -10,7 +9,6 @@ use crate::site::{ConfFile, Node, Site, is_of_family};
 use anyhow::{Result, bail, ensure};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::fix::{self, Place};
-use libqdevice::report::{BackingServer, DeviceReport};
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
     let node = with_device(site)?;
@@ -50,8 +48,6 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
             after.cluster_name
         ));
-        plan.warnings
-            .extend(danger_of_wasted_vote(node, &after, wish.take_over));
         plan.change_arbiters(node, &wish.hosts, answers)?;
     }
     if node.corosync.is_some() {
@@ -62,10 +58,6 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             check_written_device(node, &new)?;
             plan.check_timeouts(node, &after);
             plan.enable_daemon(site)?;
-        }
-        if !site.daemon.process.answers() {
-            plan.warnings
-                .extend(danger_of_moved_vote(node, &after, wish.take_over));
         }
         plan.run_daemon(node, &after);
         plan.drop_idle_wait(node, &after);
@@ -124,10 +116,6 @@ impl Plan {
             "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
             node.conf.phrase(c_nodes)
         );
-        if let (Some(report), true) = (daemon.report(), daemon.has_agreement) {
-            self.warnings
-                .extend(danger_of_two_names(report, hosts, answers));
-        }
         let is_unguarded = !daemon.has_agreement && node.conf.nodes.len() > 1;
         if is_unguarded && hosts.iter().any(|host| may_be_c_program(host, answers)) {
             let text = "The new arbiter may run the C program, which does not tell which nodes use it. If another node runs the \
@@ -147,44 +135,4 @@ impl Plan {
 fn may_be_c_program(host: &str, answers: &Answers) -> bool {
     let known = answers.hosts.get(host);
     known.is_none_or(|known| known.processes.is_empty())
-}
-
-/// Warns of new names that may lead to the C arbiters which they replace.
-///
-/// During a change, the daemon connects under the old and the new name. A C arbiter admits only one of these connections, and
-/// has no number by which the daemon could recognize it.
-fn danger_of_two_names(
-    report: &DeviceReport,
-    hosts: &[String],
-    answers: &Answers,
-) -> Option<String> {
-    let mut counted = report.all_servers();
-    counted.retain(|server| server.counts);
-    let is_new_c_name = |host: &String| {
-        !counted.iter().any(|server| server.host == *host) && may_be_c_program(host, answers)
-    };
-    let leaves = |server: &&BackingServer| is_c_program(server) && !hosts.contains(&server.host);
-    let leaving: Vec<&str> = counted
-        .iter()
-        .filter(leaves)
-        .map(|server| &*server.host)
-        .collect();
-    let connected = counted
-        .iter()
-        .filter(|server| server.is_connected())
-        .count();
-    let others_suffice = (connected - leaving.len()) * 2 > counted.len();
-    let is_at_risk = !leaving.is_empty() && !others_suffice && hosts.iter().any(is_new_c_name);
-    is_at_risk.then(|| {
-        format!(
-            "The C program runs on {}, and admits a node only once. Go on only if no new name or address leads to the same \
-             server. The nodes could otherwise stay without the vote. To rename such an arbiter, first update it to this release.",
-            leaving.join(" and ")
-        )
-    })
-}
-
-/// Whether the daemon is connected to a C arbiter there.
-fn is_c_program(server: &BackingServer) -> bool {
-    server.is_connected() && server.link.has_lease == Some(false)
 }

@@ -4,9 +4,9 @@ use super::join::{end_two_node, odd_nodes};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
 use super::{check_lost_device, config};
 use crate::setup::step::{Edit, Edits, Goal, Plan, Step};
-use crate::setup::wish::{Address, Answers};
-use crate::site::{CONF, Node, Site, arbiters_of};
-use anyhow::{Context as _, Result, ensure};
+use crate::setup::wish::Answers;
+use crate::site::{CONF, Site, arbiters_of};
+use anyhow::{Context as _, Result};
 
 pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) -> Result<Plan> {
     let node = site
@@ -54,9 +54,6 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
             plan.change_arbiters(node, hosts, answers)?;
         }
     }
-    if let (Some(arbiter), true) = (&answers.only_without_tls, count > 1) {
-        plan.notes.push(loss_of_plain_arbiter(node, arbiter)?);
-    }
     if count > 1 && !node.conf.has_working_device() {
         plan.notes.push(
             "A node that reboots with this file survives fewer failures until the device runs on all nodes. So finish the \
@@ -76,19 +73,4 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         });
     }
     Ok(plan)
-}
-
-/// Returns the warning that `tls: required` ends the vote of the present arbiter. Fails if the new one cannot count soon.
-fn loss_of_plain_arbiter(node: Node<'_>, arbiter: &Address) -> Result<String> {
-    let text = format!(
-        "With the change, this node requires TLS, and can no longer use {arbiter}. It then has no vote until every node has \
-         the change."
-    );
-    let absent = node.absent();
-    ensure!(
-        absent.is_empty(),
-        "{text} Fix: start {}, then run this command again",
-        node.conf.phrase(&absent)
-    );
-    Ok(text)
 }

@@ -1,8 +1,6 @@
 //! Plans `join`: a certificate and a running quorum device for this node.
 
-use super::apart::{
-    danger_of_mixed_keys, danger_of_moved_vote, danger_of_unseen_nodes, danger_of_wasted_vote,
-};
+use super::apart::{danger_of_mixed_keys, danger_of_unseen_nodes};
 use super::terms::{
     OTHER_ALGORITHM, check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node,
 };
@@ -76,7 +74,6 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     edits.extend(end_two_node(node));
 
     plan.hold_new_device_back(node);
-    plan.notes.extend(danger_of_cold_start(node));
     if wish.take_over {
         plan.end_wait_for_absent_nodes(node)?;
     }
@@ -94,8 +91,6 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.hold_new_arbiters_back(node, &config);
     check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
-    plan.warnings
-        .extend(danger_of_moved_vote(node, &config, wish.take_over));
     let names = arbiters_of(&new);
     if keeps_list && (!node.has_used_device() || !node.runs_with(&config)) {
         plan.check_list(node, &names, answers)?;
@@ -104,8 +99,6 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // Another CA separates the new server from the old one anyway.
         if !changes_ca(wish, answers) {
             plan.change_port(&present, config.port, answers)?;
-            plan.warnings
-                .extend(danger_of_wasted_vote(node, &config, wish.take_over));
         }
         // Only our arbiter makes tokens.
         if keeps_list && addresses(&present) != addresses(&config) {
@@ -150,22 +143,6 @@ fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
 fn changes_ca(wish: &Join, answers: &Answers) -> bool {
     wish.enrolled == Some(Enrolled::WithOtherCa)
         || answers.enrolment == Some(Enrolment::OtherAuthority)
-}
-
-/// Warns that `wait_for_all` also waits for the votes of the device, which no node casts before the last one has joined.
-fn danger_of_cold_start(node: Node<'_>) -> Option<String> {
-    let missing = node.peers_without_device();
-    let is_at_risk = node.conf.text.is_set("quorum.wait_for_all")
-        && !node.has_used_device()
-        && !node.has_working_peer()
-        && !missing.is_empty();
-    is_at_risk.then(|| {
-        format!(
-            "Do not restart the cluster before you have run this command on {}. With wait_for_all, this node could stay \
-             without quorum until then.",
-            node.conf.phrase(&missing)
-        )
-    })
 }
 
 /// Returns the edit that switches `two_node` off.

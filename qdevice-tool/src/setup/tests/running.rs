@@ -5,7 +5,6 @@ use super::{cluster, join};
 use crate::setup::judge::Standing;
 use crate::setup::plan::plan;
 use crate::setup::step::Step;
-use crate::setup::wish::{Address, Answer, Answers, SetArbiters, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, TieBreaker};
 use libqdevice::report::{ConnectionState, HeuristicsMode};
@@ -172,44 +171,4 @@ fn one_question_lists_all_faults_of_a_restart() {
         assert_eq!(question.matches(text).count(), 1, "{question}");
     }
     assert_eq!(warnings(&site, &[Step::Load]), "");
-}
-
-#[test]
-fn warns_of_new_names_of_c_arbiters() {
-    // Each letter is an arbiter, and a capital one runs the C program.
-    for (present, wanted, may_be_renamed) in [
-        ("a", "x", false),
-        ("A", "x", true),
-        ("aBC", "axy", true),
-        ("aBC", "abx", false),
-        ("aBC", "b", false),
-    ] {
-        let mut site = joined(2, Algorithm::FfSplit).site(0);
-        site.daemon.has_agreement = true;
-        let Process::Running(report) = &mut site.daemon.process else {
-            panic!("no daemon");
-        };
-        let model = report.all_servers().remove(0);
-        for letter in present.chars() {
-            let mut server = model.clone();
-            server.host = letter.to_lowercase().to_string();
-            server.link.has_lease = Some(letter.is_lowercase());
-            report.servers.push(server);
-        }
-        let hosts: Vec<String> = wanted.chars().map(String::from).collect();
-        let mut answers = Answers::default();
-        for host in &hosts {
-            answers
-                .arbiters
-                .insert(Address::new(host, 5403), Answer::Accepts);
-        }
-        let wish = Wish::SetArbiters(SetArbiters {
-            hosts,
-            port: None,
-            take_over: false,
-        });
-        let plan = plan(&site, &wish, &answers).unwrap();
-        let warns = plan.warnings.concat().contains("admits a node only once");
-        assert_eq!(warns, may_be_renamed, "{present} to {wanted}");
-    }
 }

@@ -158,31 +158,6 @@ fn set_warns_of_other_edits() {
 }
 
 #[test]
-fn set_warns_of_a_wasted_vote() {
-    for (is_lost, is_apart, warns) in [
-        (true, true, true),
-        (false, true, false),
-        (true, false, false),
-    ] {
-        let mut world = joined(2, Algorithm::FfSplit);
-        if is_lost {
-            world.arbiters.remove("a");
-        }
-        if is_apart {
-            world.nodes[1].switch_off();
-        }
-        world.settle();
-        let (site, wish) = (world.site(0), set("copy"));
-        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(
-            plan.warnings.concat().contains("No half"),
-            warns,
-            "{plan:?}"
-        );
-    }
-}
-
-#[test]
 fn set_warns_of_a_shorter_list() {
     let mut world = joined(2, Algorithm::FfSplit);
     let hosts = ["a", "copy", "third"].map(str::to_owned);

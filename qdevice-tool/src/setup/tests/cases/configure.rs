@@ -5,7 +5,7 @@ use crate::setup::plan::plan;
 use crate::setup::step::Step;
 use crate::setup::tests::cluster;
 use crate::setup::tests::world::{SbdModel, World};
-use crate::setup::wish::{Address, Wish};
+use crate::setup::wish::Wish;
 use crate::site::TWO_NODE;
 use corosync_net_certutil::{Rules, Terms};
 use libqdevice::base::{Algorithm, NodeId, TieBreaker};
@@ -47,24 +47,6 @@ fn configure_has_the_guards_of_join() {
     whole(&mut world, 0, &configure).unwrap();
     assert!(world.nodes[0].is_joining);
     assert_eq!(world.nodes[0].file.text(TWO_NODE).as_deref(), Some("0"));
-}
-
-#[test]
-fn leaving_plain_arbiter_needs_all_nodes() {
-    let wish = Wish::Configure(vec!["copy".to_owned()], 5403);
-    let planned = |world: &World| {
-        let mut site = world.site(0);
-        site.daemon.has_agreement = true;
-        let mut answers = world.answers(0, &site, &wish);
-        answers.only_without_tls = Some(Address::new("a", 5403));
-        plan(&site, &wish, &answers)
-    };
-    let mut world = joined(2, Algorithm::FfSplit);
-    let notes = planned(&world).unwrap().notes.concat();
-    assert!(notes.contains("requires TLS"), "{notes}");
-    world.nodes[1].switch_off();
-    let refusal = planned(&world).unwrap_err().to_string();
-    assert!(refusal.contains("Fix: start"), "{refusal}");
 }
 
 #[test]

@@ -193,20 +193,6 @@ fn reinstalled_only_arbiter_needs_no_consent() {
     assert_eq!(run.questions, "");
 }
 
-#[test]
-fn join_warns_of_cold_start_with_wait_for_all() {
-    for (quorum, expected) in [("wait_for_all: 1\n", [true, false]), ("", [false, false])] {
-        let (mut world, wish) = (cluster(2, quorum, None), join("a", Algorithm::FfSplit));
-        let warns = [0, 1].map(|node| {
-            let site = world.site(node);
-            let plan = plan(&site, &wish, &world.answers(node, &site, &wish)).unwrap();
-            whole(&mut world, node, &wish).unwrap();
-            plan.notes.concat().contains("Do not restart the cluster")
-        });
-        assert_eq!(warns, expected, "{quorum}");
-    }
-}
-
 /// Each node starts alone, so it expects the fewest votes that the file allows.
 #[test]
 fn uneven_votes_need_no_expected_votes() {
@@ -365,23 +351,6 @@ fn join_warns_of_prepared_timeouts() {
         let site = world.site(0);
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(plan.warnings.concat().contains("sync_timeout"), warns);
-    }
-}
-
-#[test]
-fn join_warns_if_it_can_move_the_vote() {
-    for (value, stopped, warns) in [("off", 0, true), ("off", 1, true), ("on", 0, false)] {
-        let mut world = joined(2, Algorithm::FfSplit);
-        let key = "quorum.device.net.keep_active_partition_tie_breaker";
-        let node = &mut world.nodes[0];
-        node.file.apply(&Remedy::Set(key, value.to_owned()));
-        node.boot();
-        node.daemon = None;
-        node.has_voted = true;
-        world.nodes[stopped].switch_off();
-        let (site, wish) = (world.site(0), Wish::Join(Join::default()));
-        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.warnings.concat().contains("their vote"), warns);
     }
 }
 

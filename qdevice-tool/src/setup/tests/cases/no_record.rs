@@ -199,25 +199,6 @@ fn remove_gives_both_nodes_two_node() {
     }
 }
 
-#[test]
-fn vote_shows_that_c_daemon_is_connected() {
-    for has_arbiter in [true, false] {
-        let mut world = without_records();
-        if !has_arbiter {
-            world.nodes[0].ca = None;
-        }
-        let (mut site, wish) = (world.site(0), set("copy"));
-        site.daemon.process = Process::WithoutReport;
-        world.nodes[0].ca = Some(1);
-        let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        let warns = plan
-            .warnings
-            .concat()
-            .contains("does not reach its present");
-        assert_eq!(warns, !has_arbiter);
-    }
-}
-
 /// The take-over on the node with a record must not wait for the other one, which waits for its vote.
 #[test]
 fn waiting_peer_is_not_behind() {
