@@ -53,6 +53,12 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
             ))?;
             change.step(&action, || Ok(certificates.replace_backup(file)?))?
         } else {
+            ensure!(
+                !file.exists(),
+                "{} already exists. It is no backup of this server, or has certificates or revocations that the server lacks. \
+                 Fix: name another file",
+                file.display()
+            );
             certificates.check_backup(file)?;
             change.step(&action, || Ok(certificates.backup(file)?))?
         };

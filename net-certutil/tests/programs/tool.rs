@@ -99,7 +99,7 @@ fn backup_replaces_an_earlier_one_with_consent() {
     assert_eq!(tool(&host, "certs revoke d --yes").exit, Some(0));
     assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
     fs::write(host.path("qnetd/nssdb/revoked.txt"), "").unwrap();
-    assert_fails_alike(&host, line, "already exists");
+    assert_fails_alike(&host, line, "revocations that the server lacks");
 }
 
 #[test]
