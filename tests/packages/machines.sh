@@ -14,8 +14,18 @@ unusual_machines() { # ROOT
         [ $maker = theirs ] || without_procps
         without_new_proc
         name_in_other_case
+        [ $maker = ours ] || on_armv6
         down
     done
+}
+
+# A stand-in for uname shows the processor of a Raspberry Pi Zero.
+on_armv6() {
+    give "$(ours qnetd)"
+    sh_inside 'printf "#!/bin/sh\necho armv6l\n" >/usr/local/bin/uname; chmod +x /usr/local/bin/uname; systemctl start corosync-qnetd'
+    check "on ARMv6, our server refuses to replace that of C" sh_inside \
+        'PATH=/usr/local/bin:$PATH dpkg -i /root/give/corosync-qnetd_4*.deb 2>&1 | grep "needs ARMv7"'
+    check "which still runs" sh_inside 'corosync-qnetd -v | grep "version .3\." && systemctl is-active corosync-qnetd'
 }
 
 corosync_starts() { sh_inside 'wc -l </run/corosync-starts'; }
