@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display};
 use std::ops::Deref;
 
-/// What an administrator should do. It dereferences to its text, which is all that a report has of it.
+/// Steps for an administrator. A fix dereferences to its text, and a report has only that text.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Fix {

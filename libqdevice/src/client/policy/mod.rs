@@ -1,4 +1,4 @@
-//! What a node asks of its guard and of corosync. Only the guard decides whether a poll is safe.
+//! Requests of a node to its guard and to corosync. Only the guard decides whether a poll is safe.
 
 pub(super) mod forced;
 pub(super) mod heuristics;
