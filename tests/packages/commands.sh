@@ -80,7 +80,7 @@ refuses_reload() { # FILE ARGUMENTS
 }
 
 commands_plain() { # ROOT
-    local commands=0 set_up=docs/guide/cluster-tools.md token name
+    local commands=0 set_up=docs/reference/commands.md token name
     say "One command on each machine: plain corosync"
     installed_machines "$1" || return
     shows server 'corosync-qnetd-tool token trial' $set_up
