@@ -5,7 +5,8 @@ use super::conf_file;
 use super::load::{self, ReloadRefused};
 use super::step::{Step, Stored};
 use crate::site::{
-    CONF, COROSYNC, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site, Votequorum,
+    CHANGE_MARKER, CONF, COROSYNC, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site,
+    Votequorum,
 };
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::certs::JoinToken;
@@ -13,7 +14,7 @@ use libqdevice::client::JOINING_FILE;
 use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::{durable, stored_file};
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 use tool_common::change::Change;
 use tool_common::doctor::options_file;
@@ -69,7 +70,7 @@ impl Machine<'_> {
         if let (Some(node), true) = (self.site.node()?, has_changed(CONF)) {
             conf_file::restore(&node.conf.local, change)?;
         }
-        if done.contains(&Step::HoldVoteBack) {
+        if done.iter().any(Step::begins_wait) {
             self.perform(&Step::ReleaseVote, change)?;
         }
         Ok(())
@@ -85,12 +86,8 @@ impl Machine<'_> {
                 }
                 Ok(())
             }
-            Step::HoldVoteBack => {
-                let action = "Hold the vote back until every node has the device";
-                change
-                    .step(action, || Ok(create(Path::new(JOINING_FILE))?))
-                    .map(drop)
-            }
+            Step::HoldVoteBack => hold_back("the device", b"", change),
+            Step::HoldChangeBack => hold_back("the new arbiters", CHANGE_MARKER, change),
             Step::ReleaseVote => {
                 let action = "Stop holding the vote back";
                 change.step(action, || Ok(delete(JOINING_FILE)?)).map(drop)
@@ -157,12 +154,20 @@ fn check_daemon_can_start() -> Result<()> {
     Ok(())
 }
 
-/// Creates an empty file that survives a crash.
-fn create(file: &Path) -> io::Result<()> {
-    let dir = file.parent().unwrap_or(file);
-    fs::create_dir_all(dir)?;
-    File::create(file)?.sync_all()?;
-    durable::sync_name(file)
+/// Writes the marker, so that it survives a crash. The daemon then waits until every node has `what`.
+fn hold_back(what: &str, marker: &[u8], change: &mut Change) -> Result<()> {
+    let path = Path::new(JOINING_FILE);
+    change.step(
+        &format!("Hold the vote back until every node has {what}"),
+        || {
+            fs::create_dir_all(path.parent().unwrap_or(path))?;
+            let mut file = File::create(path)?;
+            file.write_all(marker)?;
+            file.sync_all()?;
+            Ok(durable::sync_name(path)?)
+        },
+    )?;
+    Ok(())
 }
 
 fn delete_file(file: &str, change: &mut Change) -> Result<()> {

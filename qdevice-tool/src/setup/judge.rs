@@ -175,7 +175,7 @@ impl Harm {
             }
             Self::VoteBesideNodeWithoutDevice => format!(
                 "{absent} must be switched off, and must not start corosync before you have run join there. A node without \
-                 the device can be quorate beside this one, which causes split brain."
+                 the device can be quorate beside this one, which causes split brain. Any earlier arbiter must be off too."
             ),
             Self::AbsentNodeKeepsDevice => format!(
                 "{absent} may have the device too. Go on only if you have not run join --take-over there, because it could \
@@ -288,7 +288,7 @@ impl<'a> State<'a> {
     fn take(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Enrol { is_other_ca, .. } => self.has_changed_ca = *is_other_ca,
-            Step::HoldVoteBack => self.has_joining_file = true,
+            Step::HoldVoteBack | Step::HoldChangeBack => self.has_joining_file = true,
             Step::ReleaseVote | Step::Delete(Stored::Joining) => self.has_joining_file = false,
             Step::Change(_, edits) => self.file = edits.apply(&self.file)?,
             Step::Reload => {

@@ -129,7 +129,7 @@ impl Procedure<'_> {
             (plan.up_to_enrolment(), self.change.is_dry_run())
         {
             if let Err(error) = self.machine(&site).apply(steps, self.change) {
-                if steps.contains(&Step::HoldVoteBack) {
+                if steps.iter().any(Step::begins_wait) {
                     self.change.note(
                         "This node may stay without its vote until this command has succeeded. To keep the earlier arbiter \
                          instead, run corosync-qdevice-tool join without a token when that works again.",

@@ -28,6 +28,13 @@ pub(super) fn report_vote(
     if let Some(health) = health.filter(|health| health.state == HealthState::NamedTwice) {
         bail!("{health}");
     }
+    // The nodes that are down have the device, and may have the vote of the earlier arbiters.
+    let is_change = before.has_used_device();
+    let state = match state {
+        State::JoiningWithout(nodes) if is_change => &State::NeedsTakeOver(nodes.clone()),
+        State::Joining(nodes) if is_change => &State::Behind(nodes.clone()),
+        _ => state,
+    };
     let (word, awaited) = match state {
         State::Voting => ("voting", &[][..]),
         State::Joining(nodes)
@@ -198,8 +205,8 @@ fn voting_text(node: Node<'_>) -> String {
         return format!("The cluster is quorate, and {who} node has the vote of {arbiters}.");
     }
     format!(
-        "This partition is quorate and has the vote of {arbiters}. Run the same command on {} when {} back, but \
-         without --take-over.",
+        "This partition is quorate and has the vote of {arbiters}. Give {} the same arbiters when {} back, with join TOKEN or \
+         arbiters set, but without --take-over.",
         node.conf.phrase(&absent),
         verb(&absent, "it is", "they are")
     )

@@ -45,7 +45,9 @@ pub(super) enum Step {
     },
     /// Lets the daemon wait with its first vote until every node has the device.
     HoldVoteBack,
-    /// Ends that wait at the next start of the daemon.
+    /// Lets the daemon wait until every node has the new arbiters.
+    HoldChangeBack,
+    /// Ends either wait at the next start of the daemon.
     ReleaseVote,
     Change(ConfFile, Edits),
     StartCorosync,
@@ -111,11 +113,17 @@ impl Plan {
 }
 
 impl Step {
+    pub(super) const fn begins_wait(&self) -> bool {
+        matches!(self, Self::HoldVoteBack | Self::HoldChangeBack)
+    }
+
     /// Describes a site on which this step [has not worked](Self::has_worked).
     pub(super) const fn failure(&self) -> &'static str {
         match self {
             Self::Enrol { .. } => "This node has no certificate.",
-            Self::HoldVoteBack => "corosync-qdevice has started before its vote was held back.",
+            Self::HoldVoteBack | Self::HoldChangeBack => {
+                "corosync-qdevice has started before its vote was held back."
+            }
             Self::ReleaseVote | Self::Delete(_) => "A deleted file exists again.",
             Self::Change(..) => "corosync.conf has lost the change.",
             Self::StartCorosync | Self::RestartCorosync | Self::Load | Self::Reload => {
@@ -133,14 +141,16 @@ impl Step {
     /// A start ends the effect of a stop. A wait has none before a daemon starts.
     pub(super) fn first_without_effect<'a>(steps: &'a [Self], site: &Site) -> Option<&'a Self> {
         let starts = steps.contains(&Self::StartDaemon) || steps.contains(&Self::RestartDaemon);
-        let hidden = if starts {
-            Self::StopDaemon
-        } else {
-            Self::HoldVoteBack
+        let is_hidden = |step: &Self| {
+            if starts {
+                *step == Self::StopDaemon
+            } else {
+                step.begins_wait()
+            }
         };
         steps
             .iter()
-            .find(|step| **step != hidden && !step.has_worked(site))
+            .find(|step| !is_hidden(step) && !step.has_worked(site))
     }
 
     /// Whether a site shows the effect that this step has, together with the later ones of its plan.
@@ -150,7 +160,7 @@ impl Step {
         match self {
             Self::Enrol { .. } => daemon.has_certificates,
             // The daemon ends the wait by itself.
-            Self::HoldVoteBack => !daemon.has_unread_wait(),
+            Self::HoldVoteBack | Self::HoldChangeBack => !daemon.has_unread_wait(),
             Self::ReleaseVote | Self::Delete(Stored::Joining) => !daemon.has_joining_file,
             Self::Change(_, edits) => node.is_some_and(|node| {
                 edits.are_in(&node.conf.text) && edits.are_in(&node.conf.local)

@@ -164,7 +164,8 @@ pub(super) fn nodes_to_join(
 ) -> Vec<NodeId> {
     let mut missing = not_joined(report);
     // The daemon recognizes a working C node only at an arbiter. So it first has to reach one itself.
-    if !has_connection(report) && missing.iter().any(|other| view.has_vote(*other)) {
+    let is_working = |other: &NodeId| view.is_member(*other) && view.has_vote(*other);
+    if !has_connection(report) && missing.iter().any(is_working) {
         return Vec::new();
     }
     // After a change of the arbiter, the daemons of the other nodes still have the earlier one.

@@ -9,6 +9,7 @@ use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSetting
 use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{AwaitedFor, DeviceReport, HeuristicsMode};
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
 use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::deadline::{Question, ask};
@@ -19,6 +20,9 @@ pub(crate) const QDEVICE: Service = Service("corosync-qdevice");
 
 /// While this file exists, corosync-qdevice-resume.service starts the daemon with corosync, even if it is disabled.
 pub(crate) const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
+
+/// Contents of [`JOINING_FILE`] during a change of the arbiters. Any other contents stand for a new device.
+pub(crate) const CHANGE_MARKER: &[u8] = b"version 1\nchange\n";
 
 #[derive(Debug, Clone)]
 #[expect(
@@ -36,6 +40,8 @@ pub(crate) struct Daemon {
     pub(crate) start: Known<Start>,
     /// Whether [`JOINING_FILE`] exists. A daemon reads it only when it starts.
     pub(crate) has_joining_file: bool,
+    /// Whether that file holds back only a change of the arbiters. All nodes then have the device.
+    pub(crate) waits_for_change: bool,
     /// Whether the daemon has written the file with the arbiters that gave it the vote.
     pub(crate) has_voted: bool,
     /// The arbiters in that file. The daemon also writes it if it has only met the other nodes.
@@ -141,6 +147,7 @@ impl Daemon {
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: known(questions.start),
             has_joining_file: Path::new(JOINING_FILE).exists(),
+            waits_for_change: fs::read(JOINING_FILE).is_ok_and(|text| text == CHANGE_MARKER),
             has_voted: Path::new(&settings.server_file).exists(),
             stored_arbiters: stored.hosts().map(str::to_owned).collect(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
@@ -284,7 +291,7 @@ mod tests {
         let mut servers = LastServers::new(&"old".into());
         servers.agreement = Some(agreed);
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, servers.to_text()).unwrap();
+        fs::write(&file, servers.to_text()).unwrap();
         assert!(stored(file.path(), &"old".into()).has_agreement());
         assert!(!stored(file.path(), &"new".into()).has_agreement());
 

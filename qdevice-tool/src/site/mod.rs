@@ -36,7 +36,7 @@ pub(crate) use conf::{
 };
 pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, RESTORE_DEVICE, corosync_log};
 pub(crate) use daemon::{
-    Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
+    CHANGE_MARKER, Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join, not_joined,
 };
 pub(crate) use fencing::Fencing;
 pub(crate) use names::{Addresses, is_of_family, resolve};
@@ -240,14 +240,16 @@ impl<'a> Node<'a> {
     /// Whether this node has worked with the device in its file. It must then vote also while another node is down.
     pub(crate) fn has_used_device(self) -> bool {
         let daemon = &self.site.daemon;
+        let has_run =
+            daemon.process.answers() || daemon.has_voted && !self.may_have_removed_device();
         self.conf.has_working_device()
-            && !daemon.is_joining()
-            && (daemon.process.answers() || daemon.has_voted && !self.may_have_removed_device())
+            && (daemon.waits_for_change || has_run && !daemon.is_joining())
     }
 
     /// Whether the first vote of this node must wait for the other nodes, but nothing holds it back yet.
     pub(crate) fn lacks_first_wait(self) -> bool {
-        !self.has_used_device() && !self.site.daemon.is_joining()
+        let daemon = &self.site.daemon;
+        !self.has_used_device() && (!daemon.is_joining() || daemon.waits_for_change)
     }
 
     /// Whether the cluster may have run without a device since the last vote of this node.

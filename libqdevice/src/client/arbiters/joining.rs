@@ -140,16 +140,19 @@ impl Peers<'_> {
     }
 
     /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.
+    ///
+    /// Leaves out a node that waits while this one works. That node has begun a change, which this one should follow.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
         if !own.agreement.sets.is_empty() {
             return Vec::new();
         }
+        let differs = |other: &Announcement| {
+            (own.is_joining || !other.is_joining)
+                && !is_same(&wanted_names(other), &wanted_names(own))
+        };
         self.others()
-            .filter(|node| {
-                self.announcement(*node)
-                    .is_some_and(|other| !is_same(&wanted_names(other), &wanted_names(own)))
-            })
+            .filter(|node| self.announcement(*node).is_some_and(differs))
             .collect()
     }
 

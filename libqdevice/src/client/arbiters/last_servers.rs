@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Id that no server has. Stands for a server that is no longer configured.
 pub const OTHER_SERVER: u64 = 0;
 
-/// Empty file that `corosync-qdevice-tool join` creates. While it exists, a starting daemon casts no vote until the nodes
-/// count the same arbiters. It then deletes the file.
+/// File that `corosync-qdevice-tool` creates. While it exists, a starting daemon casts no vote until the nodes count the same
+/// arbiters. It then deletes the file. Only the tool reads the contents, which are empty for a new device.
 pub const JOINING_FILE: &str = "/var/lib/corosync/qdevice-joining";
 
 /// Servers that gave this node the vote, and the agreement of the nodes. The daemon stores them in a file.

@@ -308,6 +308,19 @@ fn returns_to_c_server_beside_a_working_device() {
     assert_eq!(connection(&node), ConnectionState::Connected);
 }
 
+#[test]
+fn change_of_a_waiting_node_is_no_other_name() {
+    let mut node = Node::new(&["a"], StoredAgreement::default());
+    join(&mut node, &[1, 2]);
+    for is_joining in [true, false] {
+        hear(&mut node, |two| {
+            (two.wanted, two.is_joining) = (set(&[("b", 6)]), is_joining);
+        });
+        let others = node.servers.view().peers().unwrap().with_other_names();
+        assert_eq!(others.is_empty(), is_joining);
+    }
+}
+
 /// The last process may have had its vote from another arbiter.
 #[test]
 fn inherits_vote_only_with_agreement() {

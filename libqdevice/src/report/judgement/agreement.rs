@@ -56,12 +56,13 @@ impl Case<'_> {
     fn not_joined(&self, nodes: &[NodeId]) -> Finding {
         let who = self.nodes(nodes);
         let mut remedy = format!(
-            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used"
+            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used. After arbiters set, \
+             run that command there instead"
         );
         if nodes.iter().all(|node| self.absent.contains(node)) {
             remedy.push_str(
-                ". If corosync already runs there, repair the network between the nodes. To go on while a node is off, run \
-                 corosync-qdevice-tool join --take-over here",
+                ". If corosync already runs there, repair the network between the nodes. To go on while a node is off, switch \
+                 any earlier arbiter off, and run corosync-qdevice-tool join --take-over here",
             );
         }
         let text =

@@ -107,6 +107,7 @@ impl Node {
                 process: Process::Stopped,
                 start: Ok(Start::Together),
                 has_joining_file: false,
+                waits_for_change: false,
                 has_voted: true,
                 has_agreement: true,
                 is_interrupted: false,

@@ -14,15 +14,15 @@ impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.
     pub(super) fn hold_new_device_back(&mut self, node: Node<'_>) {
         if node.lacks_first_wait() {
-            self.begin_wait(node);
+            self.begin_wait(Step::HoldVoteBack);
         }
     }
 
     /// Lets the daemon wait if it changes to these arbiters without a stored agreement.
     pub(super) fn hold_new_arbiters_back(&mut self, node: Node<'_>, config: &ClientConfig) {
         let daemon = &node.site.daemon;
-        if !daemon.has_agreement && !daemon.keeps_arbiters(config) {
-            self.begin_wait(node);
+        if !daemon.has_agreement && !daemon.is_joining() && !daemon.keeps_arbiters(config) {
+            self.begin_wait(Step::HoldChangeBack);
         }
     }
 
@@ -38,8 +38,8 @@ impl Plan {
             Some(Enrolment::Missing) => !daemon.has_certificates && !is_connected,
             Some(Enrolment::Accepted) | None => false,
         };
-        if may_change_ca && !daemon.has_agreement {
-            self.begin_wait(node);
+        if may_change_ca && !daemon.has_agreement && !daemon.is_joining() {
+            self.begin_wait(Step::HoldChangeBack);
             if daemon.works() {
                 self.steps.push(Step::StopDaemon);
             }
@@ -47,10 +47,10 @@ impl Plan {
     }
 
     /// The wait comes before the change of the file, so that it also holds after a crash between the two steps.
-    fn begin_wait(&mut self, node: Node<'_>) {
-        if !node.site.daemon.is_joining() && !self.steps.contains(&Step::HoldVoteBack) {
+    fn begin_wait(&mut self, step: Step) {
+        if !self.steps.iter().any(Step::begins_wait) {
             let done_before = self.up_to_enrolment().map_or(0, |(steps, _)| steps.len());
-            self.steps.insert(done_before, Step::HoldVoteBack);
+            self.steps.insert(done_before, step);
         }
     }
 
@@ -76,7 +76,7 @@ impl Plan {
             && !self.steps.contains(&Step::RestartDaemon)
             && !self.steps.contains(&Step::StopDaemon)
         {
-            self.steps.retain(|step| *step != Step::HoldVoteBack);
+            self.steps.retain(|step| !step.begins_wait());
             let delete = Step::Delete(Stored::Joining);
             self.steps.extend(daemon.has_joining_file.then_some(delete));
         }

@@ -81,7 +81,7 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
 /// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
 fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
     match &answers.disk_fault {
-        Some(fault) if plan.steps.contains(&Step::HoldVoteBack) => bail!(
+        Some(fault) if plan.steps.iter().any(Step::begins_wait) => bail!(
             "corosync-qdevice could not write {}: {fault}. The cluster would get no vote. Fix: free space on that disk or \
              make it writable, then run this command again",
             site.daemon.settings.server_file

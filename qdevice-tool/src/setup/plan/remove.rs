@@ -269,7 +269,7 @@ impl Plan {
     fn leave_daemon_off(&mut self, node: Node<'_>) -> Result<()> {
         let daemon = &node.site.daemon;
         self.stop_daemon(daemon)?;
-        if node.lets_minority_win() && !daemon.is_joining() {
+        if node.lets_minority_win() && (!daemon.is_joining() || daemon.waits_for_change) {
             // A running daemon would not see the wait. The others may go on as soon as this one is disabled.
             let disable = self.steps.iter().position(|step| *step == Step::Disable);
             let disable = disable.map(|at| self.steps.remove(at));

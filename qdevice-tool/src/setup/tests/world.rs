@@ -45,6 +45,8 @@ pub(super) struct Machine {
     pub(super) is_joining: bool,
     /// Whether the file that holds the vote back was created beside a daemon that works. Only the next daemon reads it.
     pub(super) has_unread_wait: bool,
+    /// Whether the wait is only for a change of the arbiters.
+    pub(super) is_changing: bool,
     pub(super) has_voted: bool,
     /// The arbiters of its last vote.
     pub(super) voted_with: Option<Vec<String>>,
@@ -72,6 +74,7 @@ impl Machine {
             is_enabled: false,
             is_joining: false,
             has_unread_wait: false,
+            is_changing: false,
             has_voted: false,
             voted_with: None,
             before_join: None,
@@ -181,12 +184,17 @@ impl World {
 
     pub(super) fn take(&mut self, index: usize, step: &Step) {
         let node = &mut self.nodes[index];
+        if step.begins_wait() {
+            node.is_changing = *step == Step::HoldChangeBack;
+        }
         match step {
             Step::Enrol { arbiter, .. } => node.ca = Some(self.arbiters[&*arbiter.host]),
-            Step::HoldVoteBack if node.daemon.is_some() && !node.is_joining => {
+            Step::HoldVoteBack | Step::HoldChangeBack
+                if node.daemon.is_some() && !node.is_joining =>
+            {
                 node.has_unread_wait = true;
             }
-            Step::HoldVoteBack => node.is_joining = true,
+            Step::HoldVoteBack | Step::HoldChangeBack => node.is_joining = true,
             Step::ReleaseVote | Step::Delete(Stored::Joining) => {
                 (node.is_joining, node.has_unread_wait, node.before_join) = (false, false, None);
             }
@@ -239,6 +247,7 @@ impl World {
                     Start::ByHand
                 }),
                 has_joining_file: node.is_joining || node.has_unread_wait,
+                waits_for_change: node.is_changing && (node.is_joining || node.has_unread_wait),
                 has_voted: node.has_voted && self.has_records,
                 has_agreement: node.has_voted && self.has_records && self.has_agreements,
                 is_interrupted: false,

@@ -236,7 +236,7 @@ fn join_waits_with_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
     let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
-    assert_eq!(run.steps[0], Step::HoldVoteBack);
+    assert_eq!(run.steps[0], Step::HoldChangeBack);
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn join_deletes_a_wait_that_no_daemon_has_read() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].has_unread_wait = true;
     let run = whole(&mut world.clone(), 0, &set("copy")).unwrap();
-    assert_eq!(run.steps[0], Step::HoldVoteBack);
+    assert_eq!(run.steps[0], Step::HoldChangeBack);
     let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
     assert_eq!(run.steps, [Step::Delete(Stored::Joining)]);
 }
@@ -456,7 +456,7 @@ fn token_does_not_hide_edited_arbiters() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
     let run = whole(&mut world, 0, &join("copy", Algorithm::FfSplit)).unwrap();
-    assert_eq!(run.steps[0], Step::HoldVoteBack);
+    assert_eq!(run.steps[0], Step::HoldChangeBack);
 }
 
 #[test]
@@ -467,6 +467,6 @@ fn c_daemon_keeps_its_arbiter() {
         site.daemon.process = Process::WithoutReport;
         site.daemon.arbiter_in_text = Some((started_with.to_owned(), 5403));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-        assert_eq!(plan.steps.contains(&Step::HoldVoteBack), waits);
+        assert_eq!(plan.steps.contains(&Step::HoldChangeBack), waits);
     }
 }

@@ -32,7 +32,7 @@ fn change_without_agreement_waits() {
             let mut world = joined(2, Algorithm::FfSplit);
             world.has_agreements = has_agreement;
             let run = whole(&mut world, 0, &wish).unwrap();
-            assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_agreement);
+            assert_eq!(run.steps.iter().any(Step::begins_wait), !has_agreement);
         }
     }
 }
@@ -46,8 +46,9 @@ fn take_over_ends_the_wait_of_a_change() {
     };
     for take_over in [false, false, true] {
         wish.take_over = take_over;
-        whole(&mut world, 0, &Wish::SetArbiters(wish.clone())).unwrap();
+        let run = whole(&mut world, 0, &Wish::SetArbiters(wish.clone())).unwrap();
         assert_eq!(world.can_vote(0), take_over);
+        assert!(!take_over || run.questions.is_empty(), "{run:?}");
     }
 }
 
@@ -94,7 +95,7 @@ fn new_arbiter_waits_without_corosync() {
         world.has_records = has_records;
         world.nodes[0].switch_off();
         let run = whole(&mut world, 0, &set(host)).unwrap();
-        assert_eq!(run.steps.contains(&Step::HoldVoteBack), waits);
+        assert_eq!(run.steps.iter().any(Step::begins_wait), waits);
     }
 }
 
@@ -105,7 +106,7 @@ fn stopped_daemon_needs_a_record() {
         let mut world = joined(2, Algorithm::FfSplit);
         (world.has_records, world.nodes[0].daemon) = (has_records, None);
         let run = whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
-        assert_eq!(run.steps.contains(&Step::HoldVoteBack), !has_records);
+        assert_eq!(run.steps.iter().any(Step::begins_wait), !has_records);
     }
 }
 
@@ -160,7 +161,7 @@ fn new_ca_without_agreement_stops_the_daemon() {
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         let waits = plan
             .steps
-            .starts_with(&[Step::HoldVoteBack, Step::StopDaemon]);
+            .starts_with(&[Step::HoldChangeBack, Step::StopDaemon]);
         assert_eq!(waits, !has_agreement, "{:?}", plan.steps);
         assert_eq!(
             plan.steps.ends_with(&[Step::StartDaemon]),
@@ -256,7 +257,7 @@ fn join_undoes_a_failed_enrolment() {
         &mut |_, _| {},
     )
     .unwrap();
-    assert_eq!(first.steps, [Step::HoldVoteBack, Step::StopDaemon]);
+    assert_eq!(first.steps, [Step::HoldChangeBack, Step::StopDaemon]);
     world.arbiters.insert("a", 1);
     whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
     assert!(world.can_vote(0));
