@@ -197,6 +197,13 @@ impl<'a> Node<'a> {
         })
     }
 
+    /// Whether the device of any node in this partition casts the vote.
+    pub(crate) fn has_voting_member(self) -> bool {
+        !self
+            .select(|view, node| view.is_member(node) && view.has_vote(node))
+            .is_empty()
+    }
+
     /// Whether the daemon of another node in this partition polls votequorum.
     pub(crate) fn has_working_peer(self) -> bool {
         let alive = self.select(|view, node| view.is_member(node) && view.is_device_alive(node));

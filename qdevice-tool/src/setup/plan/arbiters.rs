@@ -121,10 +121,11 @@ impl Plan {
             let text = "The new arbiter may run the C program, which does not tell which nodes use it. If another node runs the \
                         C program too, a split can give two quorate halves until every node has the new arbiter. To prevent that, \
                         stop the present arbiter first.";
-            if c_nodes.is_empty() {
-                self.warnings.push(text.to_owned());
-            } else {
+            // A C arbiter hides the programs of the other nodes, but a vote shows that it still works.
+            if node.has_voting_member() {
                 self.questions.push(text.to_owned());
+            } else {
+                self.warnings.push(text.to_owned());
             }
         }
         Ok(())

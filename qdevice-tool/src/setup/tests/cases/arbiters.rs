@@ -6,8 +6,7 @@ use crate::setup::result::change_to_c_arbiter;
 use crate::setup::tests::{cluster, join};
 use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
-use crate::site::Process;
-use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
 
@@ -38,13 +37,13 @@ fn arbiters_set_holds_a_first_vote_back() {
 }
 
 #[test]
-fn c_node_and_c_arbiter_need_consent() {
-    let (world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
-    for (has_c_node, is_ours) in [(true, false), (false, false), (true, true)] {
-        let mut site = world.site(0);
-        if let (Process::Running(report), true) = (&mut site.daemon.process, has_c_node) {
-            report.other_programs = vec![NodeId(2)];
+fn c_arbiter_beside_working_one_needs_consent() {
+    for (is_old_up, is_ours) in [(true, false), (false, false), (true, true)] {
+        let (mut world, wish) = (joined(2, Algorithm::FfSplit), set("copy"));
+        if !is_old_up {
+            world.arbiters.remove("a");
         }
+        let site = world.site(0);
         let mut answers = world.answers(0, &site, &wish);
         let host = Host {
             processes: is_ours.then_some(7).into_iter().collect(),
@@ -54,7 +53,7 @@ fn c_node_and_c_arbiter_need_consent() {
         let plan = plan(&site, &wish, &answers).unwrap();
         let said = [plan.questions, plan.warnings]
             .map(|texts| texts.concat().contains("two quorate halves"));
-        assert_eq!(said, [has_c_node && !is_ours, !has_c_node && !is_ours]);
+        assert_eq!(said, [is_old_up && !is_ours, !is_old_up]);
     }
 }
 
