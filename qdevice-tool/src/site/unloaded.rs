@@ -50,7 +50,11 @@ impl Corosync {
         let changes_device =
             conf.has_device() != self.has_device() || self.has_rest_of_device(conf);
         let is_of_command = |key: &str| {
-            changes_device && concerns_device(key) || ARBITER_KEYS.contains(&key) || key == TWO_NODE
+            let requires_tls = key == TLS && conf.text(TLS).as_deref() == Some("required");
+            changes_device && concerns_device(key)
+                || ARBITER_KEYS.contains(&key)
+                || key == TWO_NODE
+                || requires_tls
         };
         let mut keys = self.differences(conf);
         keys.retain(|key| sections.iter().any(|one| key.starts_with(one)) && !is_of_command(key));
@@ -85,6 +89,7 @@ fn concerns_device(key: &str) -> bool {
 }
 
 const DEVICE: &str = "quorum.device.";
+const TLS: &str = "quorum.device.net.tls";
 const MODEL: &str = "quorum.device.model";
 
 const ARBITER_KEYS: [&str; 4] = [
@@ -162,6 +167,7 @@ mod tests {
             ("votes: 3", "votes: 2", "quorum.expected_votes"),
             ("device {", "two_node: 1\ndevice {", ""),
             ("host: h", "host: h\ntls: off", "quorum.device.net.tls"),
+            ("host: h", "host: h\ntls: required", ""),
             ("token: 3000\n", "", "totem.token"),
             (
                 ": a\n",
