@@ -58,21 +58,21 @@ pub(crate) fn shortfall(
     // If a disk cannot be read, the running sbd still shows that it has disks.
     let fix = match sbd.configured.as_ref().or(watchdog.as_ref()) {
         Ok(configured) if sbd.configured.is_ok() && fits(configured) => {
-            Fix::new([Step::StopCluster, Step::StartCluster]).or("sbd reads its settings only then")
+            Fix::new([Step::StopCluster, Step::StartCluster]).or("sbd reads its settings only when it starts")
         }
         Ok(Watchdog {
             disk: Some(disk), ..
         }) => Fix::new([
+            Step::ByHand(format!("set stonith-timeout above {twice}")),
             Step::StopCluster,
             Step::ByHand(format!(
                 "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, also for each further disk"
             )),
             Step::StartCluster,
-            Step::ByHand(format!("set stonith-timeout above {twice}")),
         ]),
         Ok(Watchdog { disk: None, .. }) | Err(_) => Fix::from(format!(
-            "set SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and stonith-watchdog-timeout to {twice} (also \
-             fencing-watchdog-timeout, if the cluster has that property)",
+            "set stonith-watchdog-timeout to {twice}, and fencing-watchdog-timeout if the cluster has that property. Then set \
+             SBD_WATCHDOG_TIMEOUT={needed} in {} on every node",
             sbd.file.display(),
         ))
         .then([Step::StopCluster, Step::StartCluster]),

@@ -212,7 +212,9 @@ fn certificates(
         return vec![Finding::warning(
             Code::TlsOff,
             "corosync.conf says tls: off: anybody on the network path can change votes",
-            Fix::from(enrol(config, Place::EveryNode)).then(require.steps().to_vec()),
+            Fix::from(enrol(config, Place::EveryNode))
+                .then(require.steps().to_vec())
+                .or("If the server runs the C program, update it first"),
         )];
     }
     let mut findings = check();

@@ -259,7 +259,7 @@ fn node_without_device(situation: &Situation, view: &QuorumView) -> Option<Strin
     let other = if one == view.node { other } else { one };
     (situation.nodes().len() == 2 && !view.is_device_alive(other)).then(|| {
         format!(
-            "No device runs on {}. If its corosync has two_node, both nodes are quorate after a split.",
+            "No device works on {}. If its corosync has two_node, both nodes are quorate after a split.",
             situation.names().phrase(other)
         )
     })

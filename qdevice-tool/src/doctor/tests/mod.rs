@@ -294,7 +294,7 @@ fn fix_prepares_what_join_would_refuse() {
     node.enable_sbd("SBD_WATCHDOG_TIMEOUT=5");
     let fix = node.findings().remove(0).remedy.unwrap();
     assert!(
-        fix.starts_with("set SBD_WATCHDOG_TIMEOUT=35") && !fix.contains("token"),
+        fix.contains("set SBD_WATCHDOG_TIMEOUT=35") && !fix.contains("token"),
         "{fix}"
     );
 }
