@@ -134,7 +134,7 @@ pub(super) fn conf_of(cluster: &Cluster, id: u32) -> Result<String> {
 }
 
 /// Returns a server with another CA, and the arguments of `join` for it.
-fn second_server(cluster: &Cluster) -> Result<(crate::host::Host, String)> {
+pub(super) fn second_server(cluster: &Cluster) -> Result<(crate::host::Host, String)> {
     let address = addresses(2)[1];
     let host = cluster.add_host("second", address)?;
     let token = quick_token(cluster, &host, CLUSTER, &address.to_string())?;

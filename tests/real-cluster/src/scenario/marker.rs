@@ -1,10 +1,18 @@
-//! Starts a node with the marker that `join` leaves.
+//! Runs nodes with the marker that `join` and `arbiters set` leave.
 
+use super::administrator::{run_tool, watch_for_split_brain};
+use super::command_sites::second_server;
+use super::commands::{
+    STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, split,
+};
 use super::two_networks::wait_until_quorate_alone;
 use super::{Outcome, Scenario, Stage, only_ours};
-use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::arbiters::addresses;
+use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
 use crate::conf::{Conf, Device};
+use crate::daemon::Daemon;
 use crate::interrupt;
+use crate::program::Side;
 use crate::quorum_status::Flag;
 use anyhow::{Result, ensure};
 use std::time::Duration;
@@ -18,9 +26,22 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         Scenario::new(
             "marker-old-vote",
-            "the vote of the last daemon ends the wait after join only on a node that has recorded the id of its arbiter",
+            "the vote of the last daemon ends the wait after join only on a node that has a stored agreement",
             only_ours(restart_with_marker),
         ),
+        Scenario::new(
+            "marker-change",
+            "the nodes leave a C arbiter that still runs; a repeated command and a split come between their runs",
+            only_ours(|stage| beside_c_arbiter(stage, change_with_split)),
+        )
+        .against_c(),
+        Scenario::new(
+            "marker-take-over",
+            "a C arbiter and node 2 are lost; arbiters set names the take-over, which asks nothing",
+            only_ours(|stage| beside_c_arbiter(stage, change_with_take_over)),
+        )
+        .against_c()
+        .by_name_only(),
     ]
 }
 
@@ -73,6 +94,54 @@ fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.wait_for_all_votes()?;
         wait_for_removal(cluster)
     })
+}
+
+/// Runs two nodes with a C arbiter, so that they have no agreement. `play` gets the command that changes to our arbiter.
+fn beside_c_arbiter(
+    stage: &Stage<'_>,
+    play: fn(&Cluster, Daemon, &str) -> Result<()>,
+) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
+        let arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &[])?;
+        for id in cluster.ids() {
+            run_tool(
+                cluster,
+                cluster.node(id)?.host(),
+                "systemctl start corosync-qdevice",
+            )?;
+        }
+        cluster.wait_for_all_votes()?;
+        let _second = second_server(cluster)?;
+        play(
+            cluster,
+            arbiter,
+            &format!("arbiters set {}", addresses(2)[1]),
+        )
+    })
+}
+
+fn change_with_split(cluster: &Cluster, arbiter: Daemon, set: &str) -> Result<()> {
+    for _ in 0..2 {
+        expect_waiting(&on_node(cluster, 1, set)?, &[2])?;
+    }
+    split(cluster, &[1], &[2], &[2])?;
+    watch_for_split_brain(cluster)?;
+    heal(cluster)?;
+    expect_state(&on_node(cluster, 2, set)?, "voting")?;
+    arbiter.kill()?;
+    wait_for_removal(cluster)
+}
+
+fn change_with_take_over(cluster: &Cluster, arbiter: Daemon, set: &str) -> Result<()> {
+    arbiter.kill()?;
+    run_tool(cluster, cluster.node(2)?.host(), STOP)?;
+    expect_partitions(cluster, &[1], &[], &[])?;
+    expect_refusal(cluster, 1, set, "earlier arbiters are off")?;
+    expect_state(
+        &on_node(cluster, 1, &format!("{set} --take-over"))?,
+        "voting",
+    )?;
+    expect_partitions(cluster, &[1], &[], &[1])
 }
 
 fn wait_for_removal(cluster: &Cluster) -> Result<()> {
