@@ -215,8 +215,10 @@ upgrade() {
     soon "with the vote" is_connected
     soon "its status line says so" sh_inside 'systemctl show -P StatusText corosync-qdevice | grep "Connected to 127.0.0.1:5403, voting yes"'
     check "the node has stored its server's id" inside grep '"127.0.0.1":[0-9]' /var/lib/corosync/qdevice-servers.json
+    check "no new CA is made while the node uses the old one" sh_inside \
+        'mv /etc/corosync/qnetd/nssdb /root/kept; corosync-qnetd-certutil -i 2>&1 | grep "nodes still use them"'
     check "certificates made anew by root are read" sh_inside 'set -e
-        mv /etc/corosync/qnetd/nssdb /root/kept; corosync-qnetd-certutil -i; systemctl restart corosync-qnetd
+        systemctl stop corosync-qnetd; corosync-qnetd-certutil -i; systemctl start corosync-qnetd
         rm -r /etc/corosync/qnetd/nssdb; mv /root/kept /etc/corosync/qnetd/nssdb; systemctl restart corosync-qnetd'
     check "downgrades" install_debs "$(theirs qnetd)" "$(theirs qdevice)"
     check "the server is C's" sh_inside 'corosync-qnetd -v | grep "version .3\."'

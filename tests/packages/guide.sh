@@ -226,7 +226,10 @@ ssh_access() {
 }
 
 # Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the others.
-proposals() { grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'; }
+proposals() {
+    sed -e 's/\. Then /, /g' -e 's/ on the server//' -e 's#ADDRESS#10.0.0.0/24#' |
+        grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
+}
 
 # solved MACHINE REPORT PROBLEM [OTHER [BY_HAND]]: follows the fix that a report has for a problem.
 #
