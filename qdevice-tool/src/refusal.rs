@@ -46,7 +46,7 @@ pub(crate) fn enrol(config: &ClientConfig, place: Place) -> Step {
 pub(crate) fn token_words(config: &ClientConfig) -> [String; 3] {
     let servers = config.each_server();
     let host = servers.first().map_or(&config.host, |first| &first.host);
-    let cluster = config.cluster_name.to_text().0.to_string();
+    let cluster = config.cluster_name.to_text().0;
     [cluster, "--host".to_owned(), host_text(host, config.port)]
 }
 

@@ -31,12 +31,11 @@ pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding
     let mut fix = review_command(site, fix, unreachable, finding);
     if starts_device && may_have_had_device(node) {
         let is_loaded = node.corosync.is_some_and(Corosync::has_device);
-        let plain = Vec::from_iter(
-            (!is_loaded)
-                .then_some(Step::Reload)
-                .into_iter()
-                .chain([START_DAEMON]),
-        );
+        let plain = if is_loaded {
+            vec![START_DAEMON]
+        } else {
+            vec![Step::Reload, START_DAEMON]
+        };
         let steps = [&[Step::IfDeviceWasUsed(plain)], fix.steps()].concat();
         fix = fix.with_steps(steps);
     }
@@ -70,13 +69,18 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
         }
         (Ok(dangers), _) => {
             for danger in dangers {
-                finding.text +=
-                    &format!(". The command {command} will ask for consent: \"{danger}\"");
+                add(
+                    finding,
+                    &format!("The command {command} will ask for consent: \"{danger}\""),
+                );
             }
             return fix;
         }
     };
-    finding.text += &format!(". The command {command} must wait. {}", refusal.reason);
+    add(
+        finding,
+        &format!("The command {command} must wait. {}", refusal.reason),
+    );
     match refusal.fix.steps() {
         // Elsewhere the doctor judges again after the preparation. Here it would start the stopped cluster.
         [preparation @ .., Step::AgainOnEveryNode] => {
@@ -141,6 +145,10 @@ fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
         }
         Some(Obstacle::Watchdog(_)) | None => return fix,
     };
-    finding.text += &format!(". The fix must wait. {}", refusal.reason);
+    add(finding, &format!("The fix must wait. {}", refusal.reason));
     refusal.fix
+}
+
+fn add(finding: &mut Finding, sentence: &str) {
+    finding.text = format!("{}. {sentence}", finding.text);
 }

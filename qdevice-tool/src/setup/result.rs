@@ -29,10 +29,9 @@ pub(super) fn report_vote(
         bail!("{health}");
     }
     // The nodes that are down have the device, and may have the vote of the earlier arbiters.
-    let is_change = before.has_used_device();
-    let state = match state {
-        State::JoiningWithout(nodes) if is_change => &State::NeedsTakeOver(nodes.clone()),
-        State::Joining(nodes) if is_change => &State::Behind(nodes.clone()),
+    let state = match (state, before.has_used_device()) {
+        (State::JoiningWithout(nodes), true) => &State::NeedsTakeOver(nodes.clone()),
+        (State::Joining(nodes), true) => &State::Behind(nodes.clone()),
         _ => state,
     };
     let (word, awaited) = match state {

@@ -177,16 +177,17 @@ impl Administrator<'_> {
             steps = if was_used { plain } else { others };
         }
         for step in steps {
-            match step {
-                // The only work of this model that needs a stopped cluster.
-                fix::Step::ByHand(_) if steps.contains(&fix::Step::StopCluster) => {
-                    let all = self.world.nodes.iter_mut();
-                    for sbd in all.filter_map(|node| node.sbd.as_mut()) {
-                        sbd.configured_seconds = 35;
-                    }
+            let is_by_hand = matches!(step, fix::Step::ByHand(_));
+            // In this model, only the work on sbd needs a stopped cluster.
+            if is_by_hand && steps.contains(&fix::Step::StopCluster) {
+                let all = self.world.nodes.iter_mut();
+                for sbd in all.filter_map(|node| node.sbd.as_mut()) {
+                    sbd.configured_seconds = 35;
                 }
-                fix::Step::ByHand(_) if steps[0] == *step => self.repair(finding.code)?,
-                _ => self.take(step)?,
+            } else if is_by_hand && steps[0] == *step {
+                self.repair(finding.code)?;
+            } else {
+                self.take(step)?;
             }
             self.world.settle();
         }
