@@ -28,9 +28,12 @@ pub(super) fn report_vote(
     if let Some(health) = health.filter(|health| health.state == HealthState::NamedTwice) {
         bail!("{health}");
     }
-    // The nodes that are down have the device, and may have the vote of the earlier arbiters.
+    // The nodes that are down have the device, and may have the vote of the earlier arbiters. Those of a stopped cluster
+    // have not failed.
     let state = match (state, before.has_used_device()) {
-        (State::JoiningWithout(nodes), true) => &State::NeedsTakeOver(nodes.clone()),
+        (State::JoiningWithout(nodes), true) if before.corosync.is_some() => {
+            &State::NeedsTakeOver(nodes.clone())
+        }
         (State::Joining(nodes), true) => &State::Behind(nodes.clone()),
         _ => state,
     };

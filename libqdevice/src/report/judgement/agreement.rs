@@ -56,8 +56,8 @@ impl Case<'_> {
     fn not_joined(&self, nodes: &[NodeId]) -> Finding {
         let who = self.nodes(nodes);
         let mut remedy = format!(
-            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used. After arbiters set, \
-             run that command there instead"
+            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used. If you have used \
+             arbiters set here, use that instead"
         );
         if nodes.iter().all(|node| self.absent.contains(node)) {
             remedy.push_str(
