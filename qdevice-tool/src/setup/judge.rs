@@ -146,7 +146,11 @@ impl Harm {
     fn text(&self, node: Node<'_>) -> Result<String> {
         let absent = sentence(&node.conf.phrase(&node.absent()));
         Ok(match self {
-            Self::NoStart(conflict) => return refuse(format!("{} stays as it is. With the change, {conflict}", node.conf.file.path()), conflict.remedy.to_string()),
+            Self::NoStart(conflict) => {
+                let path = node.conf.file.path();
+                let reason = format!("{path} stays as it is. With the change, {conflict}");
+                return refuse(reason, conflict.remedy.to_string());
+            }
             Self::NoQuorum => loss_of_quorum(node),
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
                  quorum after a reboot, until every node has finished this command."
@@ -167,11 +171,18 @@ impl Harm {
                 }
                 format!("{harm}. To prevent that, first {}.", shortfall.fix)
             }
-            Self::ResetOfSurvivor => return refuse("The running sbd would not notice that two_node is deleted, and would reset this node when the other one fails", fix::Step::Join(Place::EveryNode)),
+            Self::ResetOfSurvivor => {
+                let reason = "The running sbd would not notice that two_node is deleted, and would reset this node when the \
+                              other one fails";
+                return refuse(reason, fix::Step::Join(Place::EveryNode));
+            }
             Self::VoteBesideNodeWithoutDevice
                 if node.absent().is_empty() || !node.peers_without_device().is_empty() =>
             {
-                return refuse("This node would cast the vote while another one runs without the device, which can cause split brain", fix::Step::Join(Place::On("every node that is up".to_owned())));
+                let reason = "This node would cast the vote while another one runs without the device, which can cause \
+                              split brain";
+                let place = Place::On("every node that is up".to_owned());
+                return refuse(reason, fix::Step::Join(place));
             }
             Self::VoteBesideNodeWithoutDevice => format!(
                 "{absent} must be switched off, and must not start corosync before you have run join there. A node without \
