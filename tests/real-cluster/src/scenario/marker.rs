@@ -21,8 +21,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
         Scenario::new(
             "released-marker",
-            "a node that has joined with 4.0.0-rc.3 casts no vote until the other node has the device",
-            only_ours(wait_for_other_node),
+            "a node with the marker of an earlier release casts no vote until the other node has the device",
+            only_ours(|stage| {
+                wait_for_other_node(stage, MARKER)?;
+                wait_for_other_node(stage, CHANGE_MARKER)
+            }),
         ),
         Scenario::new(
             "marker-old-vote",
@@ -46,14 +49,15 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 }
 
 const MARKER: &str = include_str!("../../../released/files/ad34e399/qdevice-joining");
+const CHANGE_MARKER: &str = include_str!("../../../released/files/a4aa5cca/qdevice-joining");
 const PLACE: &str = "/var/lib/corosync/qdevice-joining";
 const RECORD: &str = "/var/lib/corosync/qdevice-servers.json";
 /// The record of a node whose arbiter is the C program.
 const RECORD_WITHOUT_ID: &str = r#"{"cluster":"test","ids":{"10.77.0.100":18446744073709551615}}"#;
 
-fn wait_for_other_node(stage: &Stage<'_>) -> Result<Outcome> {
+fn wait_for_other_node(stage: &Stage<'_>, marker: &str) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
-        cluster.node(1)?.host().write(PLACE, MARKER)?;
+        cluster.node(1)?.host().write(PLACE, marker)?;
         cluster.start_qnetd(&[])?;
         cluster.start_corosync()?;
         cluster.start_qdevice(1)?;
@@ -124,6 +128,11 @@ fn change_with_split(cluster: &Cluster, arbiter: Daemon, set: &str) -> Result<()
     for _ in 0..2 {
         expect_waiting(&on_node(cluster, 1, set)?, &[2])?;
     }
+    let written = std::fs::read_to_string(cluster.node(1)?.host().outside(PLACE)?)?;
+    ensure!(
+        written == CHANGE_MARKER,
+        "the marker has changed: {written}"
+    );
     split(cluster, &[1], &[2], &[2])?;
     watch_for_split_brain(cluster)?;
     heal(cluster)?;

@@ -37,12 +37,18 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with three stopped nodes and lms",
             |stage| play(stage, 3, Corosync::Stopped, TOOL),
         ),
+        scenario(
+            "released-commands-maintenance2",
+            "two running nodes with two_node join, wait until it is safe to reboot, and renew their certificates",
+            |stage| play(stage, 2, Corosync::Running, MAINTENANCE),
+        ),
     ]
 }
 
 const JOIN_AND_CONFIGURE: &str = include_str!("../../../released/commands/join-and-configure.txt");
 const CONFIGURE: &str = include_str!("../../../released/commands/configure.txt");
 const TOOL: &str = include_str!("../../../released/commands/tool.txt");
+const MAINTENANCE: &str = include_str!("../../../released/commands/maintenance.txt");
 
 /// State of corosync on all nodes before the first line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +92,7 @@ fn run_lines(cluster: &Cluster, lines: &str) -> Result<()> {
             "on the server" => {
                 let output = run_tool(cluster, cluster.qnetd_host(), &command)?;
                 if let Some((_, printed)) = output.rsplit_once("join ") {
-                    printed.trim().clone_into(&mut token);
+                    token = printed.split_whitespace().take(1).collect();
                 }
             }
             other => bail!("unknown place: {other}"),
