@@ -2,7 +2,6 @@
 //!
 //! `GUARD_WALKS` sets the number of walks for each cluster, and `GUARD_INSERTIONS` the depth of the searches.
 
-use libqdevice::base::Vote;
 use model::guards::{Setup, Story, Voting, walk};
 use model::search;
 
@@ -88,25 +87,11 @@ fn handover_by_expiry_is_safe() {
 }
 
 #[test]
-fn regained_vote_ends_wait_safely() {
-    check_story(
-        |setup, insertions| Story::with_regained_vote(setup, Vote::Nack, insertions),
-        Voting::LmsWaitingForAll,
-    );
+fn regained_vote_is_safe_beside_late_node() {
+    check_story(Story::with_late_node, Voting::LmsWaitingForAll);
 }
 
-/// The counterexample in the argument beside `Proof`.
 #[test]
-fn regained_vote_needs_nack_for_late_node() {
-    let setup = Setup {
-        nodes: 2,
-        servers: 1,
-        voting: Voting::LmsWaitingForAll,
-    };
-    let found = search(
-        &Story::with_regained_vote(setup, Vote::WaitForReply, 0),
-        usize::MAX,
-    );
-    let (how, _) = found.counterexample.unwrap();
-    assert!(how.starts_with("Two partitions serve"), "{how}");
+fn regained_vote_is_safe_after_server_crash() {
+    check_story(Story::with_late_node_and_crash, Voting::LmsWaitingForAll);
 }

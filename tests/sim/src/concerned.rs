@@ -82,9 +82,12 @@ impl World {
             let outlasts_wait = self.is_c_node(voter)
                 && self.plan.sync_timeout > 3 * self.plan.timeout
                 && self.heard_servers(node) == 0;
-            // The absent node has then kept its old quorum.
+            // The absent node has then kept its old quorum. One that was awake when our node left its ring has not.
             let has_other_slept = overlap.any_side(|side| {
-                side != voter && self.nodes[side].resumed_at > self.nodes[side].met_at[voter]
+                let other = &self.nodes[side];
+                side != voter
+                    && other.resumed_at > other.met_at[voter]
+                    && (self.is_c_node(voter) || other.resumed_at > node.entered_at)
             }) && self.heard_servers(node) == 0
                 && (self.is_c_node(voter) || self.lacks_one_node(voter));
             let has_slept = self.is_c_node(voter) && node.suspended_at > node.device.admitted_at;

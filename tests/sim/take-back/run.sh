@@ -3,7 +3,7 @@
 #
 # Random worlds must find a fault within ten minutes, in a world that is correct without it. A failed assertion does
 # not count, because it may have come with the fix. The check of all small corosync.conf files
-# must find a fault whose name begins with "advice".
+# must find a fault whose name begins with "advice", and the model checker one whose name begins with "model".
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
@@ -34,6 +34,10 @@ search_files() {
     cargo test -p libqdevice --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
 }
 
+search_states() {
+    cargo test --profile simulation -p model --test guards 2>&1 | grep -o -m 1 'Two partitions serve[^"]*'
+}
+
 rm -rf "$work/tree"
 mkdir -p "$work/tree"
 # Files get the present time, because cargo would otherwise keep what it has built from a patched one.
@@ -48,6 +52,7 @@ for name; do
     patch --quiet --fuzz=0 -p1 <"$here/$name.patch"
     case $name in
     advice*) search=search_files ;;
+    model*) search=search_states ;;
     *) search=search_worlds ;;
     esac
     if finding=$($search); then

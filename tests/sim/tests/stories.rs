@@ -3,7 +3,7 @@
 use libqdevice::base::Algorithm::{self, FfSplit, Lms};
 use sim::FaultKind::{
     self, Cut, KillDevice, KillServer, List, LoseServer, Only, Partition, RestartDevice, RollBack,
-    SetUpAgain,
+    SetUpAgain, Suspend,
 };
 use sim::{Fault, Flaw, Limit, Outcome, Plan, World};
 
@@ -185,4 +185,31 @@ fn only_reported_ring_ends_wait_for_claim() {
     };
     assert!(needs_limit(true));
     assert!(!needs_limit(false));
+}
+
+/// Node 1 sleeps while node 2 serves. A crashed arbiter gives it the vote again, and later reaches only node 2.
+#[test]
+fn node_that_missed_service_keeps_no_vote() {
+    let faults = vec![
+        (20_000, 75_000, cut(0, 0)),
+        (70_000, 25_000, Suspend(0)),
+        (70_000, EVER, Partition(vec![0, 1])),
+        (80_000, 100_000, cut(1, 0)),
+        (80_000, 500, KillServer),
+        (160_000, EVER, cut(0, 0)),
+    ];
+    let plan = Plan {
+        wait_for_all: true,
+        token: 6_600,
+        ..plan(Lms, 2, 1, faults)
+    };
+    let outcome = run(&plan);
+    for service in [
+        "node 2 is quorate: true (2.9",
+        "node 1 is quorate: true (1.d",
+    ] {
+        let times = times_of(&outcome, service);
+        assert!(times.iter().any(|at| *at < 160_000), "{service}");
+    }
+    assert_eq!(outcome.end.quorate, [2]);
 }

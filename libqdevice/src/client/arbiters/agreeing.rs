@@ -31,6 +31,8 @@ pub(in crate::client) struct Agreeing {
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
     outsiders: Outsiders,
+    /// Number of the first announcement since the guard has begun to [probe the ring](Guard::probe_ring).
+    probe: u64,
     /// Whether a take-over is due, and has yet to store its agreement.
     is_replacing: bool,
 }
@@ -66,6 +68,7 @@ impl Agreeing {
             store: Store::Idle,
             cannot_store: false,
             outsiders: Outsiders::default(),
+            probe: 0,
             is_replacing: false,
         }
     }
@@ -170,6 +173,9 @@ impl Agreeing {
         } else if let Some(own) = Announcement::from_text(text) {
             let heartbeat = self.consensus.longest_heartbeat();
             self.outsiders.on_delivery(own.number, heartbeat, turn);
+            if own.number >= self.probe {
+                turn.guard.on_probe_delivered();
+            }
         }
     }
 
@@ -307,6 +313,10 @@ impl Agreeing {
         {
             self.consensus.announce_again();
         }
+        if turn.guard.probe_ring(turn.now, turn.local) {
+            self.consensus.announce_again();
+            self.probe = self.consensus.own().number;
+        }
         if !self.has_lost_arbiters() {
             // The old arbiters have returned before the take-over.
             self.is_replacing = false;
@@ -348,7 +358,8 @@ impl Agreeing {
                 };
             }
         }
-        if self.store != Store::Failed && self.consensus.is_settled() {
+        let is_settled = self.consensus.is_settled() && !turn.guard.proof().is_probing();
+        if self.store != Store::Failed && is_settled {
             turn.timers.stop(Timer::Announce);
         } else if !turn.timers.is_running(Timer::Announce) {
             turn.timers
@@ -357,5 +368,5 @@ impl Agreeing {
     }
 }
 
-/// Interval between announcements while the nodes do not agree. A server or corosync may have discarded one.
+/// Interval between announcements while the nodes do not agree, or a probe is under way. A server or corosync may have discarded one.
 const REPEAT_INTERVAL: Millis = Millis(10_000);

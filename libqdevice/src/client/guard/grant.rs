@@ -163,6 +163,11 @@ impl Grant {
         self.connection.is_some_and(|open| open.has_leases)
     }
 
+    /// Whether the node holds a grant whose lease lasts beyond this time.
+    pub(super) fn is_leased_beyond(&self, at: Time) -> bool {
+        self.is_held() && self.lease().is_some_and(|lease| lease.end() > at)
+    }
+
     pub(super) fn is_active(&self, local: &Local) -> bool {
         self.standing == Standing::Granted(local.membership.ring())
     }
@@ -334,14 +339,6 @@ impl Grant {
     pub(super) const fn release(&mut self) {
         self.give_up();
         self.stop_relying();
-    }
-
-    /// Ends a grant whose lease had ended at this time, so that no proof upholds it.
-    pub(super) fn end_if_expired(&mut self, at: Time) {
-        if self.is_held() && self.lease().is_none_or(|lease| lease.end() <= at) {
-            self.standing = Standing::Undecided;
-            self.term = Term::Ended;
-        }
     }
 
     /// Ends the grant if neither a lease nor the proof upholds it. Returns whether that was so.

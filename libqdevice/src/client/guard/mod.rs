@@ -157,6 +157,10 @@ impl Guard {
             self.outbox.hold(server, confirmation);
             return None;
         }
+        if vote == Vote::Nack && grant.is_held() {
+            // The node still waits under that grant, but the server may end it.
+            self.proof.note_gap();
+        }
         self.on_reply(server, vote, ring);
         Some(Permit::new(server, Action::Send(confirmation)))
     }
@@ -206,12 +210,15 @@ impl Guard {
 
     fn note_service(&mut self, local: &Local) {
         let membership = &local.membership;
-        if membership.quorate == Quorate::Yes
-            && !membership.forming
-            && self.polls.cast_at().is_some()
-        {
-            self.proof.note_service();
+        let is_serving = membership.quorate == Quorate::Yes && !membership.forming;
+        if let (true, Some(cast_at)) = (is_serving, self.polls.cast_at()) {
+            self.proof.note_service(cast_at, local);
         }
+    }
+
+    /// Records that corosync has delivered a message which this daemon has sent after the last [probe](Self::probe_ring) began.
+    pub fn on_probe_delivered(&mut self) {
+        self.proof.on_probe_delivered();
     }
 
     /// Records that this daemon is in a process group. corosync admits it only while its ring is formed.
@@ -268,6 +275,11 @@ impl Guard {
 
     pub const fn end_force(&mut self) {
         self.forced = None;
+    }
+
+    /// Begins to check that no member has left the ring before the leases began. Returns whether to send a message for that.
+    pub fn probe_ring(&mut self, now: Time, local: &Local) -> bool {
+        has_leases(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
     }
 
     /// Returns the request to end votequorum's wait for all nodes.
@@ -367,12 +379,8 @@ impl Guard {
 
     /// Ends the grant of a server if neither a lease nor the proof upholds it. Returns whether the node has lost it, or its wait.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
-        if let Some(proved_at) = self.proof.expire(now) {
-            // After a suspend, one call can see both ends. The proof comes too late for a lease that has ended first.
-            for grant in &mut self.grants {
-                grant.end_if_expired(proved_at);
-            }
-        }
+        self.proof
+            .expire(now, |at| has_leases(&self.grants, &self.quorum, at));
         self.grants[server].expire(now, local, &self.proof)
     }
 
@@ -546,4 +554,9 @@ impl Guard {
             may_go
         })
     }
+}
+
+/// Whether the leases of a majority last beyond this time.
+fn has_leases(grants: &[Grant], quorum: &Quorum, at: Time) -> bool {
+    quorum.suffice(|server| grants[server].is_leased_beyond(at))
 }

@@ -4,7 +4,8 @@
 //!
 //! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
 //! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
-//! - This daemon has not withdrawn the vote since the last ring of all nodes. It has had leases until the absent node must have lost its old quorum.
+//! - This daemon has not withdrawn the vote since the last ring of all nodes. It has had leases without a gap, from a time in that
+//!   ring until the absent node must have lost its old quorum.
 //! - The old quorum of the absent node lasts longer if its corosync forms ring after ring. It then [casts no vote](Proof::doubts_quorum),
 //!   and neither does a daemon that starts alone, until it knows that its ring has formed.
 //! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
@@ -17,18 +18,16 @@
 //! The proof relies on the wait of the absent node. Yet that node [ends its wait](super::Guard::cancel_wait_for_all) if its ring
 //! [has served](Proof::has_served) and gets the vote again. The others have no proof in that case:
 //!
-//! 1. The servers have granted the vote to that ring, so the grants of the others had ended.
-//! 2. A node withdraws its vote when its grants end. Outside a ring of all nodes, that rules out a proof until all have met.
-//! 3. That leaves a node which has lost its servers in the ring of all nodes, and notices the split late. It withdraws the vote in
-//!    its next ring, unless it has reconnected and a majority has told it to wait. But a server that has granted the vote to the
-//!    absent node answers the report of the old ring with a NACK, unless the absent node says that it cannot use the vote. See
-//!    `is_left_behind` in `vote/lms/judge.rs`.
+//! 1. While a node holds leases from a majority, no other ring gets the vote. That is so after a crash of a server too.
+//! 2. So a proof needs [unbroken leases](Continuity) since a time at which the absent node had not served alone.
+//! 3. The ring of all nodes does not show such a time, because a node may notice the split late. Nor does a grant for that ring,
+//!    because a server may have forgotten the split. But corosync delivers a message only with the token. So the node
+//!    [sends itself one](super::Guard::probe_ring) when its leases begin.
 //!
-//! Step 3 is policy, and needs a server that still knows that grant. A server forgets it in a crash, and about 44 s after it has
-//! lost the holder. The late node can then get the vote and a proof, and the ring that has served can later serve beside it. That
-//! is part of the limit `kept-vote`. Without `lms`, every vote has a lease, and nothing relies on the wait.
+//! A C node keeps its vote without any proof. Beside one, a ring [counts as having served](Service) only when the absent nodes
+//! must have lost their old quorum. With `ffsplit`, every vote ends with its server, and nothing relies on the wait.
 
-use crate::base::{Millis, Quorate, Time, Vote, vote_times};
+use crate::base::{Algorithm, Millis, Quorate, Time, Vote, vote_times};
 use crate::client::local::Local;
 use crate::vote::WaitForAll;
 
@@ -36,8 +35,30 @@ use crate::vote::WaitForAll;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Proof {
     absent_quorum: AbsentQuorum,
-    has_served: bool,
+    continuity: Continuity,
+    service: Service,
     own_quorum: OwnQuorum,
+}
+
+/// Whether the leases of this node are unbroken since a time at which no node outside its ring had served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+enum Continuity {
+    #[default]
+    Unknown,
+    /// The leases are unbroken since this node has sent a message to its ring.
+    Probing,
+    /// corosync has delivered that message, so no member had left the ring.
+    Known,
+}
+
+/// Whether this node has been quorate in this ring while it cast the vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+enum Service {
+    #[default]
+    None,
+    /// An absent C node may have its old quorum until this time. It could still get the vote, and would keep it.
+    CountsFrom(Time),
+    Counts,
 }
 
 /// Age of the quorum of this node, on which the proof of the others relies while it is alone.
@@ -61,8 +82,8 @@ enum AbsentQuorum {
     BeforeVote(Time),
     /// They may have their old quorum until this time.
     Until(Time),
-    /// They may have had the vote since the last ring of all nodes: this daemon has withdrawn its own, or has started later.
-    /// Or a ring has begun without `wait_for_all`, or a reload has changed the configured nodes.
+    /// They may have had the vote since the last ring of all nodes: this daemon has withdrawn its own, has had a gap between its
+    /// leases, or has started later. Or a ring has begun without `wait_for_all`, or a reload has changed the configured nodes.
     #[default]
     Unknown,
 }
@@ -82,22 +103,27 @@ impl Proof {
         local.algorithm_keeps_vote(wait_for_all)
     }
 
-    /// Whether this node has been quorate in this ring while it cast the vote.
+    /// Whether this node has been quorate in this ring while it cast the vote, and so no other node keeps one without a lease.
     pub const fn has_served(&self) -> bool {
-        self.has_served
+        matches!(self.service, Service::Counts)
+    }
+
+    /// Whether this node waits for the delivery of its own message.
+    pub fn is_probing(&self) -> bool {
+        self.continuity == Continuity::Probing
     }
 
     /// Whether this node is alone without quorum and no longer waits for all, although the others may rely on that.
     ///
     /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
     /// votequorum begins to wait again. A node that has served in this ring may do so again, or a short loss of its arbiter
-    /// would stop it for good. The others have then withdrawn their vote, unless they noticed the split only after its service.
+    /// would stop it for good. The others have no proof then.
     pub fn has_lost_wait(&self, local: &Local) -> bool {
         let membership = &local.membership;
         membership.has_ended_wait
             && membership.quorate == Quorate::No
             && membership.nodes.ids().count() == 1
-            && !self.has_served
+            && !self.has_served()
             && may_others_rely_on_wait(local)
     }
 
@@ -120,24 +146,26 @@ impl Proof {
     /// Its ring may begin later than this one, and then waits for its own `sync_timeout`. That is at most three times its
     /// `timeout`, or it does not announce that it waits for all.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
-        let config = &local.config;
-        let sync_timeout = longest_sync_timeout(local);
-        let length = config.ring_time.0.saturating_add(sync_timeout.0);
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
-        } else if config.wait_for_all == WaitForAll::Yes
+        } else if local.config.wait_for_all == WaitForAll::Yes
             && self.absent_quorum != AbsentQuorum::Unknown
+            && self.continuity == Continuity::Known
         {
-            AbsentQuorum::BeforeVote(now.after(with_drift(Millis(length))))
+            AbsentQuorum::BeforeVote(now.after(longest_old_quorum(local)))
         } else {
             AbsentQuorum::Unknown
         };
-        self.has_served = false;
+        if self.is_probing() {
+            // corosync delivers the message in the new ring, which says nothing about the old one.
+            self.continuity = Continuity::Unknown;
+        }
+        self.service = Service::None;
         // The others have a proof only while a single node is absent.
         if local.membership.nodes.ids().count() > 1 {
             self.own_quorum = OwnQuorum::Current;
         } else if self.own_quorum == OwnQuorum::Current {
-            self.own_quorum = OwnQuorum::Until(now.after(sync_timeout));
+            self.own_quorum = OwnQuorum::Until(now.after(longest_sync_timeout(local)));
         }
     }
 
@@ -172,8 +200,40 @@ impl Proof {
         }
     }
 
-    pub(super) const fn note_service(&mut self) {
-        self.has_served = true;
+    /// Records that the node is quorate in a formed ring, after a poll in favour at `cast_at`.
+    pub(super) fn note_service(&mut self, cast_at: Time, local: &Local) {
+        self.service = match self.service {
+            Service::None if may_c_node_keep_vote(local) => {
+                Service::CountsFrom(cast_at.after(longest_old_quorum(local)))
+            }
+            Service::CountsFrom(start) if cast_at < start => Service::CountsFrom(start),
+            Service::None | Service::CountsFrom(_) | Service::Counts => Service::Counts,
+        };
+    }
+
+    /// Begins to wait for a message of this node, if its delivery is needed for a later proof. Returns whether that is so.
+    pub(super) fn begin_probe(&mut self, local: &Local) -> bool {
+        let begins = self.continuity == Continuity::Unknown
+            && self.absent_quorum == AbsentQuorum::Lost
+            && may_others_rely_on_wait(local);
+        if begins {
+            self.continuity = Continuity::Probing;
+        }
+        begins
+    }
+
+    pub(super) fn on_probe_delivered(&mut self) {
+        if self.is_probing() {
+            self.continuity = Continuity::Known;
+        }
+    }
+
+    /// Records that the servers may give the vote to others. A proof that already holds stays, until the next ring.
+    pub(super) fn note_gap(&mut self) {
+        self.continuity = Continuity::Unknown;
+        if self.absent_quorum != AbsentQuorum::Lost {
+            self.absent_quorum = AbsentQuorum::Unknown;
+        }
     }
 
     /// Records that the forming ring must give up its quorum, even if votequorum is too busy for that poll.
@@ -191,15 +251,27 @@ impl Proof {
         }
     }
 
-    /// Ends the times that are over. Returns when the wait for the absent node has ended, if that is one of them.
-    pub(super) fn expire(&mut self, now: Time) -> Option<Time> {
+    /// Ends the times that are over. `has_leases` tells whether the leases of a majority last beyond a time.
+    pub(super) fn expire(&mut self, now: Time, has_leases: impl Fn(Time) -> bool) {
         if matches!(self.own_quorum, OwnQuorum::Until(end) if end <= now) {
             self.own_quorum = OwnQuorum::Outdated;
         }
-        let end = self.next_deadline().filter(|end| *end <= now)?;
-        self.absent_quorum = AbsentQuorum::Lost;
-        Some(end)
+        // After a suspend, one call can see both ends. The proof comes too late for leases that have ended first.
+        if matches!(self.absent_quorum, AbsentQuorum::Until(end) if end <= now && has_leases(end)) {
+            self.absent_quorum = AbsentQuorum::Lost;
+        }
+        if !has_leases(now) {
+            self.note_gap();
+        }
     }
+}
+
+/// Returns how long after the begin of this ring an absent node can have its old quorum.
+fn longest_old_quorum(local: &Local) -> Millis {
+    let sync_timeout = longest_sync_timeout(local);
+    with_drift(Millis(
+        local.config.ring_time.0.saturating_add(sync_timeout.0),
+    ))
 }
 
 /// Returns how long any node that waits for all can keep its quorum in a forming ring.
@@ -213,6 +285,18 @@ fn longest_sync_timeout(local: &Local) -> Millis {
 /// Adds a margin for the drift of two clocks.
 const fn with_drift(length: Millis) -> Millis {
     Millis(length.0.saturating_add(length.0 / 50))
+}
+
+/// Whether a node may run the C program, with an algorithm that lets it keep its vote without a server.
+fn may_c_node_keep_vote(local: &Local) -> bool {
+    let has_heard_all = local
+        .agreed
+        .is_some_and(|agreed| agreed.with_all_nodes || agreed.all_wait_for_all);
+    let is_last_man = matches!(
+        local.config.strategy.algorithm(),
+        Algorithm::Lms | Algorithm::TwoNodeLms
+    );
+    is_last_man && local.membership.running.wait_for_all == WaitForAll::Yes && !has_heard_all
 }
 
 fn may_others_rely_on_wait(local: &Local) -> bool {

@@ -371,6 +371,24 @@ impl Bench {
         self.handle(Event::AgreementStored(true));
     }
 
+    /// Delivers the last announcement of this node to itself, as corosync does while the ring has its token.
+    pub(in crate::client) fn deliver_own_announcement(&mut self) {
+        let text = self.last_announcement().expect("the node has announced");
+        let node = self.node.config().node;
+        self.corosync(Corosync::Announced { node, text });
+    }
+
+    /// Returns the text of the last announcement among the actions, and forgets all actions.
+    pub(in crate::client) fn last_announcement(&mut self) -> Option<Vec<u8>> {
+        self.actions().into_iter().rev().find_map(|action| {
+            if let Action::Confirm(Message::Relay(relay)) = action {
+                relay.text
+            } else {
+                None
+            }
+        })
+    }
+
     /// Answers the first report of the membership without a decision.
     pub(in crate::client) fn answer_report(&mut self) {
         self.receive(list_reply(NodeListKind::Membership, Vote::NoChange, RING));

@@ -87,6 +87,7 @@ fn last_node_keeps_vote_after_sync_timeout() {
             ..config()
         });
         bench.prove_wait_for_all();
+        bench.deliver_own_announcement();
         bench.membership(OTHER_RING, &[1]);
         bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);

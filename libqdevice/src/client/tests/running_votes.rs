@@ -1,6 +1,6 @@
 //! Tests of the values that come from the running votequorum, and not from corosync.conf.
 
-use crate::base::{Algorithm, Millis, NodeList, Quorate, RingId, Vote};
+use crate::base::{Algorithm, Millis, NodeId, NodeList, Quorate, RingId, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, running_votes, vote_info,
 };
@@ -169,6 +169,29 @@ fn vote_without_lease_ends_with_its_proof() {
     );
 }
 
+/// Only an announcement from the time of the grant shows that no node had left the ring before. corosync may discard one.
+#[test]
+fn proof_needs_delivery_of_later_announcement() {
+    for (delivers_repetition, is_kept) in [(false, false), (true, true)] {
+        let mut bench = voting_with_lms(Some(3));
+        bench.hear_waits_for_all(WaitForAll::Yes);
+        let (node, text) = (NodeId(1), bench.last_announcement().unwrap());
+        bench.receive(vote_info(2, Vote::Nack, RING));
+        bench.receive(vote_info(3, Vote::Ack, RING));
+        bench.corosync(Corosync::Announced { node, text });
+        bench.actions();
+        bench.wait_with_server(10_000);
+        if delivers_repetition {
+            bench.deliver_own_announcement();
+        }
+        bench.membership(OTHER_RING, &[1]);
+        bench.receive(vote_info(4, Vote::Ack, OTHER_RING));
+        bench.quorum(Quorate::Yes);
+        bench.wait_with_server(40_000);
+        assert_eq!(keeps_vote(&mut bench), is_kept);
+    }
+}
+
 #[test]
 fn vote_has_a_lease_while_two_nodes_are_absent() {
     for (members, is_kept) in [(&[1, 2][..], true), (&[1], false)] {
@@ -189,7 +212,10 @@ fn vote_has_a_lease_while_two_nodes_are_absent() {
         bench.take_part();
         bench.hear_waits_for_all(WaitForAll::Yes);
         bench.answer_report();
-        bench.membership(RingId::new(1, RING.seq + 1), &[1, 2, 3]);
+        let all = RingId::new(1, RING.seq + 1);
+        bench.membership(all, &[1, 2, 3]);
+        bench.receive(vote_info(1, Vote::Ack, all));
+        bench.deliver_own_announcement();
         bench.membership(OTHER_RING, members);
         bench.receive(vote_info(1, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);
@@ -228,6 +254,7 @@ fn lease_outlasts_quorum_of_absent_node() {
     for (time_with_server, is_kept) in [(29_000, false), (40_000, true)] {
         let mut bench = voting_with_lms(Some(3));
         bench.hear_waits_for_all(WaitForAll::Yes);
+        bench.deliver_own_announcement();
         bench.membership(OTHER_RING, &[1]);
         bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
         bench.quorum(Quorate::Yes);

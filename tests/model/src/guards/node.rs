@@ -30,6 +30,8 @@ pub(super) struct Node {
     is_vote_cast: bool,
     /// Whether votequorum has accepted no poll since the daemon was killed, or since it was too busy for one.
     pub(super) is_unattended: bool,
+    /// Whether a message of the daemon to its own ring waits for the token.
+    has_sent_probe: bool,
     /// For each server, whether it has sent its last ACK soon after a crash, and for a ring that had already ended.
     pub(super) has_stale_grant: Vec<bool>,
 }
@@ -95,6 +97,7 @@ impl Node {
             claims_quorum: false,
             is_vote_cast: false,
             is_unattended: false,
+            has_sent_probe: false,
             has_stale_grant: vec![false; setup.servers],
         }
     }
@@ -128,6 +131,7 @@ impl Node {
     pub(super) fn kill(&mut self) {
         self.daemon = None;
         self.is_unattended = true;
+        self.has_sent_probe = false;
         for link in &mut self.links {
             link.close();
         }
@@ -164,6 +168,13 @@ impl Node {
             Notification::ExpectedVotes(_) => {}
         }
         self.settle(now, None);
+    }
+
+    /// Delivers the message of the daemon to its own ring. Call this only while a formed ring has its token.
+    pub(super) fn deliver_probe(&mut self) {
+        if let (true, Some(daemon)) = (std::mem::take(&mut self.has_sent_probe), &mut self.daemon) {
+            daemon.guard.on_probe_delivered();
+        }
     }
 
     fn running_votes(&self) -> RunningVotes {
@@ -312,6 +323,7 @@ impl Node {
             return;
         };
         let settlement = guard.settle(self.wish.0, now, local, &quorum_of(self.setup));
+        self.has_sent_probe |= guard.probe_ring(now, local);
         let mut has_failed = false;
         if let Some(&Action::Cast { ring, vote }) = settlement.poll.as_ref().map(Permit::action) {
             has_failed = std::mem::take(&mut self.is_busy);

@@ -7,7 +7,6 @@ use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step};
 use super::world::World;
 use crate::System;
 use libqdevice::base::Vote;
-use libqdevice::client::guard::Wish;
 use libqdevice::vote::guard::ConnectionEnd;
 use std::collections::BTreeSet;
 
@@ -51,30 +50,50 @@ impl Story {
 
     /// Creates a story with `wait_for_all`, in which the second node serves before the first one notices the split.
     ///
-    /// The first node reconnects, and gets `reply` for its old ring. It then gets the vote for as long as a proof needs, and loses
-    /// the servers. So the second node regains the vote, and ends its wait for all nodes.
-    pub fn with_regained_vote(setup: Setup, reply: Vote, insertions: usize) -> Self {
-        let (late, early) = (0, 1);
-        let scenes = vec![
+    /// The first node reconnects, and is told to wait.
+    pub fn with_late_node(setup: Setup, insertions: usize) -> Self {
+        let takes_over = vec![
+            [reconnect(setup, LATE), vec![Step::Form(1 << LATE)]].concat(),
+            refuse(setup, EARLY).concat(),
+        ];
+        Self::with_regained_vote(setup, takes_over, insertions)
+    }
+
+    /// Creates the same story with servers that crash, and then give the first node the vote for its old ring.
+    pub fn with_late_node_and_crash(setup: Setup, insertions: usize) -> Self {
+        let crash = (0..setup.servers).map(|server| Step::Server(server, ServerStep::Crash));
+        let takes_over = vec![
+            crash.chain(lose_servers(setup, EARLY)).collect(),
+            get_vote(setup, LATE),
+            vec![Step::Form(1 << LATE)],
+        ];
+        Self::with_regained_vote(setup, takes_over, insertions)
+    }
+
+    /// After the scenes in `takes_over`, the first node gets the vote for as long as a proof needs, and loses the servers. So the
+    /// second node regains the vote, and ends its wait for all nodes.
+    fn with_regained_vote(setup: Setup, takes_over: Vec<Vec<Step>>, insertions: usize) -> Self {
+        let mut scenes = vec![
             [
-                get_vote(setup, early),
-                get_vote(setup, late),
-                lose_servers(setup, late),
-                reconnect(setup, early, Vote::WaitForReply),
-                vec![Step::Form(1 << early)],
-                get_vote(setup, early),
-            ]
-            .concat(),
-            [reconnect(setup, late, reply), vec![Step::Form(1 << late)]].concat(),
-            refuse(setup, early).concat(),
-            get_vote(setup, late),
-            [
-                renew(setup, late).repeat(5),
-                lose_servers(setup, late),
-                get_vote(setup, early),
+                get_vote(setup, EARLY),
+                get_vote(setup, LATE),
+                lose_servers(setup, LATE),
+                reconnect(setup, EARLY),
+                vec![Step::Form(1 << EARLY)],
+                get_vote(setup, EARLY),
             ]
             .concat(),
         ];
+        scenes.extend(takes_over);
+        scenes.push(get_vote(setup, LATE));
+        scenes.push(
+            [
+                renew(setup, LATE).repeat(5),
+                lose_servers(setup, LATE),
+                get_vote(setup, EARLY),
+            ]
+            .concat(),
+        );
         Self {
             setup,
             scenes,
@@ -102,6 +121,10 @@ impl Story {
         }
     }
 }
+
+/// The node that notices the split late, and the other one.
+const LATE: usize = 0;
+const EARLY: usize = 1;
 
 const REPORT: [LinkStep; 4] = [
     LinkStep::Connect,
@@ -148,20 +171,10 @@ fn lose_servers(setup: Setup, node: usize) -> Vec<Step> {
     steps
 }
 
-/// Connects a node, and answers its report with this vote.
-fn reconnect(setup: Setup, node: usize, vote: Vote) -> Vec<Step> {
-    let reply = [LinkStep::Reply(vote), LinkStep::ToNode];
-    let mut steps = on_links(setup, node, &[&REPORT[..], &reply].concat());
-    if vote == Vote::Nack {
-        // As in `client/policy/voter.rs`. The guard does not enforce this poll if it is the first of a daemon.
-        let poll = [
-            NodeStep::Wish(Wish::Withdraw),
-            NodeStep::Settle,
-            NodeStep::Wish(Wish::Cast),
-        ];
-        steps.extend(poll.map(|step| Step::Node(node, step)));
-    }
-    steps
+/// Connects a node, and tells it to wait for a decision.
+fn reconnect(setup: Setup, node: usize) -> Vec<Step> {
+    let reply = [LinkStep::Reply(Vote::WaitForReply), LinkStep::ToNode];
+    on_links(setup, node, &[&REPORT[..], &reply].concat())
 }
 
 /// Lets 9 s pass, and renews the lease of a node.

@@ -117,7 +117,13 @@ impl World {
                 }
             }
             if is_quiet {
-                return;
+                break;
+            }
+        }
+        for index in 0..self.nodes.len() {
+            let node = &self.nodes[index];
+            if !node.votequorum.is_syncing() && oracle::has_token(&self.nodes, node) {
+                self.nodes[index].deliver_probe();
             }
         }
     }

@@ -11,9 +11,10 @@ use crate::clock::Moment;
 use crate::cluster::{EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
 use crate::interrupt;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use libqdevice::base::Algorithm;
 use libqdevice::vote::WaitForAll;
+use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
@@ -32,6 +33,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "lms, wait_for_all only by a reload, in a split: the node with the vote loses qnetd, the other takes over",
             only_ours(reloaded),
         ),
+        Scenario::new(
+            "wfa-late-node",
+            "lms, wait_for_all: node 2 serves before node 1 notices the split, qnetd crashes, and then reaches one node after the other",
+            only_ours(late_node),
+        )
+        .by_name_only(),
         Scenario::new(
             "wfa-half",
             "ffsplit, wait_for_all, four nodes in halves: a serving node loses qnetd, its partner keeps serving",
@@ -130,6 +137,44 @@ fn reconnects(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_connection(cluster, 1)?;
         interrupt::pause(cluster.conf().device.timeout)?;
         ensure_served(cluster, 1, began)
+    })
+}
+
+/// Node 1 gets the vote from an arbiter that has forgotten node 2. It must not keep that vote, because node 2 ends its wait.
+fn late_node(stage: &Stage<'_>) -> Result<Outcome> {
+    // A longer token timeout makes the delay of node 1 certain.
+    let late = Conf {
+        token: Duration::from_secs(8),
+        ..conf(2, Algorithm::Lms)
+    };
+    let ring_time = late.token * 11 / 5;
+    // Node 1 reports its old quorum until its ring begins, although it has no token.
+    stage.with_cluster_tolerating(ring_time, conf(2, Algorithm::Lms), |cluster, _| {
+        cluster.node(1)?.configure(&late)?;
+        cluster.start_qnetd(&[])?;
+        boot(cluster)?;
+        cut_from_arbiter(cluster, &[1])?;
+        outlast_handover(cluster)?;
+        split(cluster, &[1], &[2])?;
+        wait_for_service(cluster, &[2])?;
+        cluster.take_qnetd()?.kill()?;
+        cut_from_arbiter(cluster, &[2])?;
+        wait_for_no_quorum(cluster, &[2])?;
+
+        cluster.start_qnetd(&[])?;
+        cluster.join(&[Place::Node(1)], &[Place::Qnetd])?;
+        wait_for_service(cluster, &[1])?;
+        interrupt::pause(ring_time)?;
+        outlast_old_quorum(cluster)?;
+        cut_from_arbiter(cluster, &[1])?;
+        cluster.join(&[Place::Node(2)], &[Place::Qnetd])?;
+        outlast_handover(cluster)?;
+        wait_for_service(cluster, &[2])?;
+        ensure!(
+            !cluster.votes().present().node(1).claims_quorum(),
+            "both nodes are quorate"
+        );
+        Ok(())
     })
 }
 

@@ -3,9 +3,11 @@
 use super::{AGREED, Bench, NEXT_RING};
 use crate::base::ServerIdentity::Known;
 use crate::base::{Algorithm, Millis, Quorate, RingId, Vote};
+use crate::client::Action;
 use crate::client::guard::{Agreed, Wish};
-use crate::client::tests::harness::{OTHER_RING, config};
+use crate::client::tests::harness::{OTHER_RING, RING, config};
 use crate::vote::Strategy;
+use crate::wire::Message;
 
 /// Returns a node that keeps the vote of a lost server, because its algorithm needs no lease.
 fn without_lease() -> Bench {
@@ -45,8 +47,7 @@ fn late_proof_upholds_no_lease() {
         (30_000, 30_000, true),
         (10_000, 10_000, false),
     ] {
-        let mut bench = Bench::with_servers(3);
-        bench.wait_for_all();
+        let mut bench = together(3);
         bench.local.config.sync_timeout = Millis(sync_timeout);
         bench.enter(OTHER_RING, &[1]);
         for millis in [0, renewed_at / 3, renewed_at / 3 * 2, renewed_at] {
@@ -61,10 +62,22 @@ fn late_proof_upholds_no_lease() {
     }
 }
 
+/// Returns a node with `lms` and `wait_for_all` that has the grants for the ring of all nodes, and has probed that ring.
+fn together(servers: usize) -> Bench {
+    let mut bench = Bench::with_servers(servers);
+    bench.wait_for_all();
+    for server in 0..servers {
+        bench.guard.on_reply(server, Vote::Ack, RING);
+    }
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    assert!(bench.guard.probe_ring(bench.now, &bench.local));
+    bench.guard.on_probe_delivered();
+    bench
+}
+
 /// Returns a node that serves with `lms` and `wait_for_all`, in a ring of these members.
 fn keeper(members: &[u32]) -> Bench {
-    let mut bench = Bench::with_servers(1);
-    bench.wait_for_all();
+    let mut bench = together(1);
     bench.enter(OTHER_RING, members);
     get_vote(&mut bench);
     assert_eq!(bench.poll(Wish::Cast), Some(true));
@@ -76,6 +89,16 @@ fn get_vote(bench: &mut Bench) {
     bench.connect(0, Known(5));
     let ring = bench.local.membership.ring();
     bench.guard.on_reply(0, Vote::Ack, ring);
+}
+
+/// Renews the lease of the open connection, without a new grant.
+fn renew_lease(bench: &mut Bench) {
+    let request = bench.guard.request_echo(0, bench.now).unwrap();
+    let Action::Send(Message::EchoRequest(echo)) = request.action() else {
+        panic!("{request:?} is no echo request");
+    };
+    bench.guard.on_echo_reply(0, echo.seq().unwrap(), bench.now);
+    bench.poll(Wish::NoPoll);
 }
 
 fn has_proof_at(millis: u64, bench: &mut Bench) -> bool {
@@ -286,9 +309,9 @@ fn late_wait_for_all_gives_no_proof() {
 #[test]
 fn proof_counts_from_late_first_vote() {
     for (last_renewal, is_kept) in [(39_400, false), (39_401, true)] {
-        let mut bench = Bench::with_servers(1);
-        bench.wait_for_all();
+        let mut bench = together(1);
         bench.enter(OTHER_RING, &[1]);
+        renew_lease(bench.at(10_000));
         for millis in [20_000, 30_000, last_renewal] {
             bench.at(millis).connect(0, Known(5));
             get_vote(&mut bench);
@@ -302,10 +325,12 @@ fn proof_counts_from_late_first_vote() {
 /// Time without a vote proves nothing, however long it is.
 #[test]
 fn proof_does_not_grow_before_first_vote() {
-    let mut bench = Bench::with_servers(1);
-    bench.wait_for_all();
+    let mut bench = together(1);
     bench.enter(OTHER_RING, &[1]);
     bench.notify(Quorate::No);
+    for millis in [10_000, 20_000, 30_000] {
+        renew_lease(bench.at(millis));
+    }
     assert!(!has_proof_at(40_000, &mut bench));
     get_vote(&mut bench);
     assert_eq!(bench.poll(Wish::Cast), Some(true));
@@ -358,5 +383,118 @@ fn proof_follows_node_list() {
         bench.configure_nodes(nodes, Some(5));
         bench.guard.on_node_list(&bench.local);
         assert_eq!(has_proof_at(0, &mut bench), holds);
+    }
+}
+
+/// Returns whether a node gets a proof if it is now left alone, gets the vote, and renews it for 30 s.
+fn gets_proof_alone(bench: &mut Bench) -> bool {
+    if bench.local.absent_nodes() == 0 {
+        bench.enter(NEXT_RING, &[1]);
+    }
+    let start = bench.now.as_millis();
+    for millis in [0, 10_000, 20_000, 30_000] {
+        get_vote(bench.at(start + millis));
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+        bench.notify(Quorate::Yes);
+    }
+    has_proof_at(start + 40_000, bench)
+}
+
+/// Returns a node that has kept its vote beyond the lease in the ring of all nodes, and has a new grant for that ring.
+fn after_gap() -> Bench {
+    let mut bench = together(1);
+    assert_eq!(bench.at(25_000).poll(Wish::Cast), Some(true));
+    assert!(!bench.guard.probe_ring(bench.now, &bench.local));
+    get_vote(&mut bench);
+    assert_eq!(bench.poll(Wish::Cast), Some(true));
+    bench
+}
+
+/// The other node may have left the ring and served during the gap.
+#[test]
+fn proof_needs_probe_after_gap_in_leases() {
+    assert!(gets_proof_alone(&mut together(1)));
+    assert!(!gets_proof_alone(&mut after_gap()));
+    for is_delivered in [false, true] {
+        let mut bench = after_gap();
+        assert!(bench.guard.probe_ring(bench.now, &bench.local));
+        assert!(!bench.guard.probe_ring(bench.now, &bench.local));
+        if is_delivered {
+            bench.guard.on_probe_delivered();
+        }
+        assert_eq!(gets_proof_alone(&mut bench), is_delivered);
+    }
+}
+
+#[test]
+fn probe_ends_with_its_ring_or_its_leases() {
+    let ends: [fn(&mut Bench); 2] = [
+        |bench| bench.enter(OTHER_RING, &[1, 2]),
+        |bench| {
+            bench.at(40_000).poll(Wish::Cast);
+            get_vote(bench);
+        },
+    ];
+    for end in ends {
+        let mut bench = after_gap();
+        assert!(bench.guard.probe_ring(bench.now, &bench.local));
+        end(&mut bench);
+        bench.guard.on_probe_delivered();
+        assert!(!gets_proof_alone(&mut bench));
+    }
+}
+
+/// The node has reconnected and waits for the decision, so it withdraws nothing.
+#[test]
+fn gap_in_forming_ring_rules_out_proof() {
+    for (decided_at, is_proved) in [(11_199, true), (11_200, false)] {
+        let mut bench = together(1);
+        bench.enter(OTHER_RING, &[1]);
+        bench.at(5_000).connect(0, Known(5));
+        bench.guard.on_report_answered(0);
+        assert_eq!(bench.at(decided_at).poll(Wish::NoPoll), None);
+        assert_eq!(gets_proof_alone(&mut bench), is_proved);
+    }
+}
+
+/// The confirmation ends the grant at the server, although the node still waits under it.
+#[test]
+fn nack_for_old_ring_rules_out_proof() {
+    let mut bench = together(1);
+    bench.enter(OTHER_RING, &[1]);
+    let _report = bench.report(0);
+    assert!(bench.guard.on_push(0, Vote::Nack, RING, 7).is_some());
+    assert!(!gets_proof_alone(&mut bench));
+}
+
+/// A C node may have its old quorum for that long, and would keep a vote that it got meanwhile.
+#[test]
+fn beside_c_node_only_long_service_ends_wait() {
+    let length = (u64::from(config().ring_time.0) + 30_000) * 102 / 100;
+    for (algorithm, served_until, ends_wait) in [
+        (Algorithm::Lms, length - 1, false),
+        (Algorithm::Lms, length, true),
+        (Algorithm::TwoNodeLms, length - 1, false),
+        (Algorithm::FfSplit, 30_000, true),
+    ] {
+        let mut bench = together(1);
+        bench.local.config.strategy = Strategy::of(algorithm);
+        bench.local.set_agreed(Some(Agreed {
+            with_all_nodes: false,
+            all_wait_for_all: false,
+            ..AGREED
+        }));
+        bench.enter(OTHER_RING, &[1]);
+        get_vote(&mut bench);
+        bench.poll(Wish::Cast);
+        bench.notify(Quorate::Yes);
+        renew(&mut bench);
+        get_vote(bench.at(served_until));
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+        assert_eq!(bench.poll(Wish::Withdraw), Some(false));
+        bench.notify(Quorate::No);
+        get_vote(bench.at(60_000));
+        assert_eq!(bench.poll(Wish::Cast), Some(true));
+        assert_eq!(may_end_wait(&bench), ends_wait, "{algorithm:?}");
     }
 }
