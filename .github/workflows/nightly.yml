@@ -43,6 +43,8 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - if: matrix.part == 'advisories'
         run: cargo install --locked cargo-deny
+      - if: matrix.part == 'library'
+        run: cargo install --locked cargo-semver-checks
       - if: startsWith(matrix.part, 'mutants-')
         run: cargo install --locked cargo-mutants@27.1.0
       - if: matrix.part == 'fuzz'

@@ -22,8 +22,8 @@
 //!
 //! # Stability
 //!
-//! Later releases stay compatible with programs that use `base`, `wire` and the machine in `server` as
-//! `examples/two_nodes.rs` does. Everything else serves the programs of this repository and may change.
+//! Later releases stay compatible with programs that use `base`, `wire`, and the events, actions and methods of the machines in
+//! `server` and `client`, as `examples/two_nodes.rs` does. Everything else serves the programs of this repository and may change.
 #![cfg_attr(not(feature = "certs"), forbid(unsafe_code))]
 
 pub mod base;

@@ -10,6 +10,7 @@ mod dependencies;
 mod dist;
 mod gates;
 mod layers;
+mod library;
 mod licences;
 mod machine;
 mod nightly;
@@ -52,6 +53,11 @@ enum Task {
     },
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
+    /// Compare the public items of libqdevice with a release (needs cargo-semver-checks)
+    Library {
+        /// Commit of the release [default: the latest one]
+        release: Option<String>,
+    },
     /// Install the oldest supported Rust with micromamba or rustup, and check the code with it
     OldestRust,
     /// Test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
@@ -115,6 +121,7 @@ fn main() -> ExitCode {
             Err(why) => Err(why),
         },
         Task::Gates => return conclude(gates::run(&root)),
+        Task::Library { release } => library::check(&root, release.as_deref()),
         Task::OldestRust => {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
         }
