@@ -11,10 +11,12 @@ use crate::shared::failure::{CommandError, Failure};
 use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
 use chrono::Utc;
-use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::base::{ClusterName, RingId, TlsSupport};
 use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, Side};
+use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
 use libqdevice::tls::Connector;
+use libqdevice::wire::{Init, ReplyErrorCode, algorithm_number};
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
@@ -178,15 +180,37 @@ impl NodeCertificates {
             port,
             cluster: cluster.clone(),
         };
-        let connector = self.identity().ok().and_then(|identity| {
-            Connector::new(
-                identity.own.as_ref().ok(),
-                &identity.anchors,
-                &server_name(),
-            )
-            .ok()
-        });
-        Ok(probe::process(&target, connector.as_ref())?)
+        Ok(probe::process(&target, self.connector().as_ref())?)
+    }
+
+    /// Returns whether the node of `config` is connected to the C server at an address, which then rejects it a second time.
+    ///
+    /// Any other server admits the node for a moment. Ours may end an older connection for that, so ask only a C server.
+    pub fn has_node(&self, host: &str, config: &ClientConfig) -> Result<bool, ServerFault> {
+        let target = Target {
+            host: host.to_owned(),
+            port: config.port,
+            cluster: config.cluster_name.clone(),
+        };
+        // The server compares the rules before the node id.
+        let init = Init {
+            algorithm: Some(algorithm_number(config.strategy.algorithm())),
+            heartbeat: Some(config.heartbeat),
+            tie_breaker: Some(config.tie_breaker),
+            ..Init::ffsplit(3, config.node, RingId::new(0, 0))
+        };
+        let connector = match config.tls {
+            TlsSupport::Unsupported => None,
+            TlsSupport::Supported | TlsSupport::Required => self.connector(),
+        };
+        let reply = probe::reply_to(init, &target, connector.as_ref())?;
+        Ok(reply.is_some_and(|it| it.error == Some(ReplyErrorCode::DuplicateNodeId.number())))
+    }
+
+    fn connector(&self) -> Option<Connector> {
+        let identity = self.identity().ok()?;
+        let own = identity.own.as_ref().ok();
+        Connector::new(own, &identity.anchors, &server_name()).ok()
     }
 
     fn identity(&self) -> Result<Identity, CertError> {

@@ -1,14 +1,14 @@
 //! Connects to the server like a node, but without joining the cluster.
 //!
-//! It never sends a valid INIT, so it cannot affect a vote. It sends an echo request instead. If the server
-//! accepts our certificate and cluster name, it replies with an error, because INIT is missing.
+//! It never reports a membership, so it gets no vote. The test of the certificates sends an echo request in place of INIT.
+//! If the server accepts our certificate and cluster name, it replies with an error, because INIT is missing.
 //! Otherwise it closes the connection.
 
 use libqdevice::base::{ClusterName, NodeId, RingId, TlsSupport};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::os_error;
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
-use libqdevice::wire::{Echo, Init, Message, MsgType, Plain, PreInit, PreInitReply};
+use libqdevice::wire::{Echo, Init, InitReply, Message, MsgType, Plain, PreInit, PreInitReply};
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -96,6 +96,20 @@ pub(crate) fn process(
     target: &Target,
     connector: Option<&Connector>,
 ) -> Result<Option<u64>, Error> {
+    let init = Init {
+        node: None,
+        supported_messages: Some(vec![MsgType::Relay.number()]),
+        ..Init::ffsplit(3, NodeId(0), RingId::new(0, 0))
+    };
+    Ok(reply_to(init, target, connector)?.and_then(|reply| reply.run))
+}
+
+/// Sends an INIT, and disconnects after the reply. `None` if the server replies with another message.
+pub(crate) fn reply_to(
+    init: Init,
+    target: &Target,
+    connector: Option<&Connector>,
+) -> Result<Option<InitReply>, Error> {
     block_on(async {
         let stream = connect(target).await?;
         let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
@@ -103,15 +117,10 @@ pub(crate) fn process(
         if let Some(connector) = connector.filter(|_| reply.tls != Some(TlsSupport::Unsupported)) {
             framed = start_tls(framed, connector).await?.0;
         }
-        let init = Init {
-            node: None,
-            supported_messages: Some(vec![MsgType::Relay.number()]),
-            ..Init::ffsplit(3, NodeId(0), RingId::new(0, 0))
-        };
         queue(&mut framed, &Message::Init(init));
         let reply = async { framed.next(Reading::On).await.map_err(not_qnetd) };
         Ok(match with_timeout(reply, silent).await? {
-            Ok(Message::InitReply(reply)) => reply.run,
+            Ok(Message::InitReply(reply)) => Some(reply),
             Ok(_) | Err(_) => None,
         })
     })
