@@ -1,7 +1,7 @@
 //! The fence devices of Pacemaker, from the configuration that all nodes share.
 //!
 //! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as most are from their target.
-//! Only the shapes that pcs and crmsh usually write are understood. A device in any other shape does not count.
+//! Only the shapes that pcs and crmsh usually write are understood. A device does not count if any other shape may disable it.
 
 use super::pacemaker::{CIB, is_true};
 use super::{Known, Unknown};
@@ -21,8 +21,15 @@ pub(crate) struct Fencing {
 /// A level of the fencing topology. Pacemaker fences a node that has levels only with their devices.
 #[derive(Debug, Clone)]
 struct Level {
-    target: String,
+    target: Target,
     devices: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Target {
+    Node(String),
+    /// A pattern or an attribute, which may select any node.
+    Selector(Vec<String>),
 }
 
 #[derive(Debug, Clone)]
@@ -32,6 +39,8 @@ struct Device {
     targets: Vec<String>,
     /// Names of the nodes that must not use the device.
     banned: Vec<String>,
+    /// Names of the only nodes that may use it, as in an opt-in cluster.
+    allowed: Option<Vec<String>>,
 }
 
 impl Fencing {
@@ -54,20 +63,11 @@ impl Fencing {
         if is_off(root, "stonith-enabled") || is_off(root, "fencing-enabled") {
             return Ok(fencing);
         }
-        let mut is_usual = !is_off(root, "symmetric-cluster");
-        for level in elements(root, "fencing-level") {
-            match (level.attribute("target"), level.attribute("devices")) {
-                (Some(target), Some(devices)) => fencing.topology.push(Level {
-                    target: target.to_owned(),
-                    devices: devices.split(',').map(str::to_owned).collect(),
-                }),
-                (None, _) | (_, None) => is_usual = false,
-            }
-        }
+        fencing.topology = elements(root, "fencing-level").map(level).collect();
         for resource in elements(root, "primitive").filter(|it| is_enabled_device(*it)) {
             match device(resource) {
-                Some(device) if is_usual => fencing.devices.push(device),
-                Some(_) | None => fencing.has_unknown_device = true,
+                Some(device) => fencing.devices.push(device),
+                None => fencing.has_unknown_device = true,
             }
         }
         Ok(fencing)
@@ -75,13 +75,38 @@ impl Fencing {
 
     /// Whether one node can switch off another one.
     pub(crate) fn can_fence(&self, by: &str, target: &str) -> bool {
-        let mut levels = self.topology.clone();
-        levels.retain(|level| level.target.eq_ignore_ascii_case(target));
-        self.devices.iter().any(|device| {
+        let is_usable = |device: &&Device| {
             (device.targets.is_empty() || has_node(&device.targets, target))
                 && !has_node(&device.banned, by)
-                && (levels.is_empty() || levels.iter().any(|it| it.devices.contains(&device.id)))
-        })
+                && device.allowed.as_ref().is_none_or(|it| has_node(it, by))
+        };
+        let usable: Vec<&Device> = self.devices.iter().filter(is_usable).collect();
+        let has_device = |of: &Target| {
+            let mut levels = self.topology.iter().filter(|level| level.target == *of);
+            levels.any(|level| usable.iter().any(|it| level.devices.contains(&it.id)))
+        };
+        let own = Target::Node(target.to_lowercase());
+        let mut targets = self.topology.iter().map(|level| &level.target);
+        if targets.clone().any(|one| *one == own) {
+            return has_device(&own);
+        }
+        !usable.is_empty() && targets.all(|one| matches!(one, Target::Node(_)) || has_device(one))
+    }
+}
+
+fn level(level: Node<'_, '_>) -> Level {
+    let selector = ["target-pattern", "target-attribute", "target-value"].into_iter();
+    let selector = selector.filter_map(|name| level.attribute(name));
+    let devices = level.attribute("devices").into_iter();
+    Level {
+        target: match level.attribute("target") {
+            Some(node) => Target::Node(node.to_lowercase()),
+            None => Target::Selector(selector.map(str::to_owned).collect()),
+        },
+        devices: devices
+            .flat_map(|list| list.split(','))
+            .map(str::to_owned)
+            .collect(),
     }
 }
 
@@ -123,50 +148,100 @@ fn device(resource: Node<'_, '_>) -> Option<Device> {
     if targets.is_empty() && values(resource, "pcmk_host_check").any(|it| it == "static-list") {
         return None;
     }
-    let mut banned = Vec::new();
-    for location in elements(resource.document().root(), "rsc_location") {
-        if may_concern(location, resource) {
-            let (node, score) = node_and_score(location)?;
-            // Any negative score disables a device.
-            if score.starts_with('-') {
-                banned.push(node.to_owned());
-            }
-        }
-    }
+    let (banned, allowed) = placement(resource)?;
     Some(Device {
         id: resource.attribute("id")?.to_owned(),
         targets,
         banned,
+        allowed,
     })
 }
 
-/// Whether a constraint has a pattern, or names a resource, its group or its clone.
-fn may_concern(location: Node<'_, '_>, resource: Node<'_, '_>) -> bool {
-    let members = elements(location, "resource_ref").filter_map(|it| it.attribute("id"));
-    let mut named = members.chain(location.attribute("rsc"));
-    location.has_attribute("rsc-pattern")
-        || named.any(|id| {
-            resource
-                .ancestors()
-                .any(|it| it.attribute("id") == Some(id))
-        })
-}
-
-/// Reads a constraint that gives one resource a score on one node, directly or by a rule. `None` for any other shape.
-fn node_and_score<'a>(location: Node<'a, '_>) -> Option<(&'a str, &'a str)> {
-    if !location.has_attribute("rsc")
-        || location.attribute("resource-discovery") == Some("exclusive")
-    {
+/// Returns [`Device::banned`] and [`Device::allowed`]. `None` if a constraint that may disable the device has an unusual shape.
+fn placement(resource: Node<'_, '_>) -> Option<(Vec<String>, Option<Vec<String>>)> {
+    let root = resource.document().root();
+    let (mut banned, mut preferred, mut exclusive) = (Vec::new(), Vec::new(), Vec::new());
+    for location in elements(root, "rsc_location").filter(|it| may_concern(*it, resource)) {
+        let node = || node_of(location).map(str::to_owned);
+        let is_certain = !location.has_attribute("rsc-pattern") && !location.has_attribute("role");
+        if location.attribute("resource-discovery") == Some("exclusive") {
+            if !is_certain {
+                return None;
+            }
+            exclusive.push(node()?);
+        }
+        if may_ban(location) {
+            banned.push(node()?);
+        } else if is_certain {
+            preferred.extend(node());
+        }
+    }
+    let allowed = if exclusive.is_empty() {
+        is_off(root, "symmetric-cluster").then_some(preferred)
+    } else {
+        Some(exclusive)
+    };
+    // Patterns or rules may allow it somewhere.
+    if allowed.as_ref().is_some_and(Vec::is_empty) {
         return None;
     }
-    let parts: Vec<_> = location.descendants().filter(Node::is_element).collect();
-    match parts[..] {
-        [_] => location.attribute("node").zip(location.attribute("score")),
-        [_, rule, test]
+    Some((banned, allowed))
+}
+
+/// Whether a constraint names a resource, its group or its clone, or has a pattern that may match one of them.
+fn may_concern(location: Node<'_, '_>, resource: Node<'_, '_>) -> bool {
+    let members = elements(location, "resource_ref").filter_map(|it| it.attribute("id"));
+    let named: Vec<&str> = members.chain(location.attribute("rsc")).collect();
+    let pattern = location.attribute("rsc-pattern");
+    let mut ids = resource.ancestors().filter_map(|it| it.attribute("id"));
+    ids.any(|id| named.contains(&id) || pattern.is_some_and(|it| may_match(it, id)))
+}
+
+/// Whether a name has the text with which a regular expression begins. Pacemaker inverts one that begins with `!`.
+fn may_match(pattern: &str, name: &str) -> bool {
+    if pattern.contains('|') {
+        return true;
+    }
+    let rest = pattern.strip_prefix('^').unwrap_or(pattern);
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || matches!(one, '-' | '_');
+    let (mut text, tail) = rest.split_at(rest.find(|one| !is_plain(one)).unwrap_or(rest.len()));
+    // These operators can make the character before them optional, also after a `+`.
+    if tail.starts_with(['?', '*', '{', '+']) {
+        text = &text[..text.len().saturating_sub(1)];
+    }
+    if pattern.starts_with('^') {
+        name.starts_with(text)
+    } else {
+        name.contains(text)
+    }
+}
+
+/// Whether a constraint can give a negative score, which disables a device. A rule can take its score from an attribute.
+fn may_ban(location: Node<'_, '_>) -> bool {
+    let rules = location.children().filter(|it| it.has_tag_name("rule"));
+    let mut scores = rules.map(|rule| rule.attribute("score"));
+    location.attribute("score").is_some_and(is_negative)
+        || scores.any(|score| score.is_none_or(is_negative))
+}
+
+/// Pacemaker also accepts the names of colours, which stand for any number.
+fn is_negative(score: &str) -> bool {
+    score.starts_with('-') || ["red", "yellow", "green"].contains(&score)
+}
+
+/// Returns the one node that a constraint names, directly or by a rule. `None` for any other shape.
+fn node_of<'a>(location: Node<'a, '_>) -> Option<&'a str> {
+    let mut rules = location.children().filter(|it| it.has_tag_name("rule"));
+    let Some(rule) = rules.next() else {
+        return location.attribute("node");
+    };
+    let tests: Vec<_> = rule.children().filter(Node::is_element).collect();
+    match (&tests[..], rules.next()) {
+        ([test], None)
             if test.attribute("attribute") == Some("#uname")
                 && test.attribute("operation") == Some("eq") =>
         {
-            test.attribute("value").zip(rule.attribute("score"))
+            test.attribute("value")
         }
         _ => None,
     }
@@ -284,6 +359,11 @@ mod tests {
             (level(n1, "watchdog"), true),
             (level(n2, "kdump") + &level(n2, "ping,bmc"), true),
             (level(any, "watchdog"), false),
+            (level(any, "kdump") + &level(any, "bmc"), true),
+            (
+                level(any, "bmc") + &level(r#"target-pattern="2$""#, "watchdog"),
+                false,
+            ),
             (level(any, "bmc") + &level(n2, "watchdog"), false),
         ] {
             assert_eq!(can_fence("fence_ipmilan", "", &levels), counts, "{levels}");
@@ -311,11 +391,36 @@ mod tests {
             (on("n2", r#"score="-1""#), true),
             (on("n2", r#"score="INFINITY""#), true),
             (on("n2", exclusive), false),
+            (on("n1", exclusive), true),
             (opt_in.clone(), false),
+            (on("n1", r#"score="10""#) + &opt_in, true),
             (on("n2", r#"score="10""#) + &opt_in, false),
         ] {
             assert_eq!(can_fence("fence_ipmilan", "", &others), counts, "{others}");
         }
+    }
+
+    #[test]
+    fn pattern_is_ruled_out_only_by_its_first_text() {
+        for pattern in [
+            "^bm", "mc$", "^bmcx?", "^bmx*c", "^vm|bmc", "!^vm-", "^[a-c]", "*",
+        ] {
+            assert!(may_match(pattern, "bmc"), "{pattern}");
+        }
+        for pattern in ["^vm-", "^mc", "vm-.*", "^bmcx[0-9]"] {
+            assert!(!may_match(pattern, "bmc"), "{pattern}");
+        }
+    }
+
+    /// The file has the commands with which pcs has written it.
+    #[test]
+    fn usual_constraints_of_pcs_keep_the_devices() {
+        let cib = include_str!("../../../tests/data/pacemaker/pcs.xml");
+        let fencing = Fencing::parse(cib).unwrap();
+        assert!(fencing.can_fence("n1", "n2") && fencing.can_fence("n2", "n1"));
+        assert!(!fencing.can_fence("n1", "n1") && !fencing.has_unknown_device);
+        let banned = Fencing::parse(&cib.replace(r#""^db-""#, r#""^fence-""#)).unwrap();
+        assert!(banned.can_fence("n1", "n2") && !banned.can_fence("n2", "n1"));
     }
 
     #[test]
@@ -324,9 +429,8 @@ mod tests {
         assert!(!parse(device).has_unknown_device);
         for shape in [
             &pair("symmetric-cluster", "false"),
-            r#"<fencing-level target-pattern="n.*" devices="bmc"/>"#,
-            r#"<rsc_location rsc="bmc" node="n1" score="0" resource-discovery="exclusive"/>"#,
-            r#"<rsc_location rsc-pattern="b.*" node="n2" score="-INFINITY"/>"#,
+            r#"<rsc_location rsc-pattern="b.*" node="n1" score="0" resource-discovery="exclusive"/>"#,
+            r#"<rsc_location rsc="bmc"><rule score-attribute="ping"/></rsc_location>"#,
         ] {
             let fencing = parse(&format!("{device}{shape}"));
             assert!(
