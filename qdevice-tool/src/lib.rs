@@ -86,12 +86,10 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::TakeOver(options) => take_over::run(context, votequorum, options),
         Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
-        Command::Text(request) => {
-            if request.command == ipc::Command::TakeOver {
-                tool.complain(&take_over::WARNING);
-            }
-            tool.ask_for_text(daemon, &request)
+        Command::Text(request) if request.command == ipc::Command::TakeOver => {
+            take_over::run_option(context, &request)
         }
+        Command::Text(request) => tool.ask_for_text(daemon, &request),
     }
 }
 

@@ -1,17 +1,33 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
 use crate::outcome::{self, problem};
+use crate::setup::check_earlier_arbiters;
 use crate::site::Votequorum;
 use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::Vote;
 use libqdevice::report::{NoTakeOver, check_take_over, judge};
+use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
 
 /// The command asks this. The option `--take-over` only says it, because scripts use that.
-pub(crate) const WARNING: &str = "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.";
+const WARNING: &str = "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.";
+
+/// Runs the option `--take-over`. The daemon names its own reasons against it.
+pub(crate) fn run_option(context: &Context, request: &TextRequest) -> Exit {
+    let (tool, daemon) = (context.tool, context.daemon());
+    tool.complain(&WARNING);
+    let status = reports::status(daemon).ok();
+    if let Some(status) = status.filter(|status| check_take_over(status).is_ok()) {
+        if let Err(refusal) = check_earlier_arbiters(daemon, &status) {
+            tool.complain(&refusal);
+            return Exit::Refused;
+        }
+    }
+    tool.ask_for_text(daemon, request)
+}
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
@@ -29,6 +45,7 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
             ),
             Err(why) => return Err(why.into()),
         }
+        check_earlier_arbiters(daemon, &status)?;
         change.confirm(WARNING)?;
         let action = "Count the arbiters in corosync.conf without the missing nodes";
         let Some(_connection) = change.step(action, || order::give(daemon, "take-over"))? else {

@@ -1,12 +1,13 @@
 //! Asks the arbiters whether they accept this node, finds out where they run, and tries the disk. That changes nothing.
 
-use super::plan::{addresses, arbiters_to_ask};
+use super::earlier::answering;
+use super::plan::{addresses, arbiters_to_ask, earlier_lists};
 use super::wish::{Address, Answer, Answers, Enrolled, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::{ClusterName, NodeId};
 use libqdevice::certs::JoinToken;
-use libqdevice::client::JOINING_FILE;
+use libqdevice::client::{ClientConfig, JOINING_FILE};
 use libqdevice::io::os_error::Plain;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::io::{Errno, write};
@@ -59,6 +60,10 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     for arbiter in arbiters_to_ask(node, wish, answers.enrolment) {
         let answer = answer_of(&arbiter.host, arbiter.port);
         answers.arbiters.insert(arbiter, answer);
+    }
+    if wish.takes_over() && !node.absent().is_empty() {
+        let (earlier, new) = (earlier_lists(node).concat(), final_arbiters(node, wish));
+        answers.earlier = answering(&certificates, &config.cluster_name, &earlier, &new);
     }
     // A connection outlasts the name, the route and the certificates with which it has begun.
     if let (Some(report), Wish::Join(_) | Wish::SetArbiters(_)) = (site.daemon.report(), wish) {
@@ -128,9 +133,58 @@ fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
     }
 }
 
+/// Returns the arbiters that the file will have if a token replaces all that it does not name.
+fn final_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
+    let Wish::Join(join) = wish else {
+        return new_arbiters(node, wish);
+    };
+    let of_file = node
+        .conf
+        .config(&node.conf.text, &node.site.daemon.settings);
+    let listed = of_file.map_or(Vec::new(), |config| addresses(&config));
+    match &join.arbiter {
+        Some(arbiter) if !listed.contains(arbiter) => vec![arbiter.clone()],
+        Some(_) | None => listed,
+    }
+}
+
+/// Whether an arbiter is the C server to which a daemon without an agreement is connected under another name.
+///
+/// Our server would take the new name for a replacement, and wait for all nodes.
+fn is_new_name(node: Node<'_>, arbiter: &Address, host: &Host) -> bool {
+    let daemon = &node.site.daemon;
+    let (Ok(present), Some(view)) = (node.present_device(), node.view()) else {
+        return false;
+    };
+    // The C daemon sends no report.
+    let has_c_server = daemon
+        .report()
+        .is_none_or(|it| it.link.has_lease == Some(false));
+    let is_candidate = has_c_server
+        && host.processes.is_empty()
+        && !daemon.has_agreement
+        && !daemon.is_joining()
+        && daemon.arbiters().is_some_and(|(hosts, _)| hosts.len() == 1)
+        && present.host != arbiter.host
+        && present.port == arbiter.port;
+    let config = ClientConfig {
+        node: view.node,
+        ..present
+    };
+    let mut addresses = host.addresses.clone();
+    addresses.retain(|address| !host.silent.contains(address));
+    let has_node = |address: &IpAddr| {
+        let reply = daemon
+            .certificates()
+            .has_node(&address.to_string(), &config);
+        matches!(reply, Ok(true))
+    };
+    is_candidate && !addresses.is_empty() && addresses.iter().all(has_node)
+}
+
 /// Looks up the arbiters that a wish makes this node use.
 fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
-    let arbiters = new_arbiters(node, wish);
+    let arbiters = BTreeSet::from_iter(new_arbiters(node, wish));
     if arbiters.is_empty() {
         return BTreeMap::new();
     }
@@ -147,11 +201,15 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         ClusterName::new(cluster.as_bytes()),
         node.site.daemon.certificates(),
     );
+    // Every change of the arbiters depends on their programs, whichever command or editor has begun it.
+    let present = node
+        .present_device()
+        .map_or(Vec::new(), |it| addresses(&it));
+    let is_change = node.has_used_device() && arbiters.iter().any(|one| !present.contains(one));
     let asks_for_process = match wish {
         Wish::SetArbiters(_) => true,
-        Wish::Configure(..) => arbiters.len() > 1,
-        // A token may name an arbiter of the file by another name.
-        Wish::Join(_) | Wish::Remove => false,
+        Wish::Configure(..) => is_change || arbiters.len() > 1,
+        Wish::Join(_) | Wish::Remove => is_change,
     };
     let describe = |arbiter: &Address| {
         let addresses = addresses_of(&arbiter.host, &found);
@@ -183,12 +241,10 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
                 }
             }
         }
+        host.is_new_name = is_change && arbiters.len() == 1 && is_new_name(node, arbiter, &host);
         (arbiter.host.clone(), host)
     };
-    BTreeSet::from_iter(&arbiters)
-        .into_iter()
-        .map(describe)
-        .collect()
+    arbiters.iter().map(describe).collect()
 }
 
 fn find_own_node(node: Node<'_>) -> Option<NodeId> {

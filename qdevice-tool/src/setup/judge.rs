@@ -279,9 +279,6 @@ struct State<'a> {
 impl<'a> State<'a> {
     fn of(node: Node<'a>, answers: &'a Answers) -> Self {
         let daemon = &node.site.daemon;
-        let is_lasting = daemon.report().is_none_or(|report| {
-            report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote == Some(true)
-        });
         Self {
             node,
             answers,
@@ -290,7 +287,7 @@ impl<'a> State<'a> {
             has_joining_file: daemon.has_joining_file,
             daemon_runs: !matches!(daemon.process, Process::Stopped),
             daemon_starts: !matches!(daemon.start, Ok(Start::ByHand)),
-            has_vote: is_lasting && node.view().is_some_and(|view| view.has_vote(view.node)),
+            has_vote: node.has_lasting_vote(),
             has_changed_ca: false,
             has_restarted_daemon: false,
         }

@@ -17,6 +17,7 @@
 //! load                 brings a changed corosync.conf into the running corosync
 //! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
 //! answers              asks the arbiters
+//! earlier              asks the earlier arbiters whether they are lost
 //! ───────────────────── pure from here down
 //! advice               plans and judges a command that the doctor wants to propose
 //! judge                finds the harm that a plan would do
@@ -30,6 +31,7 @@ mod apply;
 pub(crate) mod arbiters;
 pub(crate) mod commands;
 mod conf_file;
+mod earlier;
 mod judge;
 mod load;
 mod plan;
@@ -44,3 +46,4 @@ mod wait;
 mod wish;
 
 pub(crate) use advice::{Obstacle, dry_run, join_needs_arbiters, obstacle};
+pub(crate) use earlier::check_earlier_arbiters;

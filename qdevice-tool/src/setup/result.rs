@@ -144,6 +144,18 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
         }
         let earlier = before.site.daemon.report();
         tasks.extend(earlier.and_then(|earlier| change_to_c_arbiter(earlier, report)));
+        let hosts = arbiters_of(&node.conf.text);
+        let is_new = |(earlier, _): (Vec<String>, u16)| earlier != hosts;
+        if hides_nodes(report)
+            && !node.peers().is_empty()
+            && before.site.daemon.arbiters().is_some_and(is_new)
+        {
+            tasks.push(format!(
+                "A C arbiter does not tell which nodes use it. Give {} the same arbiter, unless you have done so. If a node runs \
+                 the C program, change corosync.conf there, run corosync-cfgtool -R, and restart corosync-qdevice.",
+                node.conf.phrase(&node.peers())
+            ));
+        }
         if has_new_port(before, report) {
             tasks.push(
                 "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every \
@@ -156,7 +168,7 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
             tasks.push(format!(
                 "corosync.conf of {who} has another name for the arbiter, so the nodes have not agreed on it. If the names \
                  ever lead to different servers, a split can give two quorate halves. Fix: on {who}, run {}",
-                set_arbiters(&arbiters_of(&node.conf.text))
+                set_arbiters(&hosts)
             ));
         }
     }
@@ -183,6 +195,16 @@ pub(super) fn change_to_c_arbiter(earlier: &DeviceReport, report: &DeviceReport)
     ))
 }
 
+/// Whether the other nodes are known to use the same arbiters. votequorum shows that a node has a vote, but not whose it is.
+fn knows_arbiters_of_peers(report: &DeviceReport) -> bool {
+    report.other_host_names.is_empty() && report.long_apart().is_empty() && !hides_nodes(report)
+}
+
+/// Whether the only arbiter runs the C program, which does not tell which nodes use it. A C node does not tell either.
+fn hides_nodes(report: &DeviceReport) -> bool {
+    matches!(&report.all_servers()[..], [only] if only.link.has_lease == Some(false))
+}
+
 fn voting_text(node: Node<'_>) -> String {
     let missing = node
         .site
@@ -198,10 +220,8 @@ fn voting_text(node: Node<'_>) -> String {
     };
     let absent = node.absent();
     if absent.is_empty() {
-        // votequorum shows that a node has a vote, but not of which arbiter.
-        let report = node.site.daemon.report();
-        let who = match report {
-            Some(report) if !report.other_host_names.is_empty() => "this",
+        let who = match node.site.daemon.report() {
+            Some(report) if !knows_arbiters_of_peers(report) => "this",
             Some(_) | None => "every",
         };
         return format!("The cluster is quorate, and {who} node has the vote of {arbiters}.");

@@ -10,7 +10,7 @@ use tool_common::service::Start;
 #[derive(Debug, Clone)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
-    /// Steps that the administrator will take afterwards. They are judged too.
+    /// Steps that the administrator or a second plan will take afterwards. They are judged too.
     pub(super) by_hand: Vec<Step>,
     /// Harm of the wish itself that the command sees, to which the administrator must agree. The judge adds that of the steps.
     pub(super) questions: Vec<String>,

@@ -3,6 +3,7 @@
 use corosync_net_certutil::{Enrolment, Terms};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::certs::host_text;
+use libqdevice::client::ClientConfig;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
@@ -111,6 +112,8 @@ pub(super) struct Answers {
     pub(super) own_node: Option<NodeId>,
     /// Why the disk of this node would not take the agreement of the nodes.
     pub(super) disk_fault: Option<String>,
+    /// Earlier arbiters that still answer, and are not one of the new ones. Only a take-over asks them.
+    pub(super) earlier: BTreeSet<Address>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
 }
@@ -123,6 +126,8 @@ pub(super) struct Host {
     pub(super) processes: BTreeSet<u64>,
     /// The addresses at which no server has answered the request for its number.
     pub(super) silent: Vec<IpAddr>,
+    /// Whether this is a new name of the C arbiter of a daemon without an agreement.
+    pub(super) is_new_name: bool,
     /// Set if the machine is a node of this cluster. The text can follow "runs on".
     pub(super) node: Option<String>,
 }
@@ -165,6 +170,13 @@ impl Answer {
 }
 
 impl Answers {
+    /// Whether these settings only give the arbiter of the daemon another name. No node can then count another server.
+    pub(super) fn renames_arbiter(&self, config: &ClientConfig) -> bool {
+        self.hosts
+            .get(&config.host)
+            .is_some_and(|it| it.is_new_name)
+    }
+
     pub(super) fn of(&self, arbiter: &Address) -> Answer {
         match self.arbiters.get(arbiter) {
             Some(answer) => answer.clone(),

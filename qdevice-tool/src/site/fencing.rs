@@ -419,7 +419,7 @@ mod tests {
         let fencing = Fencing::parse(cib).unwrap();
         assert!(fencing.can_fence("n1", "n2") && fencing.can_fence("n2", "n1"));
         assert!(!fencing.can_fence("n1", "n1") && !fencing.has_unknown_device);
-        let banned = Fencing::parse(&cib.replace(r#""^db-""#, r#""^fence-""#)).unwrap();
+        let banned = Fencing::parse(&cib.replacen(r#""^db-""#, r#""^fence-""#, 1)).unwrap();
         assert!(banned.can_fence("n1", "n2") && !banned.can_fence("n2", "n1"));
     }
 

@@ -204,6 +204,14 @@ impl<'a> Node<'a> {
             .is_empty()
     }
 
+    /// Whether the device of this node casts a vote that will not expire by itself.
+    pub(crate) fn has_lasting_vote(self) -> bool {
+        let is_lasting = self.site.daemon.report().is_none_or(|report| {
+            report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote == Some(true)
+        });
+        is_lasting && self.view().is_some_and(|view| view.has_vote(view.node))
+    }
+
     /// Whether the daemon of another node in this partition polls votequorum.
     pub(crate) fn has_working_peer(self) -> bool {
         let alive = self.select(|view, node| view.is_member(node) && view.is_device_alive(node));

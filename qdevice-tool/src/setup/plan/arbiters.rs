@@ -4,7 +4,7 @@ use super::join::check_written_device;
 use super::{addresses, check_cluster_name, config, with_device};
 use crate::refusal::{START_COROSYNC, refuse};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
-use crate::setup::wish::{Answer, Answers, SetArbiters};
+use crate::setup::wish::{Address, Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site, is_of_family};
 use anyhow::{Result, bail, ensure};
 use libqdevice::client::ClientConfig;
@@ -38,7 +38,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     let new = plan.change(node, edits)?;
     let after = config(node, &new)?;
     check_new_arbiters(&before, &after, answers)?;
-    plan.hold_new_arbiters_back(node, &after);
+    plan.hold_new_arbiters_back(node, &after, answers);
     if addresses(&before) != addresses(&after) {
         plan.change_port(&before, after.port, answers)?;
         plan.check_list(node, &wish.hosts, answers)?;
@@ -48,7 +48,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
             "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
             after.cluster_name
         ));
-        plan.change_arbiters(node, &wish.hosts, answers)?;
+        plan.change_arbiters(node, &wish.hosts, None, answers)?;
     }
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
@@ -61,6 +61,11 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
         }
         plan.run_daemon(node, &after);
         plan.drop_idle_wait(node, &after);
+        if wish.take_over {
+            plan.take_over(node, &after, answers)?;
+        } else {
+            plan.check_quorum_returns(node, &after, answers)?;
+        }
     }
     Ok(plan)
 }
@@ -103,10 +108,13 @@ fn has_other_family(host: &str, config: &ClientConfig, answers: &Answers) -> boo
 
 impl Plan {
     /// Guards a change of the arbiters against C programs. Our daemons change together, or wait for each other.
+    ///
+    /// `of_token` has made a token, which only our arbiter does.
     pub(super) fn change_arbiters(
         &mut self,
         node: Node<'_>,
         hosts: &[String],
+        of_token: Option<&Address>,
         answers: &Answers,
     ) -> Result<()> {
         let daemon = &node.site.daemon;
@@ -117,7 +125,12 @@ impl Plan {
             node.conf.phrase(c_nodes)
         );
         let is_unguarded = !daemon.has_agreement && node.conf.nodes.len() > 1;
-        if is_unguarded && hosts.iter().any(|host| may_be_c_program(host, answers)) {
+        let may_be_new_c_server = |host: &String| {
+            let known = answers.hosts.get(host);
+            of_token.is_none_or(|it| it.host != *host)
+                && known.is_none_or(|known| known.processes.is_empty() && !known.is_new_name)
+        };
+        if is_unguarded && hosts.iter().any(may_be_new_c_server) {
             let text = "The new arbiter may run the C program, which does not tell which nodes use it. If another node runs the \
                         C program too, a split can give two quorate halves until every node has the new arbiter. To prevent that, \
                         stop the present arbiter first.";
@@ -130,10 +143,4 @@ impl Plan {
         }
         Ok(())
     }
-}
-
-/// Whether no arbiter of ours has answered under this name.
-fn may_be_c_program(host: &str, answers: &Answers) -> bool {
-    let known = answers.hosts.get(host);
-    known.is_none_or(|known| known.processes.is_empty())
 }

@@ -50,8 +50,8 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         }
         plan.check_list(node, hosts, answers)?;
         if let (Ok(config), true) = (config(node, &new), node.has_used_device()) {
-            plan.hold_new_arbiters_back(node, &config);
-            plan.change_arbiters(node, hosts, answers)?;
+            plan.hold_new_arbiters_back(node, &config, answers);
+            plan.change_arbiters(node, hosts, None, answers)?;
         }
     }
     if count > 1 && !node.conf.has_working_device() {

@@ -19,9 +19,15 @@ impl Plan {
     }
 
     /// Lets the daemon wait if it changes to these arbiters without a stored agreement.
-    pub(super) fn hold_new_arbiters_back(&mut self, node: Node<'_>, config: &ClientConfig) {
+    pub(super) fn hold_new_arbiters_back(
+        &mut self,
+        node: Node<'_>,
+        config: &ClientConfig,
+        answers: &Answers,
+    ) {
         let daemon = &node.site.daemon;
-        if !daemon.has_agreement && !daemon.is_joining() && !daemon.keeps_arbiters(config) {
+        let keeps_servers = daemon.keeps_arbiters(config) || answers.renames_arbiter(config);
+        if !daemon.has_agreement && !daemon.is_joining() && !keeps_servers {
             self.begin_wait(Step::HoldChangeBack);
         }
     }

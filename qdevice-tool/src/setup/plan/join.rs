@@ -88,7 +88,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         .extend(danger_of_unseen_nodes(node, &new, wish));
     plan.warnings.extend(danger_of_mixed_keys(node));
     let config = config(node, &new)?;
-    plan.hold_new_arbiters_back(node, &config);
+    plan.hold_new_arbiters_back(node, &config, answers);
     check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
     let names = arbiters_of(&new);
@@ -103,7 +103,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         // Only our arbiter makes tokens.
         if keeps_list && addresses(&present) != addresses(&config) {
             plan.note_shorter_list(node, &names);
-            plan.change_arbiters(node, &names, answers)?;
+            plan.change_arbiters(node, &names, wish.arbiter.as_ref(), answers)?;
         }
     }
     match node.corosync {
@@ -119,6 +119,11 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         plan.run_daemon(node, &config);
     }
     plan.drop_idle_wait(node, &config);
+    if wish.take_over {
+        plan.take_over(node, &config, answers)?;
+    } else {
+        plan.check_quorum_returns(node, &config, answers)?;
+    }
     Ok(plan)
 }
 

@@ -11,7 +11,10 @@ mod configure;
 mod first_vote;
 mod join;
 mod remove;
+mod take_over;
 mod terms;
+
+pub(super) use take_over::{check_lost, earlier_lists};
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};

@@ -57,7 +57,8 @@ struct Run {
 
 /// Runs a command as the procedure does, with consent to everything, and interrupts it after `limit` steps.
 ///
-/// `observe` gets the world after each step, and the questions that came before it.
+/// `observe` gets the world after each step, and the questions that came before it. Panics unless the command decides before its
+/// first step, and unless it respects an earlier arbiter that answers.
 fn run(
     world: &mut World,
     node: usize,
@@ -66,6 +67,9 @@ fn run(
     observe: &mut dyn FnMut(&World, &str),
 ) -> Result<Run, String> {
     let (mut wish, mut run) = (wish.clone(), Run::default());
+    let (before, mut may_take_over) = (world.clone(), wish.takes_over());
+    // Only a running corosync shows which nodes a take-over would pass over.
+    let is_blind = before.nodes[node].loaded.is_none() && wish.takes_over();
     'planning: loop {
         let site = world.site(node);
         let answers = world.answers(node, &site, &wish);
@@ -78,16 +82,28 @@ fn run(
         let (dangers, plan) = match decided {
             Ok(decided) => decided,
             Err(refusal) if run.steps.is_empty() => return Err(refusal.to_string()),
+            Err(_) if is_blind => return Ok(run),
             Err(refusal) => panic!("refusal after {:?}: {refusal}", run.steps),
         };
-        run.questions
-            .extend(plan.questions.into_iter().chain(dangers.questions));
+        for question in plan.questions.into_iter().chain(dangers.questions) {
+            assert!(
+                run.steps.is_empty() || run.questions.contains(&question) || is_blind,
+                "question after {:?}: {question}",
+                run.steps
+            );
+            run.questions.push_str(&question);
+        }
         run.warnings
             .extend(plan.warnings.into_iter().chain(dangers.warnings));
         for step in &plan.steps {
             if run.steps.len() == limit {
                 return Ok(run);
             }
+            assert!(
+                *step != Step::ReleaseVote || !world.has_left_running_arbiter(node),
+                "take-over beside an arbiter after {:?}",
+                run.steps
+            );
             world.take(node, step);
             run.steps.push(step.clone());
             observe(world, &run.questions);
@@ -99,6 +115,18 @@ fn run(
         let site = world.site(node);
         let failed = Step::first_without_effect(&plan.steps, &site);
         assert_eq!(failed, None, "{:?}", plan.steps);
+        if plan.goal == Goal::Running && world.waits_only_for_absent_nodes(node) {
+            if std::mem::take(&mut may_take_over) {
+                continue;
+            }
+            // The command would now fail, and ask for a take-over.
+            let is_quorate = |world: &World| world.is_quorate(node, &world.up(), true);
+            assert!(
+                is_quorate(world) || !is_quorate(&before),
+                "no quorum after {:?}",
+                run.steps
+            );
+        }
         run.is_finished = !matches!(plan.goal, Goal::DaemonOff(_));
         return Ok(run);
     }

@@ -227,20 +227,29 @@ impl Trial {
             take_over: true,
             ..Join::default()
         });
+        let mut with_option = wish.clone();
+        if let Wish::Join(Join { take_over, .. })
+        | Wish::SetArbiters(SetArbiters { take_over, .. }) = &mut with_option
+        {
+            *take_over = true;
+        }
+        // A change of the arbiters often follows a failure.
+        if self.dice.below(3) == 0 {
+            self.fail(count - 1);
+        }
         for _ in 0..self.dice.below(2 * count + 2) {
             let node = self.dice.below(count);
             self.try_other_algorithm(node);
-            let wish = self.dice.pick(&[wish, wish, wish, &take_over]);
+            let wish = self
+                .dice
+                .pick(&[wish, wish, wish, &with_option, &take_over]);
             let limit = self.dice.below(12);
             // A refusal leaves nothing to check: `run` panics if it comes after a step.
             let _ = self.run(node, wish, limit);
             let node = self.dice.below(count);
             match self.dice.below(6) {
                 0 => self.boot(node),
-                1 if self.world.up().len() == count => {
-                    self.history.push(format!("n{} fails", node + 1));
-                    self.world.nodes[node].switch_off();
-                }
+                1 if self.world.up().len() == count => self.fail(node),
                 _ => {}
             }
         }
@@ -249,6 +258,11 @@ impl Trial {
                 self.boot(node);
             }
         }
+    }
+
+    fn fail(&mut self, node: usize) {
+        self.history.push(format!("n{} fails", node + 1));
+        self.world.nodes[node].switch_off();
     }
 
     fn boot(&mut self, node: usize) {

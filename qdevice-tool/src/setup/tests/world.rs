@@ -2,7 +2,7 @@
 
 use super::votes::{Voter, Votes, keys};
 use crate::fixture;
-use crate::setup::plan::arbiters_to_ask;
+use crate::setup::plan::{arbiters_to_ask, earlier_lists};
 use crate::setup::step::{Step, Stored};
 use crate::setup::wish::{Answer, Answers, Wish};
 use crate::site::{
@@ -156,6 +156,25 @@ impl World {
         !node.is_joining && self.reaches_arbiter(node)
     }
 
+    /// Whether the daemon of a node waits, and every node that has not joined is down.
+    pub(super) fn waits_only_for_absent_nodes(&self, node: usize) -> bool {
+        let (up, own) = (self.up(), &self.nodes[node]);
+        let waits = |other: &usize| {
+            let other = &self.nodes[*other];
+            other.is_joining && other.daemon.is_some() && other.daemon == own.daemon
+        };
+        up.len() < self.nodes.len() && up.contains(&node) && up.iter().all(waits)
+    }
+
+    /// Whether a node has had its last vote from an arbiter that still runs, but that its file no longer names.
+    pub(super) fn has_left_running_arbiter(&self, node: usize) -> bool {
+        let node = &self.nodes[node];
+        let mut earlier = node.voted_with.iter().flatten();
+        earlier.any(|host| {
+            self.arbiters.contains_key(&**host) && !arbiters_of(&node.file).contains(host)
+        })
+    }
+
     pub(super) fn votequorum(&self) -> Votes {
         let voter = |(index, node): (usize, &Machine)| {
             Some(Voter::new(node.loaded.as_ref()?, self.can_vote(index)))
@@ -199,7 +218,7 @@ impl World {
                 (node.is_joining, node.has_unread_wait, node.before_join) = (false, false, None);
             }
             Step::Change(_, edits) => {
-                if node.is_joining && node.before_join.is_none() {
+                if (node.is_joining || node.has_unread_wait) && node.before_join.is_none() {
                     node.before_join = Some(node.file.clone());
                 }
                 node.file = edits.apply(&node.file).unwrap();
@@ -349,6 +368,13 @@ impl World {
             };
             answers.arbiters.insert(arbiter, answer);
         }
+        answers.earlier = earlier_lists(site.node().unwrap().unwrap())
+            .concat()
+            .into_iter()
+            .collect();
+        answers
+            .earlier
+            .retain(|one| self.arbiters.contains_key(&*one.host));
         answers
     }
 }

@@ -74,7 +74,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .against_c(),
         scenario(
             "site-banned-fence-devices",
-            "each fence device is banned from its target; remove gives both nodes two_node",
+            "each fence device is banned from its target, and a pattern places other resources; remove gives both nodes two_node",
             banned_fence_devices,
         )
         .with_pacemaker(),
@@ -258,7 +258,19 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
         let enrol = format!("! corosync-qdevice-net-certutil --{join} 2>&1");
         let refusal = type_on(cluster, 1, &enrol)?;
         ensure!(refusal.contains("keeps its vote without"), "{refusal}");
-        let asked = expect_refusal(cluster, 1, &join, "no quorum until it has seen n2 again");
+        expect_refusal(
+            cluster,
+            1,
+            &format!("{join} --yes"),
+            "would lose its quorum",
+        )?;
+        let take_over = format!("{join} --take-over");
+        let asked = expect_refusal(
+            cluster,
+            1,
+            &take_over,
+            "no quorum until it has seen n2 again",
+        );
         ensure!(
             conf_of(cluster, 1)? == before,
             "the file has changed without consent"
@@ -335,6 +347,10 @@ fn banned_fence_devices(stage: &Stage<'_>) -> Result<Outcome> {
         for command in [
             device("n1"),
             device("n2"),
+            // pcs constraint location regexp%^vm- prefers n1=100
+            r#"cibadmin --create --scope constraints --xml-text \
+            '<rsc_location id="location-vm--n1-100" rsc-pattern="^vm-" node="n1" score="100"/>'"#
+                .to_owned(),
             "cibadmin --delete --xml-text '<primitive id=\"fence\"/>'".to_owned(),
         ] {
             type_on(cluster, 1, &command)?;

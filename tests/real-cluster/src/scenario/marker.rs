@@ -1,5 +1,7 @@
 //! Runs nodes with the marker that `join` and `arbiters set` leave.
 
+mod mixed;
+
 use super::administrator::{run_tool, watch_for_split_brain};
 use super::command_sites::second_server;
 use super::commands::{
@@ -18,7 +20,7 @@ use anyhow::{Result, ensure};
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    vec![
+    let mut scenarios = vec![
         Scenario::new(
             "released-marker",
             "a node with the marker of an earlier release casts no vote until the other node has the device",
@@ -45,7 +47,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         )
         .against_c()
         .by_name_only(),
-    ]
+    ];
+    scenarios.extend(mixed::scenarios());
+    scenarios
 }
 
 const MARKER: &str = include_str!("../../../released/files/ad34e399/qdevice-joining");

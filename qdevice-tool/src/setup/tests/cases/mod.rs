@@ -6,6 +6,7 @@ mod join;
 mod judge;
 mod no_record;
 mod remove;
+mod take_over;
 
 use super::world::World;
 use super::{Run, cluster, join, run};

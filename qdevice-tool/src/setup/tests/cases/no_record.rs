@@ -41,6 +41,7 @@ fn change_without_agreement_waits() {
 fn take_over_ends_the_wait_of_a_change() {
     let mut world = joined(2, Algorithm::FfSplit);
     world.nodes[1].switch_off();
+    world.arbiters.remove("a");
     let Wish::SetArbiters(mut wish) = set("copy") else {
         unreachable!()
     };
@@ -118,6 +119,7 @@ fn arbiter_of_an_editor_waits() {
     ] {
         let mut world = without_records();
         world.nodes[1].switch_off();
+        world.arbiters.remove("a");
         world.nodes[0].file.set_arbiters(&["copy".to_owned()], None);
         whole(&mut world, 0, &wish).unwrap();
         assert!(!world.can_vote(0));

@@ -1,0 +1,165 @@
+//! Decides before the first step whether a change of the arbiters can do without the absent nodes.
+//!
+//! Those nodes still count the earlier arbiters. So the change needs a take-over, which is safe only if these arbiters are lost.
+
+use super::addresses;
+use crate::refusal::refuse;
+use crate::setup::step::{Plan, Step};
+use crate::setup::wish::{Address, Answers};
+use crate::site::{Node, arbiters_of};
+use anyhow::Result;
+use corosync_net_certutil::Enrolment;
+use libqdevice::client::ClientConfig;
+use libqdevice::report::fix::{self, Fix};
+
+/// Returns each list of arbiters that an absent node may count. The first one counts on this node.
+pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {
+    let Ok(present) = node.present_device() else {
+        return Vec::new();
+    };
+    let daemon = &node.site.daemon;
+    let at_port = |hosts: &[String]| {
+        let hosts = hosts.iter();
+        hosts.map(|host| Address::new(host, present.port)).collect()
+    };
+    if let Some(agreement) = daemon.report().and_then(|it| it.agreement.as_ref()) {
+        return vec![at_port(&agreement.servers)];
+    }
+    let mut lists = vec![addresses(&present)];
+    // After an earlier run of the command, the daemon has the new arbiters already.
+    if node.has_used_device() {
+        lists.push(at_port(&daemon.stored_arbiters));
+    }
+    let before = node.conf.before_join.iter();
+    lists.extend(before.map(|file| at_port(&arbiters_of(file))));
+    lists
+}
+
+/// Fails if more than half of a list of earlier arbiters answer. `absent` names the nodes that may have their vote.
+pub(in crate::setup) fn check_lost(
+    list: &[Address],
+    answers: impl Fn(&Address) -> bool,
+    absent: &str,
+) -> Result<()> {
+    let answering = list.iter().filter(|one| answers(one));
+    let hosts: Vec<&str> = answering.map(|one| &*one.host).collect();
+    if hosts.len() * 2 <= list.len() {
+        return Ok(());
+    }
+    refuse_beside(&hosts.join(", "), absent)
+}
+
+fn refuse_beside(hosts: &str, absent: &str) -> Result<()> {
+    refuse(
+        format!(
+            "The earlier arbiter still answers at {hosts}, and can give its vote to {absent}. Both halves could then be quorate"
+        ),
+        Fix::from("stop corosync-qnetd there, and leave it off").or(format!(
+            "If you start {absent}, or repair the network, the nodes can change the arbiter together"
+        )),
+    )
+}
+
+impl Plan {
+    /// Fails if a take-over would overrule arbiters that answer. `config` has the new ones.
+    pub(super) fn take_over(
+        &mut self,
+        node: Node<'_>,
+        config: &ClientConfig,
+        answers: &Answers,
+    ) -> Result<()> {
+        let (daemon, absent) = (&node.site.daemon, node.absent());
+        if absent.is_empty() || answers.renames_arbiter(config) {
+            return Ok(());
+        }
+        let absent = node.conf.phrase(&absent);
+        let (lists, new) = (earlier_lists(node), addresses(config));
+        let gives_up_ca = answers.enrolment == Some(Enrolment::OtherAuthority);
+        let connected = daemon
+            .report()
+            .filter(|it| it.reaches_arbiters() && !it.link.replaces_server);
+        if let (Some(report), Some(counted)) = (connected, lists.first()) {
+            // The agreed arbiters keep counting, so the command overrules nothing.
+            if daemon.has_agreement && !gives_up_ca && node.view().is_some_and(|it| it.quorate) {
+                return Ok(());
+            }
+            // Our arbiter may only get another name. The trial connections show that.
+            let is_replaced = daemon.has_agreement || report.link.has_lease == Some(false);
+            if gives_up_ca || is_replaced && !has_same_hosts(counted, &new) {
+                let hosts: Vec<&str> = counted.iter().map(|one| &*one.host).collect();
+                return refuse_beside(&hosts.join(", "), &absent);
+            }
+        }
+        let still_answers = |one: &Address| !new.contains(one) && answers.earlier.contains(one);
+        for list in &lists {
+            check_lost(list, still_answers, &absent)?;
+        }
+        // A second plan ends the wait when the daemon runs. Its questions must come before the first step.
+        if self.will_wait(node)
+            && node.peers_without_device().is_empty()
+            && !node.has_working_peer()
+        {
+            self.by_hand.push(Step::ReleaseVote);
+        }
+        Ok(())
+    }
+
+    /// Fails if the steps would end the quorum, and only a take-over could bring it back.
+    ///
+    /// Beside a node that has the vote, the command continues: that node may have the new arbiters already.
+    pub(super) fn check_quorum_returns(
+        &self,
+        node: Node<'_>,
+        config: &ClientConfig,
+        answers: &Answers,
+    ) -> Result<()> {
+        let (daemon, absent) = (&node.site.daemon, node.absent());
+        let ends_daemon = daemon.process.answers()
+            && (self.steps.contains(&Step::RestartDaemon)
+                || self.steps.contains(&Step::StopDaemon));
+        let needs_all_nodes = if daemon.has_agreement {
+            let is_lost = daemon.report().is_some_and(|it| !it.reaches_arbiters());
+            let is_replaced = |list: &Vec<Address>| !has_same_hosts(list, &addresses(config));
+            answers.enrolment == Some(Enrolment::OtherAuthority)
+                || is_lost && earlier_lists(node).first().is_some_and(is_replaced)
+        } else {
+            self.will_wait(node)
+        };
+        if absent.is_empty() || !ends_daemon || !needs_all_nodes || !has_last_needed_vote(node) {
+            return Ok(());
+        }
+        let absent = node.conf.phrase(&absent);
+        refuse(
+            format!(
+                "This node would lose its quorum, because the new arbiters do not count without {absent}"
+            ),
+            Fix::from(fix::Step::StartNodes(absent)).or(
+                "If that is not possible, make sure that the earlier arbiters are off, and run this command again with \
+                 --take-over",
+            ),
+        )
+    }
+
+    /// Whether the next daemon finds the marker.
+    fn will_wait(&self, node: Node<'_>) -> bool {
+        let has_marker =
+            node.site.daemon.has_joining_file || self.steps.iter().any(Step::begins_wait);
+        has_marker && !self.steps.contains(&Step::ReleaseVote)
+    }
+}
+
+fn has_same_hosts(one: &[Address], other: &[Address]) -> bool {
+    let is_in_other = |one: &Address| other.iter().any(|it| it.host == one.host);
+    one.len() == other.len() && one.iter().all(is_in_other)
+}
+
+/// Whether the partition is quorate only with the vote, and no other node of it has that.
+fn has_last_needed_vote(node: Node<'_>) -> bool {
+    node.view().is_some_and(|view| {
+        let members = view.nodes.iter().filter(|voter| view.is_member(voter.id));
+        view.quorate
+            && node.has_lasting_vote()
+            && members.map(|voter| voter.votes).sum::<u32>() < view.quorum
+            && !node.peers().iter().any(|peer| view.has_vote(*peer))
+    })
+}
