@@ -10,21 +10,20 @@ use anyhow::{Context as _, Result, ensure};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 /// Gives every node the program `sbd`, its log, and an empty directory for its file.
 pub fn install(cluster: &Cluster) -> Result<()> {
-    let mut download = Command::new("sh");
-    download.args([
-        "-ec",
-        "apt-get -qq -o APT::Sandbox::User=root download sbd; dpkg -x sbd_*.deb sbd",
-    ]);
-    process::finish(download.current_dir(cluster.folder()), EVENT_TIMEOUT)?
-        .success("download of the package sbd")?;
-    let files = cluster.folder().join("sbd");
+    let files = unpack(
+        cluster
+            .folder()
+            .parent()
+            .context("no directory of the run")?,
+    )?;
     for id in cluster.ids() {
         let host = cluster.node(id)?.host();
         host.write("/var/lib/corosync/sbd.sh", include_str!("sbd.sh"))?;
@@ -34,6 +33,23 @@ pub fn install(cluster: &Cluster) -> Result<()> {
         collect_log(host)?;
     }
     Ok(())
+}
+
+/// Downloads the package once for all clusters of a run. Returns the directory with its files.
+fn unpack(run: &Path) -> Result<PathBuf> {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let files = run.join("sbd");
+    if !files.exists() {
+        let mut download = Command::new("sh");
+        download.args([
+            "-ec",
+            "apt-get -qq -o APT::Sandbox::User=root download sbd; dpkg -x sbd_*.deb sbd",
+        ]);
+        process::finish(download.current_dir(run), EVENT_TIMEOUT * 3)?
+            .success("download of the package sbd")?;
+    }
+    Ok(files)
 }
 
 /// Copies the messages for syslog to a file, until the files of the host are deleted.
