@@ -1,6 +1,7 @@
 //! Command line of the test program.
 
 mod outages;
+mod releases;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
@@ -104,7 +105,9 @@ fn command() -> Command {
         .subcommand(run)
         .subcommand(demo)
         .subcommand(idle)
-        .subcommand(outages::command().arg(programs))
+        .subcommand(outages::command().arg(programs.clone()))
+        .subcommand(releases::observe_command().arg(programs))
+        .subcommand(releases::compare_command())
         .subcommand(votequorum_command())
         .subcommand(Command::new("list").about("Lists the scenarios"))
         .subcommand(Command::new("clean").about("Removes leftovers of killed runs"))
@@ -208,6 +211,8 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
     match words.subcommand() {
         Some(("run", words)) => return play(words),
         Some(("outages", words)) => return outages::run(words),
+        Some(("observe", words)) => return releases::observe(words),
+        Some(("compare", words)) => return releases::compare(words),
         Some(("votequorum", words)) => return compare_model(words),
         Some(("scripted-device", _)) => model_comparison::device::serve()?,
         Some(("demo", words)) => show(words)?,

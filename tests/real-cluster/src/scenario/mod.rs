@@ -16,6 +16,7 @@ mod command_mistakes;
 mod command_restarts;
 mod command_sites;
 mod commands;
+pub mod comparison;
 mod copied_arbiter;
 mod cures;
 mod device_section;

@@ -1,0 +1,56 @@
+#!/bin/sh
+# compare.sh [EARLIER [LATER [CELL...]]]: runs one table of situations with two releases, and fails for a difference that
+# has no reason. comparison/README.md explains it.
+set -eu
+root=$(cd "$(dirname "$0")/../.." && pwd)
+plugin=examples/monitoring/check_corosync_qdevice
+results=${RESULTS:-$root/target/compared}
+mkdir -p "$results"
+results=$(realpath "$results")
+
+# Prints the newest commit that has recorded reports.
+latest_release() {
+    for release in $(ls "$root/tests/released/reports"); do
+        git -C "$root" log -1 --format="%ct $release" "$release" --
+    done | sort -n | tail -n 1 | cut -d ' ' -f 2
+}
+
+real_cluster() {
+    # shellcheck disable=SC2086
+    (cd "$root" && ${REAL_CLUSTER:-cargo xtask cluster} "$@")
+}
+
+# observe SIDE RELEASE CELL...: sets $observations to the directory with the observations of a release.
+observe() {
+    observations=$results/$1 release=$2
+    name=$(basename "$release")
+    shift 2
+    if [ -f "$release/release" ]; then
+        observations=$(realpath "$release")
+        return
+    elif [ "$release" = today ]; then
+        programs=${CARGO_TARGET_DIR:-$root/target}/debug
+    elif [ -d "$release" ]; then
+        programs=$(realpath "$release")
+    else
+        programs=$("$root/tests/released/build.sh" "$release" --bins)
+    fi
+    rm -rf "$observations"
+    mkdir "$observations"
+    if git -C "$root" cat-file -e "$name:$plugin" 2>/dev/null; then
+        git -C "$root" show "$name:$plugin" >"$observations/plugin"
+    else
+        cp "$root/$plugin" "$observations/plugin"
+    fi
+    echo "Observing $name, into $observations"
+    # The comparison reports each cell that could not be observed.
+    real_cluster observe --release "$name" --programs "$programs" --plugin "$observations/plugin" --jobs "${JOBS:-12}" \
+        "$observations" "$@" || [ $? = 1 ]
+}
+
+earlier=${1:-$(latest_release)} later=${2:-today}
+shift $(($# < 2 ? $# : 2))
+observe earlier "$earlier" "$@"
+earlier=$observations
+observe later "$later" "$@"
+real_cluster compare --reasons tests/released/comparison/reasons.txt "$earlier" "$observations" "$@"
