@@ -64,7 +64,7 @@ impl Record {
         write(&self.path(cell, "log"), log)
     }
 
-    /// Removes the observations of a cell, so that they cannot stand in for those of a failed run.
+    /// Removes the observations of a cell, so that a failed run leaves none.
     pub(super) fn remove(&self, cell: &Cell) -> Result<()> {
         match fs::remove_file(self.path(cell, "jsonl")) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
