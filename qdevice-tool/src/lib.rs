@@ -87,7 +87,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
         Command::Text(request) if request.command == ipc::Command::TakeOver => {
-            take_over::run_option(context, &request)
+            take_over::run_option(context, votequorum, &request)
         }
         Command::Text(request) => tool.ask_for_text(daemon, &request),
     }

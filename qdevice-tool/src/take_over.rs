@@ -2,11 +2,12 @@
 
 use crate::outcome::{self, problem};
 use crate::setup::check_earlier_arbiters;
-use crate::site::Votequorum;
+use crate::setup::commands::end_wait_for_nodes;
+use crate::site::{Votequorum, has_change_marker};
 use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::Vote;
-use libqdevice::report::{NoTakeOver, check_take_over, judge};
+use libqdevice::report::{DeviceReport, NoTakeOver, check_take_over, judge};
 use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
@@ -16,10 +17,17 @@ use tool_common::tool::Exit;
 const WARNING: &str = "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.";
 
 /// Runs the option `--take-over`. The daemon names its own reasons against it.
-pub(crate) fn run_option(context: &Context, request: &TextRequest) -> Exit {
+pub(crate) fn run_option(context: &Context, votequorum: Votequorum, request: &TextRequest) -> Exit {
     let (tool, daemon) = (context.tool, context.daemon());
-    tool.complain(&WARNING);
     let status = reports::status(daemon).ok();
+    if status.as_ref().is_some_and(waits_for_absent_nodes) {
+        let options = ChangeOptions {
+            yes: true,
+            ..ChangeOptions::default()
+        };
+        return run(context, votequorum, options);
+    }
+    tool.complain(&WARNING);
     if let Some(status) = status.filter(|status| check_take_over(status).is_ok()) {
         if let Err(refusal) = check_earlier_arbiters(daemon, &status) {
             tool.complain(&refusal);
@@ -33,6 +41,11 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
         let status = reports::status(daemon)?;
+        if waits_for_absent_nodes(&status) {
+            check_earlier_arbiters(daemon, &status)?;
+            change.confirm(WARNING)?;
+            return end_wait_for_nodes(context, votequorum, change);
+        }
         match check_take_over(&status) {
             Ok(()) => {}
             Err(why @ NoTakeOver::Unnecessary(_)) if status.quorate => {
@@ -71,4 +84,11 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
         change.note("This node has the vote and is quorate.");
         Ok(())
     })
+}
+
+/// Whether a command has changed the arbiters beside a C program, and waits for nodes that are down. The daemon cannot end that wait.
+fn waits_for_absent_nodes(status: &DeviceReport) -> bool {
+    check_take_over(status) == Err(NoTakeOver::Joining)
+        && !status.absent().is_empty()
+        && has_change_marker()
 }

@@ -7,7 +7,7 @@ use clap::Parser;
 use corosync_net_certutil::read_token;
 use libqdevice::base::Algorithm;
 use std::ffi::OsString;
-use tool_common::change::{self, ChangeOptions};
+use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
 
@@ -65,6 +65,19 @@ pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOpti
         });
         procedure::run(context, votequorum, change, wish, token.as_ref())
     })
+}
+
+/// Does what `join --take-over` does without a token.
+pub(crate) fn end_wait_for_nodes(
+    context: &Context,
+    votequorum: Votequorum,
+    change: &mut Change,
+) -> anyhow::Result<()> {
+    let wish = Wish::Join(Join {
+        take_over: true,
+        ..Join::default()
+    });
+    procedure::run(context, votequorum, change, wish, None)
 }
 
 pub(crate) fn remove(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {

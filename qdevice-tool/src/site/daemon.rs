@@ -147,7 +147,7 @@ impl Daemon {
             pending_options: DaemonOptions::pending(source, QDEVICE.0),
             start: known(questions.start),
             has_joining_file: Path::new(JOINING_FILE).exists(),
-            waits_for_change: fs::read(JOINING_FILE).is_ok_and(|text| text == CHANGE_MARKER),
+            waits_for_change: has_change_marker(),
             has_voted: Path::new(&settings.server_file).exists(),
             stored_arbiters: stored.hosts().map(str::to_owned).collect(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
@@ -266,6 +266,11 @@ fn keeps_agreement(process: &Process, stored: &LastServers) -> bool {
 
 fn certificates(settings: &QdeviceSettings) -> NodeCertificates {
     NodeCertificates::at(PathBuf::from(&settings.net_nss_db_dir))
+}
+
+/// Whether a command has begun a wait for the other nodes, because it changes the arbiters.
+pub(crate) fn has_change_marker() -> bool {
+    fs::read(JOINING_FILE).is_ok_and(|text| text == CHANGE_MARKER)
 }
 
 #[cfg(test)]

@@ -55,6 +55,19 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         )
         .by_name_only(),
         scenario(
+            "mixed-take-over-later",
+            "a C arbiter and node 2 are lost; take-over and its option end the wait that arbiters set has begun",
+            |stage| {
+                beside_c_arbiter(stage, |cluster, arbiter, set| {
+                    take_over_later(cluster, arbiter, set, "take-over --yes")
+                })?;
+                beside_c_arbiter(stage, |cluster, arbiter, set| {
+                    take_over_later(cluster, arbiter, set, "--take-over")
+                })
+            },
+        )
+        .by_name_only(),
+        scenario(
             "mixed-template",
             "a template replaces a C arbiter by ours; join asks nothing",
             |stage| beside_c_arbiter(stage, template),
@@ -144,6 +157,16 @@ fn take_over_by_hand(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> 
     arbiter.kill()?;
     on_node(cluster, 2, "take-over --yes")?;
     expect_partitions(cluster, &[1], &[2], &[2])
+}
+
+fn take_over_later(cluster: &Cluster, arbiter: Daemon, set: &str, take_over: &str) -> Result<()> {
+    arbiter.kill()?;
+    type_on(cluster, 2, STOP)?;
+    expect_partitions(cluster, &[1], &[], &[])?;
+    expect_refusal(cluster, 1, set, "earlier arbiters are off")?;
+    expect_no_change(cluster, 1, "take-over", "needs your consent")?;
+    type_on(cluster, 1, &format!("corosync-qdevice-tool {take_over}"))?;
+    expect_partitions(cluster, &[1], &[], &[1])
 }
 
 fn take_over_with_other_ca(stage: &Stage<'_>) -> Result<Outcome> {
