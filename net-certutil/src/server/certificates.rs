@@ -7,15 +7,17 @@ use crate::server::backup::{self, Moved};
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{bundle, ca, renewal};
+use crate::server::{bundle, ca, check, renewal};
 use crate::shared::command_line::{ServerCall, ServerOperation, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
+use crate::shared::findings::Findings;
 use crate::shared::inventory::{from_files, from_nodes};
 use crate::shared::listing::Listing;
 use chrono::Utc;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{Database, Side};
+use libqdevice::report::checks::Finding;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -49,6 +51,16 @@ impl ServerCertificates {
         // The lines are those of the C script, and only show its progress.
         let (result, _) = Env::capture(Side::Server, &self.dir, |env| ca::init(env, &call));
         result.map_err(error)
+    }
+
+    /// Makes the checks of `--check`, except that of the certificates of the clusters, whose time grows with their number.
+    pub fn check_own_files(&self) -> Vec<Finding> {
+        let (findings, _) = Env::capture(Side::Server, &self.dir, |env| {
+            let mut findings = Findings::of(Side::Server);
+            check::check_server(env, Utc::now(), &mut findings);
+            findings.into_list(env)
+        });
+        findings
     }
 
     /// Whether the server has signed a certificate for a cluster.

@@ -18,17 +18,27 @@ use std::path::Path;
 
 /// Checks the database, the server's certificates and those that it has signed.
 pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
+    if let Some(identity) = check_server(env, now, findings) {
+        check_clusters(&env.database(Side::Server), &identity, now, findings);
+    }
+}
+
+/// Checks the database and the server's certificates. Returns them, unless they cannot be loaded.
+pub(super) fn check_server(
+    env: &mut Env<'_>,
+    now: DateTime<Utc>,
+    findings: &mut Findings,
+) -> Option<Identity> {
     let dir = env.database(Side::Server);
     if let Some(text) = check_moved(&dir) {
-        return findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
+        findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
+        return None;
     }
-    let Some(identity) = load_identity(&dir, SERVER_NICKNAME, Side::Server, now, findings) else {
-        return;
-    };
+    let identity = load_identity(&dir, SERVER_NICKNAME, Side::Server, now, findings)?;
     check_authority(&dir, &identity, now, findings);
     check_own(&dir, &identity, now, findings);
     check_deny_list(&dir, findings);
-    check_clusters(&dir, &identity, now, findings);
+    Some(identity)
 }
 
 /// Finds a server whose keys have moved to another machine. Returns a sentence that says so.
