@@ -12,6 +12,11 @@ const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-activ
 ///
 /// Both nodes could promote `db`, and node 2 is preferred for that. `address` runs on node 2, all else on node 1 if it can.
 fn active_nodes(resources: &[&str]) -> Vec<u32> {
+    active_nodes_after(resources, "true")
+}
+
+/// Like [`active_nodes`], after a shell command that changes the CIB. No resource moves because of it.
+fn active_nodes_after(resources: &[&str], change: &str) -> Vec<u32> {
     let dir = tempfile::tempdir().unwrap();
     let resources = resources.concat();
     let constraints = [("address", 2), ("single", 2), ("remote", 1), ("web", 1)]
@@ -59,6 +64,16 @@ fn active_nodes(resources: &[&str]) -> Vec<u32> {
         let lines: Vec<&str> = cib.lines().filter(|line| !is_guest(line)).collect();
         fs::write(&file, lines.join("\n")).unwrap();
     }
+    let mut shell = Command::new("sh");
+    let output = shell
+        .args(["-ec", change])
+        .env("CIB_file", &file)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    // The result must not depend on the load of this machine.
+    let without_limit = "#!/bin/sh\nshift; exec \"$@\"\n";
+    script::install(&dir.path().join("timeout"), 0o755, without_limit);
     let is_active = |id: &u32| {
         let text = format!("#!/bin/sh\necho 'runtime.votequorum.this_node_id (u32) = {id}'\n");
         script::install(&dir.path().join("corosync-cmapctl"), 0o755, &text);
@@ -104,6 +119,31 @@ fn finds_active_node_of_pacemaker() {
     ];
     for (resources, expected) in cases {
         assert_eq!(active_nodes(resources), expected, "{resources:?}");
+    }
+}
+
+#[test]
+fn node_in_standby_loses() {
+    if skip::without(&["crm_simulate", "crm_resource", "crm_attribute", "cibadmin"]) {
+        return;
+    }
+    let clone = "<clone id='clone'><primitive id='any' class='ocf' provider='pacemaker' type='Dummy'/></clone>";
+    let web = "<primitive id='web' class='ocf' provider='pacemaker' type='Dummy'/>";
+    let cases: [(&str, &str, &[u32]); 5] = [
+        (clone, "-N n1 -v on", &[2]),
+        (clone, "-N n2 -v True -l reboot", &[1]),
+        (clone, "-N n1 -v off", &[]),
+        (web, "-N n2 -v on", &[1]),
+        // The service has not left node 1 yet.
+        (web, "-N n1 -v on", &[2]),
+    ];
+    for (resource, options, expected) in cases {
+        let change = format!("crm_attribute -n standby {options}");
+        assert_eq!(
+            active_nodes_after(&[resource], &change),
+            expected,
+            "{resource} {options}"
+        );
     }
 }
 

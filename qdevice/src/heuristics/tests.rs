@@ -359,6 +359,7 @@ fn prefer_active_counts_promoted_resources_first() {
             "corosync-cmapctl",
             "echo 'runtime.votequorum.this_node_id (u32) = 1'",
         );
+        fake("cibadmin", "exit 105");
         fake("crm_resource", &format!("cat '{list}'"));
         for (resources, expected) in cases {
             std::fs::write(&list, &resources).unwrap();
