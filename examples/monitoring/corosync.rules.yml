@@ -40,6 +40,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster of {{ $labels.instance }} works, but does not survive every failure; corosync-qdevice-tool status says which"
+      - alert: CorosyncQdeviceVerdictUnknown
+        expr: corosync_qdevice_health{state="healthy"} == 1 unless ignoring (state) corosync_qdevice_survives_failure
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "It is unknown whether the cluster of {{ $labels.instance }} survives a failure; corosync-qdevice-tool status says why"
       - alert: CorosyncNotQuorate
         expr: corosync_qdevice_quorate == 0
         for: 30s
@@ -118,3 +124,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate {{ $labels.subject }} of the arbiter on {{ $labels.instance }} ends within two weeks"
+  - name: corosync-metrics
+    rules:
+      # node_exporter keeps serving a file that nobody writes any more.
+      - alert: CorosyncMetricsOld
+        expr: time() - node_textfile_mtime_seconds{file=~"(.*/)?corosync-q(device|netd).prom"} > 120
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The metrics of corosync on {{ $labels.instance }} are old; systemctl status corosync-metrics.timer corosync-metrics says why"
+      # A host of the job in prometheus.yml has no metrics, or a daemon that ran within the last day has none.
+      - alert: CorosyncMetricsAbsent
+        expr: >-
+          count by (instance) (
+            (up{job="corosync"} unless on (instance) (corosync_qdevice_up or corosync_qnetd_up))
+            or (max_over_time(corosync_qdevice_up[1d]) == 1 unless on (instance) corosync_qdevice_up)
+            or (max_over_time(corosync_qnetd_up[1d]) == 1 unless on (instance) corosync_qnetd_up)
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} delivers no metrics of corosync, so its other alerts cannot fire"

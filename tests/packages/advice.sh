@@ -78,3 +78,36 @@ verdict_key_file() { # [ROOT]
     lan_down
 }
 copies_key() { check "$2 gets the key of $1" on "$2" "echo $(on "$1" "base64 -w 0 $key") | base64 -d >$key"; }
+
+# The timer for node_exporter: on machines with both packages, and beside a program that no SIGTERM ends.
+metrics_timer() { # [ROOT]
+    local commands=0 token name folder=/var/lib/prometheus/node-exporter
+    local server_root=${1:-$work/root} node_root=${1:-$work/root}
+    say "The timer for metrics"
+    installed_machines "$node_root" || return
+    all_join
+    for name in server node1; do
+        machine=$name give "$(ours qnetd)" "$(ours qdevice)"
+        check "$name: has both packages" on $name 'DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb'
+        step $name "mkdir -p $folder && cp /usr/share/doc/corosync-qdevice/examples/monitoring/corosync-metrics.* /etc/systemd/system"
+    done
+    step node1 'systemctl disable --now corosync-qnetd'
+    check "the arbiter reports only its own daemon" reports_up server 'corosync_qnetd_up 1'
+    check "so does the node" reports_up node1 'corosync_qdevice_up 1'
+
+    step node1 "printf '#!/bin/sh\ntrap \"\" TERM; exec sleep 99\n' | install /dev/stdin /usr/local/sbin/corosync-cmapctl"
+    for name in first second; do
+        check "the $name run ends beside a program that hangs" reports_up node1 'corosync_qdevice_up 1'
+    done
+    check "that program has started once" on node1 '[ "$(pgrep -cfx "sleep 99")" = 1 ]'
+    check "the verdict is still there" on node1 "grep -x 'corosync_qdevice_survives_failure 1' $folder/*.prom"
+
+    step node1 'systemctl stop corosync-qdevice'
+    check "a node reports its stopped daemon" reports_up node1 'corosync_qdevice_up 0'
+    step server 'systemctl stop corosync-qnetd'
+    check "so does the arbiter" reports_up server 'corosync_qnetd_up 0'
+    lan_down
+}
+reports_up() { # MACHINE LINE
+    diff <(echo "$2") <(on "$1" "timeout 10 systemctl start corosync-metrics && grep -h '^corosync_[a-z]*_up ' $folder/*.prom")
+}

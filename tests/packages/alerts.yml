@@ -62,3 +62,53 @@ tests:
           - exp_labels: {severity: critical, instance: qnetd, cluster: Anna's lab}
             exp_annotations:
               summary: No node of cluster Anna's lab has the vote; corosync-qnetd-tool explain 'Anna'\''s lab' says why
+  - interval: 1m
+    input_series:
+      # node1 is well. node2 has no verdict, and its file is old. node3 has lost its metrics, and node4 never had any.
+      - series: up{job="corosync",instance="node1"}
+        values: 1x20
+      - series: corosync_qdevice_up{job="corosync",instance="node1"}
+        values: 1x20
+      - series: corosync_qdevice_health{instance="node1",state="healthy"}
+        values: 1x20
+      - series: corosync_qdevice_survives_failure{instance="node1"}
+        values: 1x20
+      - series: node_textfile_mtime_seconds{instance="node1",file="/var/lib/prometheus/node-exporter/corosync-qdevice.prom"}
+        values: 0+60x20
+      - series: node_textfile_mtime_seconds{instance="node1",file="apt.prom"}
+        values: 0x20
+      - series: corosync_qdevice_health{instance="node2",state="healthy"}
+        values: 1x20
+      - series: node_textfile_mtime_seconds{instance="node2",file="corosync-qdevice.prom"}
+        values: 0x20
+      - series: corosync_qdevice_up{job="node",instance="node3"}
+        values: 1 1 stale
+      - series: up{job="corosync",instance="node4"}
+        values: 1x20
+      # An earlier timer has reported the unused daemon of this arbiter.
+      - series: corosync_qdevice_up{job="corosync",instance="qnetd"}
+        values: 0 0 stale
+      - series: corosync_qnetd_up{job="corosync",instance="qnetd"}
+        values: 1x20
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CorosyncQdeviceVerdictUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node2, state: healthy}
+            exp_annotations:
+              summary: It is unknown whether the cluster of node2 survives a failure; corosync-qdevice-tool status says why
+      - eval_time: 20m
+        alertname: CorosyncMetricsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node2, file: corosync-qdevice.prom}
+            exp_annotations:
+              summary: The metrics of corosync on node2 are old; systemctl status corosync-metrics.timer corosync-metrics says why
+      - eval_time: 20m
+        alertname: CorosyncMetricsAbsent
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node3}
+            exp_annotations:
+              summary: node3 delivers no metrics of corosync, so its other alerts cannot fire
+          - exp_labels: {severity: warning, instance: node4}
+            exp_annotations:
+              summary: node4 delivers no metrics of corosync, so its other alerts cannot fire
