@@ -61,6 +61,7 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "take-over" -d 'Count a new arbiter in place of one that no longer runs'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "force-quorum" -d 'Continue although nodes are off and no arbiter answers'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s h -l help -d 'Show this help'
@@ -88,12 +89,13 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l prometheus -d 'Use the format that node_exporter and promtool read'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l safe -d 'Also wait for the vote of every arbiter, so that the next host may be rebooted'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l safe -d 'Wait until the cluster can spare any one host, so that the next one may be rebooted'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l algorithm -d 'Algorithm of a new device. Default for an even number of nodes: ffsplit' -r -f -a "ffsplit\t''

@@ -69,6 +69,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Take the keys and certificates from a backup'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for nodes that are down, after a change of the server'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s h -l help -d 'Show this help'
@@ -99,6 +100,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l prometheus -d 'Use the format that node_exporter and promtool read'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l json -d 'Print JSON'

@@ -10,6 +10,7 @@ use tool_common::answer::TextRequest;
 use tool_common::change::ChangeOptions;
 use tool_common::cli::Commands;
 use tool_common::command_line::{Form, UsageError};
+use tool_common::deadline::TimeoutOption;
 use tool_common::metrics::MetricsOptions;
 use tool_common::table::TableOption;
 use tool_common::tool::Tool;
@@ -17,7 +18,7 @@ use tool_common::tool::Tool;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show whether the cluster is quorate and survives a failure
-    Status,
+    Status(TimeoutOption),
     /// Find problems of this node and their fixes
     Doctor,
     /// Predict what happens after each single failure
@@ -39,7 +40,7 @@ pub(crate) enum Command {
         /// Fail after this time
         #[arg(default_value_t = 60)]
         seconds: u64,
-        /// Also wait for the vote of every arbiter, so that the next host may be rebooted
+        /// Wait until the cluster can spare any one host, so that the next one may be rebooted
         #[arg(long)]
         safe: bool,
     },
@@ -79,7 +80,7 @@ impl Commands for Command {
     const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {
-        Self::Status
+        Self::Status(TimeoutOption::default())
     }
 
     fn parse_options(socket: &str, args: Vec<OsString>) -> Result<Option<Invocation>, UsageError> {

@@ -62,7 +62,7 @@ pub fn commands() -> clap::Command {
 fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit {
     let (tool, daemon, format) = (context.tool, context.daemon(), context.format);
     match command {
-        Command::Status => status::run(context, votequorum),
+        Command::Status(timeout) => status::run(context, votequorum, timeout),
         Command::Device => reports::device(context, votequorum),
         Command::Doctor => doctor::run(&context.socket, format, votequorum),
         Command::Forecast => forecast::run(context, votequorum),

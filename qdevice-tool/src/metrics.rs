@@ -1,6 +1,5 @@
 //! Formats the reports of the daemon as metrics.
 
-use crate::doctor::Verdict;
 use libqdevice::base::{Heuristics, Vote};
 use libqdevice::report::{
     ConnectionState, DeviceReport, HealthState, HeuristicsRun, Moment, judge,
@@ -12,7 +11,8 @@ use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 pub(crate) struct Reports {
     pub(crate) status: DeviceReport,
     pub(crate) run: HeuristicsRun,
-    pub(crate) verdict: Verdict,
+    /// The verdict. `None` if it is unknown.
+    pub(crate) survives: Option<bool>,
 }
 
 /// Formats the metrics of a node.
@@ -34,7 +34,7 @@ pub(crate) fn page(node: &Reports) -> String {
         "corosync_qdevice_survives_failure",
         "Whether the cluster keeps its quorum after any single failure, and a reboot of this node; absent if that is unknown.",
     );
-    if let Some(known) = node.verdict.survives {
+    if let Some(known) = node.survives {
         survives.add(&[], u8::from(known));
     }
     link(&mut page, status);

@@ -62,12 +62,22 @@ pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: Metric
         context,
         up: "corosync_qdevice_up",
         read: |daemon: Source<'_>| {
+            let (status, run) = (
+                status(daemon)?,
+                daemon.read(&QdeviceJson::Heuristics.line())?,
+            );
+            // Without quorum the metric is absent, and the diagnosis would search the journal.
+            let survives = if status.quorate {
+                let (_, diagnosis) =
+                    doctor::diagnose_quickly(daemon.socket(), votequorum, Names::IfSafe);
+                diagnosis.verdict.survives
+            } else {
+                None
+            };
             Ok(metrics::page(&metrics::Reports {
-                status: status(daemon)?,
-                run: daemon.read(&QdeviceJson::Heuristics.line())?,
-                verdict: doctor::diagnose_quickly(daemon.socket(), votequorum, Names::IfSafe)
-                    .1
-                    .verdict,
+                status,
+                run,
+                survives,
             }))
         },
     };

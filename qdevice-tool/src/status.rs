@@ -9,16 +9,16 @@ use libqdevice::report::phrases::with_port;
 use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, SingleFailure};
 use serde::Serialize;
 use tool_common::cli::{Context, Format};
-use tool_common::deadline;
+use tool_common::deadline::{self, TimeoutOption};
 use tool_common::doctor::describe;
 use tool_common::screen::Screen;
 use tool_common::table::table_unless_empty;
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
-pub(crate) fn run(context: &Context, votequorum: Votequorum) -> Exit {
+pub(crate) fn run(context: &Context, votequorum: Votequorum, timeout: TimeoutOption) -> Exit {
     let socket = doctor::daemon_socket(&context.socket);
-    let (situation, diagnosis) = deadline::within(deadline::STATUS, || {
+    let (situation, diagnosis) = deadline::within(timeout.limit(), || {
         doctor::diagnose_quickly(&socket, votequorum, Names::IfSafe)
     });
     let summary = Summary::of(&situation, diagnosis, clock::heading("qdevice-summary"));
@@ -102,9 +102,7 @@ impl Summary {
                 .map(|view| view.node)
                 .or(report.map(|report| report.node)),
             algorithm: report.map(|report| report.server.algorithm),
-            quorate: view
-                .map(|view| view.quorate)
-                .or(report.map(|report| report.quorate)),
+            quorate: situation.is_quorate(),
             votes: view.map(|view| Votes {
                 total: view.total_votes,
                 expected: view.expected_votes,
@@ -126,7 +124,14 @@ impl Summary {
         };
         let sentences = self.verdict.sentences.iter();
         let survival = sentences.map(|line| (severity, line.clone()));
-        let verdict = [self.quorum_line()].into_iter().chain(survival);
+        let remarks = self
+            .remarks()
+            .into_iter()
+            .map(|line| (Severity::Warning, line));
+        let verdict = [self.quorum_line()]
+            .into_iter()
+            .chain(survival)
+            .chain(remarks);
         let sections = [
             verdict
                 .map(|(severity, line)| screen.tint(severity, &line) + "\n")
@@ -143,6 +148,24 @@ impl Summary {
             .filter(|text| !text.is_empty())
             .collect();
         filled.join("\n")
+    }
+
+    /// Returns the parts of the verdict that neither its sentences nor the finding show.
+    fn remarks(&self) -> Vec<String> {
+        let verdict = &self.verdict;
+        let mut remarks = Vec::new();
+        if verdict.survives_loss_of_host && !verdict.missing.is_empty() {
+            let missing = verdict.missing.join(". ");
+            remarks.push(format!("Do not reboot a host now. {missing}."));
+        } else if verdict.survives_loss_of_host && verdict.survives == Some(false) {
+            remarks.push("While the disk of SBD answers, you can reboot any one host.".to_owned());
+        }
+        for text in &verdict.unchecked {
+            if self.findings.iter().all(|shown| shown.text != *text) {
+                remarks.push(format!("Not checked: {text}."));
+            }
+        }
+        remarks
     }
 
     fn quorum_line(&self) -> (Severity, String) {

@@ -11,6 +11,7 @@ use tool_common::answer::TextRequest;
 use tool_common::change::ChangeOptions;
 use tool_common::cli::Commands;
 use tool_common::command_line::{Form, UsageError};
+use tool_common::deadline::TimeoutOption;
 use tool_common::metrics::MetricsOptions;
 use tool_common::table::TableOption;
 use tool_common::tool::Tool;
@@ -50,6 +51,8 @@ pub(crate) enum Command {
         /// Show only this cluster
         #[arg(value_name = "CLUSTER")]
         cluster: Option<OsString>,
+        #[command(flatten)]
+        timeout: TimeoutOption,
     },
     /// Find problems of the server and their fixes
     Doctor,
@@ -131,7 +134,10 @@ impl Commands for Command {
     const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {
-        Self::Status { cluster: None }
+        Self::Status {
+            cluster: None,
+            timeout: TimeoutOption::default(),
+        }
     }
 
     fn parse_options(socket: &str, args: Vec<OsString>) -> Result<Option<Invocation>, UsageError> {

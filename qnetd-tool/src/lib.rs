@@ -43,7 +43,9 @@ pub fn commands() -> clap::Command {
 
 fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
     Ok(match command {
-        Command::Status { cluster } => status::run(context, cluster.map(reports::name_of).as_ref()),
+        Command::Status { cluster, timeout } => {
+            status::run(context, cluster.map(reports::name_of).as_ref(), timeout)
+        }
         Command::Nodes { cluster } => reports::nodes(context, cluster)?,
         Command::Doctor => doctor::run(&context.socket, context.format),
         Command::Explain { cluster } => reports::explain(context, cluster.name())?,

@@ -9,14 +9,19 @@ use serde::Serialize;
 use std::cmp::Reverse;
 use tool_common::answer::Failed;
 use tool_common::cli::{Context, Format};
+use tool_common::deadline::TimeoutOption;
 use tool_common::doctor::{describe, is_stopped, without_report};
 use tool_common::screen::Screen;
 use tool_common::table::{table, table_unless_empty};
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::{address, deadline, words};
 
-pub(crate) fn run(context: &Context, cluster: Option<&ClusterName>) -> Exit {
-    let mut diagnosis = deadline::within(deadline::STATUS, || {
+pub(crate) fn run(
+    context: &Context,
+    cluster: Option<&ClusterName>,
+    timeout: TimeoutOption,
+) -> Exit {
+    let mut diagnosis = deadline::within(timeout.limit(), || {
         doctor::diagnose(&context.socket, doctor::Checks::OfStatus)
     });
     let is_wanted = |name| cluster.is_none_or(|wanted| *wanted == name);

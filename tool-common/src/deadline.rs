@@ -12,8 +12,30 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// Time limit of `status` and of a scrape. They promise 2 s, including the start of the program.
-pub const STATUS: Millis = Millis(1_600);
+/// Option of `status` and `metrics`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
+pub struct TimeoutOption {
+    /// Answer within this time, and leave out the checks that take longer
+    #[arg(long, value_name = "SECONDS", default_value_t = USUAL_SECONDS, value_parser = clap::value_parser!(u32).range(2..))]
+    timeout: u32,
+}
+
+impl Default for TimeoutOption {
+    fn default() -> Self {
+        Self {
+            timeout: USUAL_SECONDS,
+        }
+    }
+}
+
+impl TimeoutOption {
+    /// Returns the time limit for the questions. It leaves time for the start of the program, and for its output.
+    pub const fn limit(self) -> Millis {
+        Millis(self.timeout.saturating_mul(1_000) - 400)
+    }
+}
+
+const USUAL_SECONDS: u32 = 2;
 
 /// Time limit of `doctor`, which promises 10 s.
 pub const DOCTOR: Millis = Millis(9_300);
@@ -160,7 +182,7 @@ mod tests {
     #[test]
     fn late_source_costs_no_other_answer() {
         let (_open, never) = mpsc::channel::<()>();
-        within(STATUS, || {
+        within(TimeoutOption::default().limit(), || {
             let disk = ask("disk", move || never.recv());
             let daemon = ask("daemon", || 7);
             assert!(disk.answer().is_err());

@@ -2,9 +2,10 @@
 
 use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach};
+use crate::reports;
 use crate::site::{
-    Addresses, CONF, COROSYNC, Known, Pacemaker, QDEVICE, SHARED_CONF, Site, Votequorum,
-    corosync_log, is_own_address, known, resolve,
+    Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, Site, Unknown,
+    Votequorum, corosync_log, is_own_address, known, resolve,
 };
 use libqdevice::base::{Millis, NodeId};
 use libqdevice::corosync_conf::CorosyncConf;
@@ -51,6 +52,24 @@ impl Situation {
         situation.machine.file_tests.extend(pending);
         situation.late = doctor::check_late_sources();
         situation
+    }
+
+    /// Asks votequorum and the daemon again. Their first answers are as old as the slowest source.
+    pub(super) fn refresh_votes(&mut self, socket: &Path, votequorum: Votequorum) {
+        match (&mut self.site.corosync, votequorum.view()) {
+            (Ok(Some(corosync)), Ok(view)) => corosync.view = view,
+            (corosync, Err(why)) => *corosync = Err(Unknown(why)),
+            (_, Ok(_)) => {}
+        }
+        if self.report().is_some() {
+            let report = reports::status(Source::at(socket));
+            self.silence = report
+                .as_ref()
+                .err()
+                .map(|fault| without_report(DAEMON, fault));
+            self.site.daemon.process =
+                report.map_or(Process::WithoutReport, |it| Process::Running(Box::new(it)));
+        }
     }
 
     /// Resolves the names of the arbiters and nodes.

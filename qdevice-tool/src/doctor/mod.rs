@@ -1,7 +1,7 @@
 //! The diagnosis: one function from the site to the findings and the verdict.
 //!
 //! `doctor` shows all findings, `status` the verdict and the worst finding, `forecast` the rows behind the verdict, and
-//! `metrics` the verdict alone.
+//! `metrics` the verdict alone. `wait --safe` repeats the diagnosis of `status` until the verdict allows a reboot.
 //!
 //! ```text
 //! look          fills the situation: the site, and further facts
@@ -21,7 +21,9 @@
 //! proxmox       finds what Proxmox VE cannot read, would delete or would overwrite
 //! running       compares the settings of the daemon with corosync.conf
 //! state         adds the state of the daemon and its vote
-//! verdict       says which failures the cluster survives
+//! hosts         finds nodes and arbiters that do not do their part at present
+//! rows          predicts the effect of each single failure
+//! verdict       says which failures the cluster survives, and whether it can spare a host
 //! pacemaker     finds settings of Pacemaker that defeat the vote
 //! fixes         lets the planner and the judge of a command review each fix that names it, or that takes its steps by hand
 //! ```
@@ -31,6 +33,7 @@ mod commands;
 mod conf;
 mod corosync;
 mod fixes;
+mod hosts;
 mod loaded;
 mod look;
 mod machines;
@@ -39,6 +42,7 @@ mod pacemaker;
 mod proxmox;
 mod quorum;
 mod reach;
+mod rows;
 mod running;
 mod sbd;
 mod situation;
@@ -48,8 +52,11 @@ pub(crate) mod tests;
 mod timing;
 mod verdict;
 
+pub(crate) use hosts::nodes_without_vote;
+pub(crate) use pacemaker::what_defeats_vote;
+pub(crate) use rows::forecast;
 pub(crate) use situation::Situation;
-pub(crate) use verdict::{Verdict, forecast, is_risk};
+pub(crate) use verdict::{Verdict, is_risk};
 
 use crate::site::{CONF, Corosync, RESTORE_DEVICE, Votequorum};
 use crate::timeouts;
@@ -71,12 +78,17 @@ const DAEMON: &str = "corosync-qdevice";
 const CERTIFICATE_PROGRAM: &str = "corosync-qdevice-net-certutil";
 
 pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit {
-    doctor::run("qdevice-doctor", format, || {
+    doctor::run_with_verdict("qdevice-doctor", format, || {
         let mut situation = deadline::within(deadline::DOCTOR_FIRST_PART, || {
             Situation::look(&daemon_socket(socket), votequorum)
         });
         situation.test_network(CERTIFICATE_PROGRAM.as_ref());
-        diagnose(&situation).findings
+        let Diagnosis { findings, verdict } = diagnose(&situation);
+        // A good verdict is among the findings.
+        match verdict.survives {
+            Some(true) => (findings, Vec::new()),
+            Some(false) | None => (findings, verdict.sentences),
+        }
     })
 }
 
@@ -110,6 +122,16 @@ pub(crate) fn diagnose_quickly(
     (situation, diagnosis)
 }
 
+/// Makes the diagnosis of `status`. If it allows a reboot, the latest votes must confirm that.
+pub(crate) fn diagnose_before_reboot(socket: &Path, votequorum: Votequorum) -> Diagnosis {
+    let (mut situation, diagnosis) = diagnose_quickly(socket, votequorum, Names::IfSafe);
+    if diagnosis.verdict.can_spare_host != Some(true) {
+        return diagnosis;
+    }
+    situation.refresh_votes(socket, votequorum);
+    diagnose(&situation)
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Diagnosis {
     /// The most urgent one comes first.
@@ -127,7 +149,27 @@ impl Diagnosis {
     /// Whether only names and certificates could still show that the cluster is not safe, and no arbiter is missing.
     pub(crate) fn seems_safe(&self) -> bool {
         let is_lost = |finding: &Finding| finding.code == Code::ArbiterMissing;
-        self.verdict.survives == Some(true) && !self.problems().any(is_lost)
+        self.verdict.survives_loss_of_host && !self.problems().any(is_lost)
+    }
+
+    /// Returns what `status` says about a cluster that cannot spare a host. Empty if it can.
+    pub(crate) fn reasons_against_reboot(&self) -> Vec<String> {
+        let verdict = &self.verdict;
+        let mut reasons = verdict.missing.clone();
+        match verdict.can_spare_host {
+            Some(true) => {}
+            None => reasons.extend(verdict.unchecked.clone()),
+            Some(false) if verdict.survives_loss_of_host => {}
+            Some(false) => {
+                reasons.extend(verdict.sentences.clone());
+                reasons.extend(self.problems().next().map(doctor::with_fix));
+                // Neither corosync nor the daemon answers, and nothing says why.
+                if reasons.is_empty() {
+                    reasons.push("It is unknown whether this node is quorate".to_owned());
+                }
+            }
+        }
+        reasons
     }
 }
 
@@ -145,8 +187,7 @@ pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
     // Within these groups, the order of the checks stays: causes before effects.
     findings.sort_by_key(|one| {
         let concerns_quorum = verdict::explains_fatal_failure(one) || is_risk(one);
-        let is_doubt = verdict.survives.is_none() && one.code == Code::CheckFailed;
-        Reverse((one.severity, concerns_quorum, is_doubt))
+        Reverse((one.severity, concerns_quorum, !doctor::is_unchecked(one)))
     });
     Diagnosis { findings, verdict }
 }

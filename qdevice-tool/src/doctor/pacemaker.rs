@@ -1,22 +1,22 @@
 //! Finds a Pacemaker that does not run, or whose settings defeat the vote.
 
+use super::rows::forecast;
 use super::situation::Situation;
-use super::verdict::forecast;
+use super::verdict::NO_FENCING;
 use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy};
 use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, SingleFailure};
-use tool_common::words;
+use tool_common::doctor::with_fix;
+use tool_common::{deadline, words};
 
 pub(super) fn check(situation: &Situation) -> Vec<Finding> {
-    if situation.corosync().is_none() {
-        return Vec::new();
-    }
     match &situation.machine.pacemaker {
         Ok(Pacemaker::Running(settings)) if situation.nodes().len() > 1 => check_policy(settings)
             .into_iter()
             .chain(check_standby(situation, settings))
             .collect(),
         Ok(Pacemaker::Unused | Pacemaker::Running(_)) => Vec::new(),
+        Ok(Pacemaker::Stopped) | Err(_) if situation.corosync().is_none() => Vec::new(),
         Ok(Pacemaker::Stopped) => vec![Finding::warning(
             Code::PacemakerStopped,
             "corosync runs on this node, but Pacemaker does not. So this node runs no resource",
@@ -27,6 +27,21 @@ pub(super) fn check(situation: &Situation) -> Vec<Finding> {
             format!("Cannot read the settings of Pacemaker: {why}"),
             "run this command again in some seconds. If Pacemaker still does not answer, read its log",
         )],
+    }
+}
+
+/// Asks Pacemaker, and describes each of its settings that defeats the vote.
+pub(crate) fn what_defeats_vote() -> Vec<String> {
+    let Ok(Pacemaker::Running(settings)) = deadline::within(deadline::DOCTOR, Pacemaker::look)
+    else {
+        return Vec::new();
+    };
+    match check_policy(&settings) {
+        Some(finding) => vec![format!(
+            "The vote does not prevent split brain yet. {}",
+            with_fix(&finding)
+        )],
+        None => Vec::from_iter((!settings.has_fencing).then(|| NO_FENCING.to_owned())),
     }
 }
 
@@ -50,7 +65,7 @@ fn check_policy(settings: &PacemakerSettings) -> Option<Finding> {
     ))
 }
 
-/// Finds a split that only nodes in standby win, while a node that can run the services loses.
+/// Finds a split that only nodes in standby win, while a node that can run the services loses. Heuristics may prevent that.
 fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<Finding> {
     let split = forecast(situation)?
         .predictions
@@ -65,7 +80,7 @@ fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<
             .stop
             .iter()
             .any(|node| !settings.standby.contains(node));
-    if !is_defeated || split.depends_on_heuristics && prefers_active(situation) {
+    if !is_defeated || split.depends_on_heuristics {
         return None;
     }
     Some(Finding::warning(
@@ -77,15 +92,4 @@ fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<
         "end the standby. Or let the half that runs the services win, with the heuristics command \
          /usr/share/corosync-qdevice/prefer-active: see fencing.md of the manual",
     ))
-}
-
-/// Whether corosync has loaded the heuristics command that the packages ship.
-fn prefers_active(situation: &Situation) -> bool {
-    situation
-        .corosync()
-        .into_iter()
-        .flat_map(|corosync| &corosync.loaded)
-        .any(|(key, command)| {
-            key.starts_with("quorum.device.heuristics.exec_") && command.contains("prefer-active")
-        })
 }

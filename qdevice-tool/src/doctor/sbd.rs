@@ -6,6 +6,7 @@ use crate::watchdog::shortfall;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
+use tool_common::doctor::no_permission;
 
 /// Judges the timeouts that can be read. Returns nothing without SBD.
 ///
@@ -30,6 +31,8 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Find
         }
     }
     Some(match watchdogs.iter().find_map(|one| one.as_ref().err()) {
+        // Usually only root may read the disk.
+        Some(_) if !situation.machine.is_root => no_permission("the watchdog timeout of SBD"),
         Some(why) => Finding::warning(
             Code::CheckFailed,
             format!("The SBD watchdog timeout is unknown: {why}"),

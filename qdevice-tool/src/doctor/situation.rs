@@ -74,6 +74,12 @@ impl Situation {
         self.site.daemon.report()
     }
 
+    /// `None` if neither votequorum nor the daemon answers.
+    pub(crate) fn is_quorate(&self) -> Option<bool> {
+        let of_daemon = self.report().map(|report| report.quorate);
+        self.view().map(|view| view.quorate).or(of_daemon)
+    }
+
     pub(super) fn conf(&self) -> Option<&Conf> {
         self.site.conf.as_ref().ok()?.as_ref()
     }

@@ -1,27 +1,37 @@
 //! The verdict: whether every single failure, and a reboot of this node, leaves exactly one half serving without a reset.
+//!
+//! Every command that says whether the cluster survives a failure, or can spare a host, shows the result of [`Verdict::of`].
 
+use super::hosts;
 use super::machines::arbiters_on_nodes;
 use super::proxmox::has_device_only_in_copy;
+use super::rows::{forecast, has_flag, rows};
 use super::situation::Situation;
 use super::state::prevents_connection;
-use crate::site::Pacemaker;
+use crate::site::{Pacemaker, Sbd};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::forecast;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::{
-    BackingServer, Code, DeviceReport, Forecast, Heading, QuorumView, SingleFailure,
-};
+use libqdevice::report::{BackingServer, Code, DeviceReport, QuorumView, SingleFailure};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use tool_common::doctor::is_unchecked;
 use tool_common::words;
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Verdict {
     /// `None` if it is unknown, or without quorum.
     pub(crate) survives: Option<bool>,
-    /// Empty without quorum.
     pub(crate) sentences: Vec<String>,
+    /// Whether any one host may be rebooted now. `None` if that depends only on a late check.
+    pub(crate) can_spare_host: Option<bool>,
+    /// The hosts that do not do their part at present. The cluster may survive a failure all the same.
+    pub(crate) missing: Vec<String>,
+    /// The checks that could not run. They do not change `survives`.
+    pub(crate) unchecked: Vec<String>,
+    /// Like `survives`, but without the failure of a disk of SBD, which a reboot does not cause.
+    #[serde(skip)]
+    pub(crate) survives_loss_of_host: bool,
     /// Single failures after which no node is quorate.
     #[serde(skip)]
     pub(crate) fatal: Option<Vec<SingleFailure>>,
@@ -32,19 +42,45 @@ pub(crate) struct Verdict {
 
 impl Verdict {
     pub(super) fn of(situation: &Situation, findings: &[Finding]) -> Self {
-        let Some(view) = situation.view().filter(|view| view.quorate) else {
-            let is_quorate = situation.report().is_some_and(|report| report.quorate);
-            let why = if situation.machine.is_root {
+        let mut verdict = match situation.view() {
+            Some(view) if view.quorate => Self::with_quorum(situation, view, findings),
+            Some(_) | None => Self::without_rows(situation, findings),
+        };
+        let remarks = remarks(situation).into_iter().map(str::to_owned);
+        verdict.risks.extend(remarks.clone());
+        verdict.sentences.extend(remarks);
+        let unchecked = findings.iter().filter(|one| is_unchecked(one));
+        verdict.unchecked = unchecked.map(|one| one.text.clone()).collect();
+        verdict.missing = hosts::missing(situation);
+        verdict.can_spare_host = if !verdict.survives_loss_of_host || !verdict.missing.is_empty() {
+            Some(false)
+        } else {
+            situation.late.is_none().then_some(true)
+        };
+        verdict
+    }
+
+    /// Returns the verdict of a node that has no quorum, or cannot ask votequorum.
+    fn without_rows(situation: &Situation, findings: &[Finding]) -> Self {
+        let mut sentences = Vec::new();
+        if situation.is_quorate() != Some(false) && situation.report().is_some() {
+            sentences.push(unknown(if situation.machine.is_root {
                 "votequorum does not answer"
             } else {
                 "only root can ask votequorum"
-            };
-            let sentences = is_quorate.then(|| unknown(why));
-            return Self {
-                sentences: Vec::from_iter(sentences),
-                ..Self::default()
-            };
-        };
+            }));
+        }
+        if findings.iter().any(|one| one.code == Code::QuorumIgnored) {
+            sentences.push(QUORUM_IGNORED.to_owned());
+        }
+        Self {
+            risks: sentences.clone(),
+            sentences,
+            ..Self::default()
+        }
+    }
+
+    fn with_quorum(situation: &Situation, view: &QuorumView, findings: &[Finding]) -> Self {
         let rows = rows(situation, view);
         let fatal = rows.as_ref().ok().map(|rows| {
             let stopping = rows.iter().filter(|(_, serving)| *serving == 0);
@@ -75,6 +111,9 @@ impl Verdict {
             }
         }
         harms.extend(risks.clone());
+        let has_disk = situation.site.sbd.as_ref().is_some_and(Sbd::has_disk);
+        let survives_loss_of_host =
+            doubt.is_none() && harms.iter().all(|harm| has_disk && harm == SBD_RESETS);
         let (survives, sentences) = match doubt {
             _ if !harms.is_empty() => (Some(false), harms),
             Some(why) => {
@@ -82,8 +121,6 @@ impl Verdict {
                 (None, risks.clone())
             }
             None => {
-                risks.extend(lacks_leases(situation).then(|| NO_LEASES.to_owned()));
-                risks.extend(lacks_fencing(situation).then(|| NO_FENCING.to_owned()));
                 risks.extend(has_unread_sbd_file(situation).then(|| SBD_FILE.to_owned()));
                 (
                     Some(true),
@@ -94,8 +131,10 @@ impl Verdict {
         Self {
             survives,
             sentences,
+            survives_loss_of_host,
             fatal,
             risks,
+            ..Self::default()
         }
     }
 
@@ -107,31 +146,42 @@ impl Verdict {
         if findings.iter().any(explains_fatal_failure) || !situation.absent().is_empty() {
             return None;
         }
-        let fatal = self.fatal.as_deref().filter(|fatal| !fatal.is_empty())?;
-        let text = format!(
-            "The cluster does not survive {}",
-            describe(&situation.names(), fatal)
-        );
+        let view = situation.view()?;
+        let lacks_vote = |node: &NodeId| situation.has_device() && !view.has_vote(*node);
+        let failures = match self.fatal.as_deref()? {
+            [] if situation.members().iter().any(lacks_vote) && self.survives == Some(false) => {
+                "every failure".to_owned()
+            }
+            [] => return None,
+            fatal => describe(&situation.names(), fatal),
+        };
+        let text = format!("The cluster does not survive {failures}");
         Some(lack_of_votes(
             situation,
             situation.file.as_ref().ok()?,
-            situation.view()?,
+            view,
             &text,
         ))
     }
 }
 
 const SURVIVES: &str = "The cluster keeps its quorum after any single failure";
-const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly can still run a service without quorum.";
+const QUORUM_IGNORED: &str = "After a split, Pacemaker does NOT STOP the half without quorum.";
+const SBD_RESETS: &str = "SBD can RESET this node although it is quorate.";
+pub(super) const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly can still run a service without quorum.";
 const SBD_FILE: &str = "This assumes that sbd has restarted since you last changed its timeout.";
-const NO_LEASES: &str = "But both halves can be quorate for some seconds: the arbiter is the C program, or has vote_handover=c.";
+const NO_LEASES: &str = "After a split, both halves can be quorate for some seconds: the arbiter is the C program, or has vote_handover=c.";
 
 fn unknown(why: &str) -> String {
     format!("It is unknown whether the cluster survives the next failure, because {why}.")
 }
 
-fn has_flag(view: &QuorumView, wanted: &str) -> bool {
-    view.flags.iter().any(|flag| flag == wanted)
+/// Returns the limits of the vote that hold in every state.
+fn remarks(situation: &Situation) -> Vec<&'static str> {
+    let mut remarks = Vec::new();
+    remarks.extend(lacks_leases(situation).then_some(NO_LEASES));
+    remarks.extend(lacks_fencing(situation).then_some(NO_FENCING));
+    remarks
 }
 
 fn lacks_fencing(situation: &Situation) -> bool {
@@ -150,84 +200,6 @@ fn lacks_leases(situation: &Situation) -> bool {
         .into_iter()
         .flat_map(DeviceReport::all_servers);
     servers.any(|server| server.counts && server.link.has_lease == Some(false))
-}
-
-/// Predicts the effect of each single failure. `None` unless both corosync and the daemon answer.
-pub(crate) fn forecast(situation: &Situation) -> Option<Forecast> {
-    let (report, view) = (situation.report_of_listed_nodes()?, situation.view()?);
-    let site = forecast::Site {
-        servers_on_nodes: arbiters_on_nodes(situation),
-        has_proxmox_ha: situation.machine.has_proxmox_ha,
-    };
-    let heading = Heading {
-        report: "qdevice-forecast".to_owned(),
-        ..view.heading.clone()
-    };
-    let heuristics = situation.heuristics.as_ref()?;
-    Some(forecast::forecast(
-        &report, view, heuristics, &site, heading,
-    ))
-}
-
-/// Each single failure, with the number of partitions that are quorate after it.
-type Rows = Vec<(SingleFailure, usize)>;
-
-/// An error says why the rows are unknown.
-fn rows(situation: &Situation, view: &QuorumView) -> Result<Rows, &'static str> {
-    if has_flag(view, "auto-tie-breaker") {
-        return Err("corosync breaks ties by a rule of its own (auto_tie_breaker)");
-    }
-    if !situation.has_device() {
-        return Ok(rows_without_device(view, &situation.members()));
-    }
-    let forecast = forecast(situation).ok_or("corosync-qdevice sends no report")?;
-    let predictions = forecast.predictions.iter();
-    Ok(predictions
-        .map(|one| (one.failure.clone(), one.serving_parts()))
-        .collect())
-}
-
-fn rows_without_device(view: &QuorumView, members: &[NodeId]) -> Rows {
-    let serves = |nodes: &[NodeId]| {
-        let voters = view.nodes.iter().filter(|voter| nodes.contains(&voter.id));
-        usize::from(voters.map(|voter| voter.votes).sum::<u32>() >= view.quorum)
-    };
-    let mut rows = Rows::new();
-    for &node in members {
-        let others: Vec<NodeId> = members
-            .iter()
-            .copied()
-            .filter(|other| *other != node)
-            .collect();
-        rows.push((SingleFailure::Node { node }, serves(&others)));
-    }
-    if members.len() > 1 {
-        let parts = closest_halves(view, members);
-        let serving = parts.iter().map(|part| serves(part)).sum();
-        rows.push((SingleFailure::Split { parts }, serving));
-    }
-    rows
-}
-
-/// Returns the split whose halves differ least in their votes. If any split leaves none or both of them quorate, this one does.
-fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
-    // One set of nodes for each sum of votes.
-    let mut sets = BTreeMap::from([(0, Vec::new())]);
-    let mut all = 0;
-    for node in members {
-        let found = view.nodes.iter().find(|one| one.id == *node);
-        let votes = found.map_or(0, |one| u64::from(one.votes));
-        all += votes;
-        for (sum, set) in sets.clone() {
-            sets.entry(sum + votes)
-                .or_insert([set, vec![*node]].concat());
-        }
-    }
-    let lighter = sets.range(..=all / 2).next_back().map(|(_, set)| set);
-    let (left, right) = members
-        .iter()
-        .partition(|node| lighter.is_some_and(|set| set.contains(node)));
-    vec![left, right]
 }
 
 /// Names the nodes that the failure of another machine stops, although others in their partition stay quorate.
@@ -286,11 +258,11 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
     let file = situation.file.as_ref().ok();
     let report = situation.report();
     Some(match finding.code {
-        Code::Watchdog => Effect::Harm("SBD can RESET this node although it is quorate."),
-        Code::QuorumIgnored => {
-            Effect::Harm("After a split, Pacemaker does NOT STOP the half without quorum.")
-        }
-        Code::StandbyWins => Effect::Harm("After a split, only nodes in STANDBY have quorum."),
+        // A node gets the vote also if its hooks or heuristics fail.
+        Code::HookRefused | Code::HeuristicsCommand => return None,
+        _ if is_unchecked(finding) => return None,
+        Code::Watchdog => Effect::Harm(SBD_RESETS),
+        Code::QuorumIgnored => Effect::Harm(QUORUM_IGNORED),
         Code::NotEnabled if situation.site.is_corosync_masked => NO_START,
         Code::NotEnabled | Code::OptionsInvalid => NO_VOTE,
         Code::NoConf | Code::ConfSyntax | Code::NotANode => NO_START,
@@ -312,7 +284,6 @@ fn effect(situation: &Situation, finding: &Finding) -> Option<Effect> {
         Code::Joining if situation.site.daemon.has_unread_wait() => {
             Effect::Doubt("this node would wait for the other nodes after a reboot")
         }
-        Code::CheckFailed | Code::NoPermission => Effect::Doubt("a check could not be made"),
         Code::NameShared if !is_error => {
             Effect::Doubt("the arbiter also serves nodes with another nodelist")
         }

@@ -103,7 +103,8 @@ pub(crate) struct Diagnosis {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Checks {
     All,
-    /// Without the clock and the firewall. `status` does not show their findings, and their programs are slow.
+    /// Without the clock, the firewall and the certificates of the clusters. `status` does not show their findings, and they
+    /// are slow.
     OfStatus,
 }
 
@@ -143,7 +144,11 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
     let socket = daemon_socket(socket);
     let daemon = Source::at(&socket);
     let places = Places::of(daemon);
-    let (server, reports) = match deadline::within(deadline::DOCTOR_FIRST_PART, || read(daemon)) {
+    let reply = match checks {
+        Checks::All => deadline::within(deadline::DOCTOR_FIRST_PART, || read(daemon)),
+        Checks::OfStatus => read(daemon),
+    };
+    let (server, reports) = match reply {
         Ok((server, list)) => (Ok(server), list.clusters),
         Err(fault) => (Err(fault), Vec::new()),
     };
@@ -194,14 +199,15 @@ fn examine(
     let status = reply.as_ref().ok();
     let boot = ask("the unit of corosync-qnetd", daemon::check_boot);
     let certificates = ServerCertificates::at(places.database.clone());
-    let owners = ask("the list of the certificates", move || {
-        certificates.owners().ok()
+    let owners = ask("the list of the certificates", move || match checks {
+        Checks::All => certificates.owners().ok(),
+        Checks::OfStatus => None,
     });
     let of_machine = match checks {
         Checks::All => ask_machine(places, status, clusters),
         Checks::OfStatus => Vec::new(),
     };
-    let of_files = ask_files(places, daemon, status);
+    let of_files = ask_files(places, daemon, status, checks);
 
     let mut findings = Vec::from_iter(boot.answer().ok().flatten());
     findings.extend(doctor::check_options(DAEMON, qnetd::check_options));
@@ -229,13 +235,18 @@ fn ask_files(
     places: &Places,
     daemon: Source<'_>,
     status: Option<&ServerReport>,
+    checks: Checks,
 ) -> Vec<Question<Vec<Finding>>> {
     let (running, process) = (daemon.user(), daemon.process());
     let mut questions = Vec::new();
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
         let places = places.clone();
         questions.push(ask("the certificate database", move || {
-            check_keys(&places, running.or_else(|| next_user(&places.database)))
+            check_keys(
+                &places,
+                running.or_else(|| next_user(&places.database)),
+                checks,
+            )
         }));
     }
     let Places {
@@ -293,12 +304,12 @@ fn next_user(database: &Path) -> Option<(u32, u32)> {
     })
 }
 
-fn check_keys(places: &Places, user: Option<(u32, u32)>) -> Vec<Finding> {
+fn check_keys(places: &Places, user: Option<(u32, u32)>, checks: Checks) -> Vec<Finding> {
     let mut findings =
         Vec::from_iter(user.and_then(|user| files::check_access(&places.database, user)));
     let is_unreadable = worst(&findings) == Severity::Error;
     findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
-    findings.extend(check_certificates(places));
+    findings.extend(check_certificates(places, checks));
     if is_unreadable {
         // The certificate program has read the database with other rights than the daemon has.
         findings.retain(|finding| finding.severity != Severity::Ok);
@@ -307,9 +318,15 @@ fn check_keys(places: &Places, user: Option<(u32, u32)>) -> Vec<Finding> {
 }
 
 /// Returns the findings of the certificate program. Their fixes use this tool where it has a command.
-fn check_certificates(places: &Places) -> Vec<Finding> {
+fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
-    let mut findings = doctor::check_certificates(&places.certificate_program, &database);
+    let mut findings = match checks {
+        Checks::All => doctor::check_certificates(&places.certificate_program, &database),
+        Checks::OfStatus => {
+            let own = ServerCertificates::at(places.database.clone()).check_own_files();
+            doctor::of_certificate_check(own, &database)
+        }
+    };
     for finding in &mut findings {
         if let (Code::NoDatabase, Some(new_ca)) = (finding.code, &finding.remedy) {
             // The packages create a database, so clusters may trust the CA that is missing.

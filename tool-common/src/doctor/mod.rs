@@ -11,5 +11,7 @@ pub use hooks::check_hooks;
 pub use options::{
     DaemonOptions, check_option_files, check_options, check_pending_options, options_file, socket,
 };
-pub use output::{Report, describe, run};
-pub use unknown::{check_late_sources, is_denied, is_stopped, no_permission, without_report};
+pub use output::{Report, describe, run, run_with_verdict, with_fix};
+pub use unknown::{
+    check_late_sources, is_denied, is_stopped, is_unchecked, no_permission, without_report,
+};

@@ -13,16 +13,28 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 /// Runs the checks and prints their findings. `name` is that of the JSON report.
 pub fn run(name: &str, format: Format, examine: impl FnOnce() -> Vec<Finding>) -> Exit {
+    run_with_verdict(name, format, || (examine(), Vec::new()))
+}
+
+/// Like [`run`]. The checks also return sentences, which the text shows before its summary.
+pub fn run_with_verdict(
+    name: &str,
+    format: Format,
+    examine: impl FnOnce() -> (Vec<Finding>, Vec<String>),
+) -> Exit {
     // The checks can wait for the network for several seconds.
     let shows_progress = format == Format::Text && io::stderr().is_terminal();
     if shows_progress {
         let _ = write!(io::stderr(), "{PROGRESS}");
     }
-    let findings = deadline::within(deadline::DOCTOR, examine);
+    let (findings, verdict) = deadline::within(deadline::DOCTOR, examine);
     if shows_progress {
         let _ = write!(io::stderr(), "\r{:1$}\r", "", PROGRESS.len());
     }
-    let report = Report::new(clock::heading(name), findings);
+    let report = Report {
+        verdict,
+        ..Report::new(clock::heading(name), findings)
+    };
     let printed = match format {
         Format::Json => print_json(&report),
         Format::Text => print(&report.text(Screen::of_stdout())),
@@ -44,6 +56,8 @@ pub struct Report {
     /// Highest severity of all findings.
     result: Severity,
     findings: Vec<Finding>,
+    #[serde(skip)]
+    verdict: Vec<String>,
 }
 
 impl Report {
@@ -54,12 +68,16 @@ impl Report {
             heading,
             result: checks::worst(&findings),
             findings,
+            verdict: Vec::new(),
         }
     }
 
     pub fn text(&self, screen: Screen) -> String {
         let findings = self.findings.iter();
-        let text: String = findings.map(|finding| describe(finding, screen)).collect();
+        let mut text: String = findings.map(|finding| describe(finding, screen)).collect();
+        for sentence in &self.verdict {
+            text += &(screen.tint(Severity::Warning, sentence) + "\n");
+        }
         text + &screen.tint(self.result, &self.summary()) + "\n"
     }
 
@@ -78,6 +96,14 @@ impl Report {
             count(Severity::Warning, "warning"),
             count(Severity::Ok, "check")
         )
+    }
+}
+
+/// Formats a finding and its fix as sentences.
+pub fn with_fix(finding: &Finding) -> String {
+    match &finding.remedy {
+        Some(fix) => format!("{}. Fix: {fix}", finding.text),
+        None => finding.text.clone(),
     }
 }
 

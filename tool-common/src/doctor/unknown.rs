@@ -32,6 +32,11 @@ pub fn check_late_sources() -> Option<Finding> {
     })
 }
 
+/// Whether a finding only says that a check could not run.
+pub fn is_unchecked(finding: &Finding) -> bool {
+    [Code::CheckFailed, Code::NoPermission].contains(&finding.code)
+}
+
 pub fn is_denied(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::PermissionDenied
 }

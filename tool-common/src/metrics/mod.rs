@@ -11,7 +11,7 @@ pub use page::{Family, Page, Seconds};
 
 use crate::answer::{Failed, Source};
 use crate::cli::{Context, Format};
-use crate::deadline;
+use crate::deadline::{self, TimeoutOption};
 use crate::metrics_output::{MetricsOutput, loopback};
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
@@ -28,6 +28,8 @@ pub struct MetricsOptions {
     /// Serve the metrics over HTTP on this loopback address
     #[arg(long, value_name = "ADDRESS", value_parser = loopback, conflicts_with = "json")]
     listen: Option<SocketAddr>,
+    #[command(flatten)]
+    timeout: TimeoutOption,
     #[arg(skip)]
     ignores_json: bool,
 }
@@ -41,6 +43,7 @@ impl From<MetricsOutput> for MetricsOptions {
                 MetricsOutput::Http(address) => Some(address),
                 MetricsOutput::OpenMetrics | MetricsOutput::Prometheus => None,
             },
+            timeout: TimeoutOption::default(),
             ignores_json: true,
         }
     }
@@ -59,24 +62,25 @@ pub struct Metrics<'a, R> {
 impl<R: Fn(Source<'_>) -> Result<String, Failed>> Metrics<'_, R> {
     /// Prints or serves the metrics.
     pub fn run(&self, options: MetricsOptions) -> Exit {
+        let page = || self.page(options.timeout);
         if let Some(address) = options.listen {
-            if let Err(error) = listen::serve(address, &|| self.page(), &mut io::stdout()) {
+            if let Err(error) = listen::serve(address, &page, &mut io::stdout()) {
                 let text = format!("Cannot serve metrics on {address}: {}", Plain(&error));
                 self.context.tool.complain(&text);
             }
             Exit::Internal
         } else if options.prometheus {
-            print(&page::as_prometheus(&self.page()))
+            print(&page::as_prometheus(&page()))
         } else if self.context.format == Format::Json && !options.ignores_json {
-            print_json(&samples::report(&self.page(), clock::heading("metrics")))
+            print_json(&samples::report(&page(), clock::heading("metrics")))
         } else {
-            print(&self.page())
+            print(&page())
         }
     }
 
     /// Returns metrics even if the daemon is down, so that the textfile collector always has a file.
-    fn page(&self) -> String {
-        let page = deadline::within(deadline::STATUS, || (self.read)(self.context.daemon()));
+    fn page(&self, timeout: TimeoutOption) -> String {
+        let page = deadline::within(timeout.limit(), || (self.read)(self.context.daemon()));
         page.unwrap_or_else(|fault| {
             self.context.tool.failed(&fault);
             // The daemon responds, but not in a way that this tool understands.

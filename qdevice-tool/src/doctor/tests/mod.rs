@@ -1,5 +1,6 @@
 //! Runs all checks with files in a temporary directory.
 
+mod reboots;
 mod verdicts;
 
 use super::situation::{Machine, Network};

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy};
+use libqdevice::report::HeuristicsMode;
 
 #[test]
 fn verdict_includes_reboot_and_reset() {
@@ -92,7 +93,7 @@ fn name_of_other_node_can_lead_to_the_arbiter() {
 #[test]
 fn any_error_ends_the_verdict() {
     let mut situation = Node::new(&conf()).running(|_, _| {});
-    let found = Finding::warning(Code::HookRefused, "It is open", "close it");
+    let found = Finding::warning(Code::Clock, "It is wrong", "set it");
     situation.machine.file_tests.push(found);
     assert_eq!(diagnose(&situation).verdict.survives, Some(true));
     situation.machine.file_tests[0].severity = Severity::Error;
@@ -257,7 +258,7 @@ fn edit_of_a_link_is_not_reloaded() {
 fn unknown_watchdog_is_no_harm() {
     for (seconds, is_file_newer, survives) in [
         (35, true, Some(true)),
-        (35, false, None),
+        (35, false, Some(true)),
         (5, true, Some(false)),
     ] {
         let node = Node::new(&conf());
@@ -270,7 +271,8 @@ fn unknown_watchdog_is_no_harm() {
         assert_eq!(verdict.survives, survives, "{seconds} {is_file_newer}");
         let text = verdict.sentences.join(" ");
         let names_assumption = text.contains("assumes that sbd has restarted");
-        assert_eq!(names_assumption, survives == Some(true), "{text}");
+        assert_eq!(names_assumption, is_file_newer && seconds == 35, "{text}");
+        assert_eq!(verdict.unchecked.is_empty(), is_file_newer);
     }
 }
 
@@ -300,11 +302,12 @@ fn pacemaker_can_defeat_the_vote() {
         ),
         (QuorumPolicy::Freeze, true, &[], true, "keeps its quorum"),
         (QuorumPolicy::Stop, false, &[], true, "has no fencing"),
-        (QuorumPolicy::Stop, true, &[1], false, "prefer-active"),
+        (QuorumPolicy::Stop, true, &[1], true, "prefer-active"),
         (QuorumPolicy::Stop, true, &[2], true, "keeps its quorum"),
         (QuorumPolicy::Stop, true, &[1, 2], true, "keeps its quorum"),
     ] {
-        let mut situation = Node::new(&conf()).running(|_, _| {});
+        let mut situation =
+            Node::new(&conf()).running(|_, report| report.heuristics.mode = HeuristicsMode::Off);
         let standby = standby.iter().copied().map(NodeId).collect();
         situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
             policy,

@@ -130,6 +130,39 @@ fn refutation(world: &World, index: usize) -> Option<&'static str> {
     (!serves(&up, false)).then_some("the failure of the arbiter")
 }
 
+/// Whether `wait --safe` ends with 0 on all nodes. Panics if the model then does not survive the loss of some host.
+fn allows_reboot(world: &World, history: &[String]) -> bool {
+    let all: Vec<usize> = (0..world.nodes.len()).collect();
+    let says_yes = |node: &usize| {
+        diagnoses(world, *node)
+            .0
+            .reasons_against_reboot()
+            .is_empty()
+    };
+    if !all.iter().all(says_yes) {
+        return false;
+    }
+    let serve = |nodes: &[usize], has_arbiter| {
+        nodes
+            .iter()
+            .all(|node| world.is_quorate(*node, nodes, has_arbiter))
+    };
+    assert!(serve(&all, false), "without the arbiter: {history:#?}");
+    for lost in &all {
+        let others: Vec<usize> = all.iter().copied().filter(|node| node != lost).collect();
+        let is_reset = |node: &usize| {
+            let machine = &world.nodes[*node];
+            machine.is_distrusted(others.len()) && !machine.sbd.is_some_and(|sbd| sbd.has_disk)
+        };
+        assert!(
+            serve(&others, true) && !others.iter().any(is_reset),
+            "without n{}: {history:#?}",
+            lost + 1
+        );
+    }
+    true
+}
+
 fn mishap(world: &mut World, dice: &mut Dice, first_file: &CorosyncConf) -> String {
     let index = dice.below(world.nodes.len());
     let node = &mut world.nodes[index];
@@ -344,6 +377,7 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
     let (mut earlier, mut codes, mut was_content) = (Vec::new(), Vec::new(), false);
     loop {
         let mut first_findings = Vec::new();
+        let is_safe = allows_reboot(&world, &history);
         for index in 0..count {
             let (status, doctor) = diagnoses(&world, index);
             let first = doctor.problems().next().cloned();
@@ -371,6 +405,7 @@ fn trial(seed: u64) -> (Vec<&'static str>, bool) {
             first_findings.retain(|(_, one)| one.severity == Severity::Error);
         }
         if first_findings.is_empty() {
+            assert!(is_safe, "a healthy cluster allows no reboot: {history:#?}");
             return (codes, was_content);
         }
         let (here, finding) = dice.pick(&first_findings);
@@ -435,6 +470,40 @@ fn verdict_holds_and_fixes_end() {
     let (codes, content): (Vec<_>, Vec<bool>) = (0..seeds).map(trial).unzip();
     let codes: BTreeSet<&str> = codes.into_iter().flatten().collect();
     assert!(codes.len() >= 7 && content.contains(&true), "{codes:?}");
+}
+
+#[test]
+fn verdict_allows_reboot_only_with_enough_votes() {
+    for (count, algorithm) in [
+        (2, Algorithm::FfSplit),
+        (2, Algorithm::Lms),
+        (3, Algorithm::Lms),
+        (4, Algorithm::FfSplit),
+    ] {
+        let mut world = cluster(count, "", None);
+        for node in 0..count {
+            whole(&mut world, node, &join(ARBITER, algorithm)).unwrap();
+        }
+        let history = format!("{count} nodes with {algorithm:?}");
+        assert!(allows_reboot(&world, &[]), "{history}");
+        // The votes of nodes that were removed.
+        let answers = (1..=2).map(|surplus| {
+            let mut world = world.clone();
+            for node in &mut world.nodes {
+                let expected = node.file.votes().expected_at_start() + surplus;
+                node.file
+                    .apply(&Remedy::Set("quorum.expected_votes", expected.to_string()));
+                node.boot();
+            }
+            world.settle();
+            allows_reboot(
+                &world,
+                &[format!("{history}, and {surplus} votes too many")],
+            )
+        });
+        let answers: Vec<bool> = answers.collect();
+        assert!(answers.contains(&false), "{history}");
+    }
 }
 
 #[test]

@@ -39,7 +39,7 @@ struct Trial<'a> {
 }
 
 const HANGING: &str = "PATH=/run/hanging:$PATH";
-const UNKNOWN: &str = "It is unknown whether the cluster survives";
+const LATE: &str = "no answer in time from";
 
 fn play(stage: &Stage<'_>, mode: Mode) -> Result<Outcome> {
     let mut outcome = Outcome::default();
@@ -107,7 +107,7 @@ impl Trial<'_> {
         says(self.machines, "n1", &[SURVIVES])?;
         self.expect("n1", "names of nodes", &["granted"])?;
         self.machines.run("n1", "cp hosts hosts.kept; : >hosts")?;
-        self.expect("n1", "name of arbiter", &[UNKNOWN, "granted"])?;
+        self.expect("n1", "name of arbiter", &[SURVIVES, LATE, "granted"])?;
         self.machines
             .run(
                 "n1",
@@ -119,30 +119,28 @@ impl Trial<'_> {
     fn programs(&mut self) -> Result<()> {
         let machines = self.machines;
         for program in ["systemctl", "corosync", "corosync-cmapctl"] {
-            self.hang("n1", program, &[UNKNOWN, "3 of 3 votes", "granted"])?;
+            self.hang("n1", program, &[SURVIVES, LATE, "3 of 3 votes", "granted"])?;
         }
         machines.run("n1", PRIVATE_ETC)?;
         let units = "/etc/systemd/system/corosync.service.requires";
         machines.run("n1", &format!("mkdir -p {units}; ln -sf unit {units}/sbd.service; echo SBD_DEVICE=/run/disk >/etc/default/sbd"))?;
-        self.hang("n1", "sbd", &[UNKNOWN, "granted"])?;
+        self.hang("n1", "sbd", &[SURVIVES, LATE, "granted"])?;
         machines.run("n1", &format!("rm {units}/sbd.service"))?;
         if std::path::Path::new("/usr/sbin/pacemakerd").exists() {
             machines.run(
                 "n1",
                 "mount -t tmpfs tmpfs /var/lib/pacemaker/cib; touch /var/lib/pacemaker/cib/cib.xml",
             )?;
-            self.hang("n1", "cibadmin", &[UNKNOWN, "granted"])?;
+            self.hang("n1", "cibadmin", &[SURVIVES, LATE, "granted"])?;
             machines.run("n1", "umount /var/lib/pacemaker/cib")?;
         } else {
             println!("skip  a hanging cibadmin: pacemakerd is not installed");
         }
-        for program in ["systemctl", "corosync-qnetd-certutil"] {
-            self.hang("server", program, &[KEEPS_VOTE, "Code: check-failed"])?;
-        }
+        self.hang("server", "systemctl", &[KEEPS_VOTE, "Code: check-failed"])?;
         if self.mode == Mode::Benchmark {
             // Only the doctors run these.
             self.hang("n1", "corosync-qdevice-net-certutil", &[SURVIVES])?;
-            for program in ["nft", "timedatectl"] {
+            for program in ["corosync-qnetd-certutil", "nft", "timedatectl"] {
                 self.hang("server", program, &[KEEPS_VOTE])?;
             }
         }
@@ -155,7 +153,7 @@ impl Trial<'_> {
             "n1",
             "mkdir -p /etc/pve/ha; mkfifo /etc/pve/ha/resources.cfg",
         )?;
-        self.expect("n1", "/etc/pve", &[UNKNOWN, "granted"])?;
+        self.expect("n1", "/etc/pve", &[SURVIVES, LATE, "granted"])?;
         self.machines.run("n1", "rm -r /etc/pve/ha").map(drop)
     }
 
@@ -176,7 +174,7 @@ impl Trial<'_> {
             self.expect(machine, daemon, &["Code: "])?;
             if daemon == "corosync-qdevice" {
                 let wait = "timeout 30 corosync-qdevice-tool wait --safe 1 || echo status $?";
-                let words = ["Cannot ask corosync-qdevice", "status 1\n"];
+                let words = ["corosync-qdevice sends no report", "status 1\n"];
                 until_printed(self.machines, machine, wait, &words)?;
             }
             self.machines
@@ -192,6 +190,17 @@ impl Trial<'_> {
             install /dev/stdin /run/hanging/{program}"#
         ))?;
         self.expect(machine, program, words)?;
+        let option = if machine == "server" { "--qnetd" } else { "" };
+        until_printed(
+            self.machines,
+            machine,
+            &format!("{HANGING} {NAGIOS} {option}"),
+            &["OK: "],
+        )?;
+        if program == "sbd" {
+            let wait = format!("{HANGING} corosync-qdevice-tool wait --safe 0 || echo status $?");
+            until_printed(self.machines, machine, &wait, &[LATE, "status 1\n"])?;
+        }
         let repeated = self.machines.run(
             machine,
             "cut -d ' ' -f 2- /run/hanging/starts | sort | uniq -d",

@@ -8,6 +8,7 @@ mod list;
 mod looking;
 mod lost_votes;
 mod machines;
+mod outlets;
 mod pacemaker;
 mod routine;
 mod server;
@@ -66,6 +67,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         lost_votes::scenarios(),
         watchdog::scenarios(),
         looking::scenarios(),
+        outlets::scenarios(),
         evidence::scenarios(),
         pacemaker::scenarios(),
         routine::scenarios(),

@@ -5,9 +5,9 @@ use super::list::{Line, Shell};
 use super::machines::Machines;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{Conf, Device};
-use crate::interrupt;
 use crate::scenario::commands::{STOP, expect_partitions, heal, reboot};
 use crate::scenario::{Outcome, Stage};
+use crate::{interrupt, reports};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::report::Code;
 
@@ -51,9 +51,85 @@ pub(super) fn cure(machines: Machines<'_>, here: &str, code: Code, lines: &[Line
 pub(super) fn expect_content(machines: Machines<'_>) -> Result<()> {
     machines.until_healthy()?;
     for id in machines.0.ids() {
-        says(machines, &format!("n{id}"), &[SURVIVES])?;
+        let node = format!("n{id}");
+        // Metrics and Nagios need the daemon.
+        if machines.run(&node, "cat corosync.conf")?.contains("model:") {
+            all_say(machines, &node, Answer::SAFE, &[])?;
+        } else {
+            says(machines, &node, &[SURVIVES])?;
+        }
     }
     Ok(())
+}
+
+/// The verdict about a state, as programs read it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Answer {
+    pub(super) survives: Option<bool>,
+    pub(super) can_spare_host: bool,
+    /// First word of the plugin.
+    pub(super) nagios: &'static str,
+}
+
+impl Answer {
+    pub(super) const SAFE: Self = Self {
+        survives: Some(true),
+        can_spare_host: true,
+        nagios: "OK",
+    };
+    pub(super) const AT_RISK: Self = Self {
+        survives: Some(false),
+        can_spare_host: false,
+        nagios: "WARNING",
+    };
+}
+
+/// Waits until every outlet of a node gives this answer. `status`, `doctor`, `wait --safe` and Nagios must have the reasons.
+///
+/// The commands get more time than usual, because the machine of a test may be busy.
+pub(super) fn all_say(
+    machines: Machines<'_>,
+    node: &str,
+    answer: Answer,
+    reasons: &[&str],
+) -> Result<()> {
+    let ask = |command: &str, words: &[&str]| {
+        until_printed(
+            machines,
+            node,
+            &format!("corosync-qdevice-tool {command}"),
+            words,
+        )
+    };
+    let code = format!("code {}\n", u8::from(!answer.can_spare_host));
+    ask(
+        "wait --safe 0 && echo code 0 || echo code $?",
+        &[reasons, &[&code]].concat(),
+    )?;
+    let survives = format!(r#""survives":{}"#, serde_json::json!(answer.survives));
+    let spares = format!(r#""can_spare_host":{}"#, answer.can_spare_host);
+    reports::validated(&ask("status --json --timeout 30", &[&survives, &spares])?)?;
+    for command in ["status --timeout 30", "doctor"] {
+        let text = ask(command, reasons)?;
+        let is_good = text.contains(SURVIVES.trim_end_matches('.'));
+        ensure!(
+            is_good == (answer.survives == Some(true)),
+            "{command}: {text}"
+        );
+    }
+    let page = ask("metrics --timeout 30", &["corosync_qdevice_up"])?;
+    let value = page
+        .lines()
+        .find_map(|line| line.strip_prefix("corosync_qdevice_survives_failure "));
+    ensure!(value.map(|it| it == "1") == answer.survives, "{page}");
+    let level = format!("{}: ", answer.nagios);
+    until_printed(
+        machines,
+        node,
+        &format!("{NAGIOS} --timeout 30"),
+        &[reasons, &[&level]].concat(),
+    )
+    .map(drop)
 }
 
 pub(super) const fn hand(

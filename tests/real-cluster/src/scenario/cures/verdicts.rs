@@ -5,8 +5,8 @@ use super::list::Line;
 use super::machines::{Machines, printed_command};
 use super::server::lose_first_node_beside_vote;
 use super::status::{
-    NAGIOS, SURVIVES, cure, expect_content, first_fix, lose_first_node, says, until_printed,
-    with_device,
+    Answer, NAGIOS, SURVIVES, all_say, cure, expect_content, first_fix, lose_first_node, says,
+    until_printed, with_device,
 };
 use crate::arbiters::addresses;
 use crate::cluster::Cluster;
@@ -304,6 +304,12 @@ fn last_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, &others[1], "systemctl stop corosync-qnetd")?;
         let text = says(machines, "n1", &[SURVIVES, "Code: arbiter-missing"])?;
         ensure!(text.matches("granted").count() == 2, "{text}");
+        ensure!(text.contains("Do not reboot a host now"), "{text}");
+        let degraded = Answer {
+            survives: Some(true),
+            ..Answer::AT_RISK
+        };
+        all_say(machines, "n1", degraded, &[&all[2].to_string()])?;
         until_printed(
             machines,
             "n1",
@@ -346,7 +352,12 @@ fn stopped_pacemaker(stage: &Stage<'_>) -> Result<Outcome> {
             &["It is unknown", "Fix: run systemctl start pacemaker"],
         )?;
         first_fix(machines, "n1", Code::PacemakerStopped)?;
-        until_printed(machines, "n1", NAGIOS, &["UNKNOWN: ", "Pacemaker does not"])?;
+        let unknown = Answer {
+            survives: None,
+            can_spare_host: false,
+            nagios: "UNKNOWN",
+        };
+        all_say(machines, "n1", unknown, &["Pacemaker does not"])?;
         service.start()?;
         expect_content(Machines(service.cluster()))
     })

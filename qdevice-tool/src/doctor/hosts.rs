@@ -1,0 +1,168 @@
+//! Finds the nodes and arbiters that do not do their part at present, such as a host that has not returned from its reboot.
+
+use super::situation::Situation;
+use libqdevice::base::{Millis, NodeId, NodeList, NodeNames, NodeState, Vote, vote_times};
+use libqdevice::report::{BackingServer, DeviceReport, LinkReport, Moment, QuorumView};
+use tool_common::words;
+
+/// Returns a line for each such host, and one for a missing quorum.
+pub(super) fn missing(situation: &Situation) -> Vec<String> {
+    let mut missing = Vec::new();
+    if let Some(view) = situation.view() {
+        let nodes = if situation.has_device() {
+            situation.nodes()
+        } else {
+            situation.absent()
+        };
+        let nodes = nodes.into_iter().collect();
+        missing.extend(nodes_without_vote(&situation.names(), &nodes, view));
+    }
+    missing.extend(
+        situation
+            .report()
+            .into_iter()
+            .flat_map(arbiters_without_vote),
+    );
+    if situation.is_quorate() == Some(false) {
+        missing.push("This node has no quorum".to_owned());
+    }
+    missing
+}
+
+/// Returns a line for each configured node whose device does not vote.
+pub(crate) fn nodes_without_vote(
+    names: &NodeNames,
+    configured: &NodeList,
+    view: &QuorumView,
+) -> Vec<String> {
+    let lacks = |node: NodeId| {
+        let name = words::sentence(&names.phrase(node));
+        lack(node, view).map(|what| format!("{name} {what}"))
+    };
+    configured.ids().filter_map(lacks).collect()
+}
+
+/// Returns what a node lacks, or `None` if its device votes.
+fn lack(node: NodeId, view: &QuorumView) -> Option<&'static str> {
+    let members = view.nodes.iter().filter(|it| it.state == NodeState::Member);
+    let Some(member) = members.clone().find(|member| member.id == node) else {
+        return Some("is not a member of this partition");
+    };
+    let has = |flag: &str| member.device.iter().any(|found| found == flag);
+    if !has("alive") {
+        Some("has no running corosync-qdevice")
+    } else if !has("cast-vote") {
+        Some("has no vote from corosync-qnetd")
+    } else {
+        None
+    }
+}
+
+/// Returns a line for each arbiter that does not grant the vote to all members.
+fn arbiters_without_vote(report: &DeviceReport) -> Vec<String> {
+    let mut missing = Vec::new();
+    for server in report.all_servers() {
+        if let Some(what) = lack_of_arbiter(&server, report) {
+            missing.push(format!("Arbiter {} {what}", server.host));
+        }
+    }
+    missing
+}
+
+fn lack_of_arbiter(server: &BackingServer, report: &DeviceReport) -> Option<String> {
+    let now = report.heading.at_ms;
+    if !server.is_connected() {
+        Some("is not connected".to_owned())
+    } else if has_missed_echo(&server.link, now) {
+        Some("does not answer".to_owned())
+    } else if let Some(seconds) = server.link.seconds_of_wait(now) {
+        Some(format!("has restarted, and waits about {seconds} s"))
+    } else if !server.counts {
+        Some("does not count yet".to_owned())
+    } else if server.vote != Vote::Ack {
+        Some("does not grant the vote".to_owned())
+    } else {
+        let node = server.link.unconnected_members.first()?;
+        Some(format!(
+            "is not connected to {}",
+            report.names().phrase(*node)
+        ))
+    }
+}
+
+/// Whether a reply is overdue. The connection to a machine that has lost its power stays open until the lease ends.
+fn has_missed_echo(link: &LinkReport, now: Moment) -> bool {
+    let heartbeat = link.heartbeat_ms.and_then(|millis| millis.try_into().ok());
+    let silence = vote_times::missed_echo(heartbeat.map_or(vote_times::LONGEST, Millis));
+    let longest = u64::from(silence.0) + link.round_trip_ms.unwrap_or(0);
+    let heard_at = link.echo_reply_at_ms.or(link.connected_at_ms);
+    heard_at.is_none_or(|at| now.0 > at.0 + longest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::base::NodeName;
+    use libqdevice::report::ConnectionState;
+
+    fn missing_after(change: impl FnOnce(&mut BackingServer, Moment)) -> String {
+        let mut report = crate::fixture::device();
+        report.servers = vec![report.all_servers().remove(0); 3];
+        report.servers[2].host = "third".into();
+        change(&mut report.servers[2], report.heading.at_ms);
+        arbiters_without_vote(&report).join("\n")
+    }
+
+    #[test]
+    fn reboot_needs_every_arbiter() {
+        assert_eq!(missing_after(|_, _| {}), "");
+        assert_eq!(
+            missing_after(|third, _| third.link.state = ConnectionState::Connecting),
+            "Arbiter third is not connected"
+        );
+        assert_eq!(
+            missing_after(|third, now| third.link.echo_reply_at_ms = Some(Moment(now.0 - 5_000))),
+            "Arbiter third does not answer"
+        );
+        assert_eq!(
+            missing_after(|third, now| third.link.waits_until_ms = Some(Moment(now.0 + 11_200))),
+            "Arbiter third has restarted, and waits about 12 s"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.counts = false),
+            "Arbiter third does not count yet"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.vote = Vote::Nack),
+            "Arbiter third does not grant the vote"
+        );
+        assert_eq!(
+            missing_after(|third, _| third.link.unconnected_members = vec![NodeId(2)]),
+            "Arbiter third is not connected to east2"
+        );
+    }
+
+    #[test]
+    fn names_what_each_node_lacks() {
+        let view = QuorumView::example(&[
+            (NodeState::Member, &["registered", "alive", "cast-vote"]),
+            (NodeState::Member, &["registered", "alive"]),
+            (NodeState::Member, &[]),
+            (NodeState::Dead, &["registered", "alive", "cast-vote"]),
+        ]);
+        let names = NodeNames::from_iter([(NodeId(2), NodeName::new(b"db2"))]);
+        assert_eq!(
+            nodes_without_vote(&names, &NodeList::of_ids([1, 2, 3, 4, 5]), &view),
+            [
+                "db2 has no vote from corosync-qnetd",
+                "Node 3 has no running corosync-qdevice",
+                "Node 4 is not a member of this partition",
+                "Node 5 is not a member of this partition",
+            ]
+        );
+        assert_eq!(
+            nodes_without_vote(&names, &NodeList::of_ids([1]), &view),
+            [""; 0]
+        );
+    }
+}

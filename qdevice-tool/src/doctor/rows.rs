@@ -1,0 +1,90 @@
+//! The effect of each single failure: from the forecast, or from the votes alone in a cluster without a device.
+
+use super::machines::arbiters_on_nodes;
+use super::situation::Situation;
+use libqdevice::base::NodeId;
+use libqdevice::forecast;
+use libqdevice::report::{Forecast, Heading, QuorumView, SingleFailure};
+use std::collections::BTreeMap;
+
+/// Predicts the effect of each single failure. `None` unless both corosync and the daemon answer.
+pub(crate) fn forecast(situation: &Situation) -> Option<Forecast> {
+    let (report, view) = (situation.report_of_listed_nodes()?, situation.view()?);
+    let site = forecast::Site {
+        servers_on_nodes: arbiters_on_nodes(situation),
+        has_proxmox_ha: situation.machine.has_proxmox_ha,
+    };
+    let heading = Heading {
+        report: "qdevice-forecast".to_owned(),
+        ..view.heading.clone()
+    };
+    let heuristics = situation.heuristics.as_ref()?;
+    Some(forecast::forecast(
+        &report, view, heuristics, &site, heading,
+    ))
+}
+
+/// Each single failure, with the number of partitions that are quorate after it.
+pub(super) type Rows = Vec<(SingleFailure, usize)>;
+
+/// An error says why the rows are unknown.
+pub(super) fn rows(situation: &Situation, view: &QuorumView) -> Result<Rows, &'static str> {
+    if has_flag(view, "auto-tie-breaker") {
+        return Err("corosync breaks ties by a rule of its own (auto_tie_breaker)");
+    }
+    if !situation.has_device() {
+        return Ok(rows_without_device(view, &situation.members()));
+    }
+    let forecast = forecast(situation).ok_or("corosync-qdevice sends no report")?;
+    let predictions = forecast.predictions.iter();
+    Ok(predictions
+        .map(|one| (one.failure.clone(), one.serving_parts()))
+        .collect())
+}
+
+fn rows_without_device(view: &QuorumView, members: &[NodeId]) -> Rows {
+    let serves = |nodes: &[NodeId]| {
+        let voters = view.nodes.iter().filter(|voter| nodes.contains(&voter.id));
+        usize::from(voters.map(|voter| voter.votes).sum::<u32>() >= view.quorum)
+    };
+    let mut rows = Rows::new();
+    for &node in members {
+        let others: Vec<NodeId> = members
+            .iter()
+            .copied()
+            .filter(|other| *other != node)
+            .collect();
+        rows.push((SingleFailure::Node { node }, serves(&others)));
+    }
+    if members.len() > 1 {
+        let parts = closest_halves(view, members);
+        let serving = parts.iter().map(|part| serves(part)).sum();
+        rows.push((SingleFailure::Split { parts }, serving));
+    }
+    rows
+}
+
+/// Returns the split whose halves differ least in their votes. If any split leaves none or both of them quorate, this one does.
+fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
+    // One set of nodes for each sum of votes.
+    let mut sets = BTreeMap::from([(0, Vec::new())]);
+    let mut all = 0;
+    for node in members {
+        let found = view.nodes.iter().find(|one| one.id == *node);
+        let votes = found.map_or(0, |one| u64::from(one.votes));
+        all += votes;
+        for (sum, set) in sets.clone() {
+            sets.entry(sum + votes)
+                .or_insert([set, vec![*node]].concat());
+        }
+    }
+    let lighter = sets.range(..=all / 2).next_back().map(|(_, set)| set);
+    let (left, right) = members
+        .iter()
+        .partition(|node| lighter.is_some_and(|set| set.contains(node)));
+    vec![left, right]
+}
+
+pub(super) fn has_flag(view: &QuorumView, wanted: &str) -> bool {
+    view.flags.iter().any(|flag| flag == wanted)
+}

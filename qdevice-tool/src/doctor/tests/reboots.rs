@@ -1,0 +1,161 @@
+//! Whether the verdict allows a reboot, and what it makes of checks that could not run.
+
+use super::*;
+use crate::site::{PacemakerSettings, QuorumPolicy, Unknown, Watchdog};
+use libqdevice::report::HeuristicsMode;
+
+fn healthy() -> Situation {
+    Node::new(&conf()).running(|_, _| {})
+}
+
+/// Returns the output of `wait --safe`.
+fn reasons(situation: &Situation) -> String {
+    diagnose(situation).reasons_against_reboot().join("\n")
+}
+
+fn with_pacemaker(mut situation: Situation, policy: QuorumPolicy, standby: &[u32]) -> Situation {
+    situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
+        policy,
+        has_fencing: false,
+        standby: standby.iter().copied().map(NodeId).collect(),
+    }));
+    situation
+}
+
+fn with_sbd(watchdog: Result<Watchdog, Unknown>) -> Situation {
+    let mut situation = healthy();
+    situation.site.sbd = Some(Sbd {
+        file: "/etc/default/sbd".into(),
+        running: Some(watchdog.clone()),
+        is_file_newer: false,
+        configured: watchdog,
+    });
+    situation
+}
+
+#[test]
+fn too_many_expected_votes_forbid_a_reboot() {
+    assert_eq!(reasons(&healthy()), "");
+    let node = Node::new(&conf().replace("quorum {", "quorum {\n expected_votes: 4"));
+    let situation = node.running(|view, _| (view.expected_votes, view.quorum) = (4, 3));
+    let text = reasons(&situation);
+    assert!(
+        text.contains("does NOT survive") && text.contains("expects 4 votes"),
+        "{text}"
+    );
+}
+
+#[test]
+fn reboot_needs_quorum() {
+    let situation =
+        Node::new(&conf()).running(|view, report| (view.quorate, report.quorate) = (false, false));
+    assert!(reasons(&situation).starts_with("This node has no quorum"));
+    assert_ne!(reasons(&Node::new(&conf()).stopped()), "");
+}
+
+#[test]
+fn restarted_arbiter_delays_a_reboot() {
+    let situation = Node::new(&conf()).running(|_, report| {
+        report.link.waits_until_ms = Some(Moment(report.heading.at_ms.0 + 3_000));
+    });
+    assert_eq!(
+        reasons(&situation),
+        "Arbiter 127.0.0.1 has restarted, and waits about 3 s"
+    );
+}
+
+#[test]
+fn late_check_delays_only_a_reboot() {
+    let mut situation = healthy();
+    situation.late = Some(Finding::warning(
+        Code::CheckFailed,
+        "A disk is late",
+        "wait",
+    ));
+    let verdict = diagnose(&situation).verdict;
+    assert_eq!(
+        (verdict.survives, verdict.can_spare_host),
+        (Some(true), None)
+    );
+    assert_eq!(reasons(&situation), "A disk is late");
+}
+
+#[test]
+fn missing_right_is_only_named() {
+    let mut situation = with_sbd(Err(Unknown("the disk cannot be opened".to_owned())));
+    situation.machine.is_root = false;
+    let verdict = diagnose(&situation).verdict;
+    assert_eq!(
+        (verdict.survives, verdict.can_spare_host),
+        (Some(true), Some(true))
+    );
+    assert_eq!(
+        verdict.unchecked,
+        ["Cannot check the watchdog timeout of SBD: permission denied"]
+    );
+}
+
+#[test]
+fn broken_hook_or_heuristics_allow_a_reboot() {
+    for code in [Code::HookRefused, Code::HeuristicsCommand] {
+        let mut situation = healthy();
+        situation
+            .machine
+            .file_tests
+            .push(Finding::error(code, "It fails", "repair it"));
+        assert_eq!(reasons(&situation), "", "{code:?}");
+    }
+}
+
+#[test]
+fn short_watchdog_needs_a_disk_for_a_reboot() {
+    for disk in [Some("/dev/disk".to_owned()), None] {
+        let can_spare_host = Some(disk.is_some());
+        let situation = with_sbd(Ok(Watchdog {
+            seconds: 5,
+            disk,
+            may_be_newer: false,
+        }));
+        let verdict = diagnose(&situation).verdict;
+        assert_eq!(
+            (verdict.survives, verdict.can_spare_host),
+            (Some(false), can_spare_host)
+        );
+    }
+}
+
+#[test]
+fn standby_is_mentioned_only_without_heuristics() {
+    for (mode, is_mentioned) in [(HeuristicsMode::Off, true), (HeuristicsMode::Sync, false)] {
+        let situation = Node::new(&conf()).running(|_, report| report.heuristics.mode = mode);
+        let situation = with_pacemaker(situation, QuorumPolicy::Stop, &[1]);
+        let diagnosis = diagnose(&situation);
+        let has_finding = diagnosis
+            .problems()
+            .any(|one| one.code == Code::StandbyWins);
+        assert_eq!(
+            (diagnosis.verdict.survives, has_finding),
+            (Some(true), is_mentioned)
+        );
+        assert_eq!(reasons(&situation), "");
+    }
+}
+
+#[test]
+fn defeated_vote_is_said_in_every_state() {
+    let node = Node::new(&conf());
+    let mut silent = healthy();
+    silent.site.corosync = Err(Unknown("corosync does not answer".to_owned()));
+    for situation in [
+        healthy(),
+        silent,
+        node.running(|_, report| report.link.state = ConnectionState::ConnectFailed),
+        node.running(|view, report| (view.quorate, report.quorate) = (false, false)),
+    ] {
+        let text = status(&with_pacemaker(situation, QuorumPolicy::Ignore, &[]));
+        assert!(
+            text.contains("does NOT STOP") && text.contains("has no fencing, so"),
+            "{text}"
+        );
+    }
+}
