@@ -63,7 +63,11 @@ pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOpti
             take_over: options.take_over.take_over,
             ..Join::default()
         });
-        procedure::run(context, votequorum, change, wish, token.as_ref())
+        procedure::run(context, votequorum, change, wish, token.as_ref())?;
+        for text in crate::doctor::what_defeats_vote() {
+            change.note(&text);
+        }
+        Ok(())
     })
 }
 
