@@ -90,10 +90,9 @@ impl Acceptor {
             }
         }
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
-        Pin::new(&mut stream)
-            .accept()
-            .await
-            .map_err(|error| TlsFault::of(&error, &check, Side::Server))?;
+        Pin::new(&mut stream).accept().await.map_err(|error| {
+            TlsFault::of(&error, stream.get_ref().failure(), &check, Side::Server)
+        })?;
         let shown = match (self.ask, stream.ssl().peer_certificate()) {
             (ClientCertificate::Required, Some(leaf)) => Some(Shown {
                 names: certified_names(&leaf),

@@ -80,10 +80,9 @@ impl Connector {
             judge.on_check(passed, store, Dates::Ignored, |_| false)
         });
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
-        Pin::new(&mut stream)
-            .connect()
-            .await
-            .map_err(|error| TlsFault::of(&error, &check, Side::Node))?;
+        Pin::new(&mut stream).connect().await.map_err(|error| {
+            TlsFault::of(&error, stream.get_ref().failure(), &check, Side::Node)
+        })?;
         self.check_name(&stream)?;
         let misdated = check.misdated().map(|found| {
             let (name, [begin, end]) = (found.name, found.lifetime);

@@ -72,11 +72,16 @@ impl TlsFault {
     }
 
     /// Describes the error that ended a handshake. `side` is the local side.
-    pub(super) fn of(error: &Error, check: &PeerCheck, side: Side) -> Self {
+    pub(super) fn of(
+        error: &Error,
+        of_socket: Option<io::Error>,
+        check: &PeerCheck,
+        side: Side,
+    ) -> Self {
         match (check.refused(), side) {
             (Some(refused), Side::Server) => of_client(&refused),
             (Some(refused), Side::Node) => of_server(&refused),
-            (None, _) => described(error, side),
+            (None, _) => described(error, of_socket, side),
         }
     }
 
@@ -110,27 +115,33 @@ impl TlsFault {
 /// Converts an error on an established TLS connection to a [`TlsFault`] inside an [`io::Error`].
 ///
 /// With TLS 1.3, a client learns only after the handshake that the server rejected its certificate.
-pub(super) fn explained(error: io::Error, side: Side) -> io::Error {
-    let ssl = error.get_ref().and_then(|inner| inner.downcast_ref());
-    match ssl {
-        Some(ssl) => io::Error::other(described(ssl, side)),
-        None => error,
+/// An error of the socket stays as it is, because it shows whether the peer has closed the connection.
+pub(super) fn explained(error: io::Error, of_socket: Option<io::Error>, side: Side) -> io::Error {
+    let ssl: Option<&Error> = error.get_ref().and_then(|inner| inner.downcast_ref());
+    match (ssl, of_socket) {
+        (Some(ssl), Some(of_socket)) if ssl.code() == ErrorCode::SYSCALL => of_socket,
+        (Some(ssl), _) => io::Error::other(described(ssl, None, side)),
+        (None, _) => error,
     }
 }
 
-fn described(error: &Error, side: Side) -> TlsFault {
+/// `of_socket` is the error of the last read or write.
+fn described(error: &Error, of_socket: Option<io::Error>, side: Side) -> TlsFault {
     let (own, other) = match side {
         Side::Server => ("server", "client"),
         Side::Node => ("node", "server"),
     };
     let closed = || TlsFault::closed_by(other);
-    let Some(stack) = error.ssl_error() else {
-        return match error.io_error() {
-            Some(io) if !is_closed_by_peer(io) => {
-                TlsFault::internal(format_args!("the connection to the {other} is lost ({io})"))
-            }
-            Some(_) | None => closed(),
-        };
+    let stack = match error.ssl_error() {
+        Some(stack) if error.code() != ErrorCode::SYSCALL || of_socket.is_none() => stack,
+        Some(_) | None => {
+            return match of_socket {
+                Some(io) if !is_closed_by_peer(&io) => {
+                    TlsFault::internal(format_args!("the connection to the {other} is lost ({io})"))
+                }
+                Some(_) | None => closed(),
+            };
+        }
     };
     if error.code() == ErrorCode::ZERO_RETURN {
         return closed();

@@ -6,11 +6,16 @@ use crate::certs::{
     generate_key,
 };
 use crate::io::framed::{Framed, Reading};
+use crate::io::is_closed_by_peer;
 use crate::wire::{Echo, Message};
 use chrono::{DateTime, Utc};
+use openssl::error::ErrorStack;
 use openssl::ssl::{SslContext, SslMethod, SslVersion};
 use openssl::x509::X509;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Context;
+use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Issue date of expired certificates, which were valid for 100 years.
@@ -103,6 +108,33 @@ async fn accepts_client_with_valid_certificate() {
     assert_eq!(&received, b"ping");
     drop(far);
     assert_eq!(near.read(&mut received).await.unwrap(), 0, "an orderly end");
+}
+
+/// After a failed write, OpenSSL 3.5 queues a system error. The test queues one itself, so that it shows this with every version.
+#[tokio::test]
+async fn write_to_stopped_node_is_a_closed_connection() {
+    let authority = authority();
+    let own = cluster(&authority, "demo", PRESENT);
+    let acceptor = acceptor(&authority, &server(&authority, PRESENT));
+    let (accepted, connected) = handshake(&acceptor, &connector(&authority, Some(&own))).await;
+    let (mut far, _) = accepted.unwrap();
+    drop(connected);
+    let mut context = SslContext::builder(SslMethod::tls()).unwrap();
+    let system_error = context.set_certificate_chain_file("/no/such/file");
+    let system_error = system_error.unwrap_err().errors()[0].clone();
+    let mut write = |cx: &mut Context<'_>| {
+        system_error.put();
+        let written = Pin::new(&mut far).poll_write(cx, b"reply");
+        ErrorStack::get();
+        written
+    };
+    // The first write only provokes the reset.
+    let error = loop {
+        if let Err(error) = poll_fn(&mut write).await {
+            break error;
+        }
+    };
+    assert!(is_closed_by_peer(&error), "{error:?}");
 }
 
 #[tokio::test]
@@ -344,7 +376,7 @@ async fn accepts_only_tls_1_2_and_1_3() {
         let mut near = tokio_openssl::SslStream::new(ssl, near).unwrap();
         let (accepted, connected) = tokio::join!(
             acceptor.accept(Transport::Plain(far), Vec::new()),
-            std::pin::Pin::new(&mut near).connect()
+            Pin::new(&mut near).connect()
         );
         assert_eq!(
             (accepted.is_ok(), connected.is_ok()),
@@ -373,7 +405,7 @@ async fn offers_no_session_resumption() {
     let mut near = tokio_openssl::SslStream::new(ssl, near).unwrap();
     let (accepted, connected) = tokio::join!(
         acceptor.accept(Transport::Plain(far), Vec::new()),
-        std::pin::Pin::new(&mut near).connect()
+        Pin::new(&mut near).connect()
     );
     assert!(accepted.is_ok() && connected.is_ok());
     let session = near.ssl().session();

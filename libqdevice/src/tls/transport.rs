@@ -59,6 +59,10 @@ impl Encrypted {
     pub(super) fn new(stream: SslStream<PrefixedStream>, side: Side) -> Self {
         Self { stream, side }
     }
+
+    fn explain(&self, error: io::Error) -> io::Error {
+        explained(error, self.stream.get_ref().failure(), self.side)
+    }
 }
 
 impl AsyncRead for Transport {
@@ -69,12 +73,9 @@ impl AsyncRead for Transport {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Tls(tls) => {
-                let side = tls.side;
-                Pin::new(&mut tls.stream)
-                    .poll_read(cx, buffer)
-                    .map_err(|error| explained(error, side))
-            }
+            Self::Tls(tls) => Pin::new(&mut tls.stream)
+                .poll_read(cx, buffer)
+                .map_err(|error| tls.explain(error)),
         }
     }
 }
@@ -87,12 +88,9 @@ impl AsyncWrite for Transport {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Tls(tls) => {
-                let side = tls.side;
-                Pin::new(&mut tls.stream)
-                    .poll_write(cx, bytes)
-                    .map_err(|error| explained(error, side))
-            }
+            Self::Tls(tls) => Pin::new(&mut tls.stream)
+                .poll_write(cx, bytes)
+                .map_err(|error| tls.explain(error)),
         }
     }
 
@@ -128,6 +126,8 @@ pub(super) struct PrefixedStream {
     stream: TcpStream,
     start: Vec<u8>,
     at: usize,
+    /// Error number with which the last read or write has failed.
+    failure: Option<i32>,
 }
 
 impl PrefixedStream {
@@ -136,7 +136,21 @@ impl PrefixedStream {
             stream,
             start,
             at: 0,
+            failure: None,
         }
+    }
+
+    /// Returns the error of the last read or write. OpenSSL 3.5 replaces it with an error of its own.
+    pub(super) fn failure(&self) -> Option<io::Error> {
+        self.failure.map(io::Error::from_raw_os_error)
+    }
+
+    fn note<T>(&mut self, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        self.failure = match &result {
+            Poll::Ready(Err(error)) => error.raw_os_error(),
+            Poll::Ready(Ok(_)) | Poll::Pending => None,
+        };
+        result
     }
 }
 
@@ -148,7 +162,8 @@ impl AsyncRead for PrefixedStream {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.at == this.start.len() {
-            return Pin::new(&mut this.stream).poll_read(cx, buffer);
+            let read = Pin::new(&mut this.stream).poll_read(cx, buffer);
+            return this.note(read);
         }
         let left = &this.start[this.at..];
         let taken = left.len().min(buffer.remaining());
@@ -167,7 +182,9 @@ impl AsyncWrite for PrefixedStream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
+        let this = self.get_mut();
+        let written = Pin::new(&mut this.stream).poll_write(cx, bytes);
+        this.note(written)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
