@@ -135,8 +135,11 @@ async fn run<S: BusService>(service: S, events: Subscriber) {
         }
         let kind = discriminant(&fault);
         if logged != Some(kind) {
-            // Containers and small machines may never have a system bus.
-            let level = if !was_up && is_bus_absent() {
+            let level = if was_up {
+                // When the machine shuts down, the bus may stop before this daemon.
+                Level::Info
+            } else if is_bus_absent() {
+                // Containers and small machines may never have a system bus.
                 Level::Debug
             } else {
                 Level::Warning

@@ -161,6 +161,26 @@ fn missing_bus_does_not_affect_votes() {
     assert!((1..=2).contains(&errors), "{arbiter}");
 }
 
+/// When a machine shuts down, its bus may stop before the daemons.
+#[test]
+fn end_of_bus_is_no_warning() {
+    if !is_inside("end_of_bus_is_no_warning") {
+        return;
+    }
+    let bus = start_bus();
+    let mut testbed = testbed();
+    testbed.start_arbiter().unwrap();
+    wait_for("the registration", || {
+        testbed.logs().contains("D-Bus: registered")
+    });
+    drop(bus);
+    let fault = "D-Bus: cannot register";
+    wait_for("the log line", || testbed.logs().contains(fault));
+    let log = testbed.logs();
+    let line = log.lines().find(|line| line.contains(fault)).unwrap();
+    assert!(line.contains(" info "), "{line}");
+}
+
 #[test]
 fn interface_files_match_daemons() {
     if !is_inside("interface_files_match_daemons") {
