@@ -25,6 +25,8 @@ words! {
         OptionsReplaced = "options-replaced";
         /// A hook cannot be run, or other users than root can change it.
         HookRefused = "hook-refused";
+        /// A hook has failed, or a test has found none.
+        HookFailed = "hook-failed";
         /// corosync does not run on this node.
         CorosyncStopped = "corosync-stopped";
         /// corosync runs on this node, but Pacemaker does not.
