@@ -163,6 +163,18 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
+     The property HealthLevel has changed, except from starting to ok. The reason is the state in the property Health.
+     The detail `text` names the cause.
+     -->
+    <signal name="HealthChanged">
+      <arg name="cluster" type="s"/>
+      <arg name="old" type="s"/>
+      <arg name="new" type="s"/>
+      <arg name="reason" type="s"/>
+      <arg name="sequence" type="t"/>
+      <arg name="details" type="a{sv}"/>
+    </signal>
+    <!--
      Algorithm of the server: test, ffsplit, 2nodelms or lms.
      -->
     <property name="Algorithm" type="s" access="read">
@@ -183,6 +195,11 @@
     <property name="Health" type="(sss)" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
     </property>
+    <!--
+     Announced health: starting, ok, degraded or inquorate. It changes when a new level has lasted for 10 s, and at once
+     when the quorum is lost.
+     -->
+    <property name="HealthLevel" type="s" access="read"/>
     <!--
      Configured host of the server.
      -->

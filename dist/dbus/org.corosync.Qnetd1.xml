@@ -123,6 +123,18 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
+     The property HealthLevel of a cluster has changed, except from starting to ok. The level gone means that no node is
+     connected. The reason is healthy, node-missing, not-chosen or no-quorum. The detail `text` names the cause.
+     -->
+    <signal name="HealthChanged">
+      <arg name="cluster" type="s"/>
+      <arg name="old" type="s"/>
+      <arg name="new" type="s"/>
+      <arg name="reason" type="s"/>
+      <arg name="sequence" type="t"/>
+      <arg name="details" type="a{sv}"/>
+    </signal>
+    <!--
      A client was rejected. Emitted at most once a second for each reason.
      -->
     <signal name="ClientRejected">
@@ -219,6 +231,11 @@
      Nodes of the partition chosen last, connected or not. Empty if none may have the vote.
      -->
     <property name="Chosen" type="au" access="read"/>
+    <!--
+     Announced health: starting, ok, degraded, inquorate or gone. It changes when a new level has lasted for 10 s, and at
+     once when the last connected node loses its quorum.
+     -->
+    <property name="HealthLevel" type="s" access="read"/>
     <!--
      Name of the cluster. Invalid UTF-8 is replaced, control characters are escaped.
      -->

@@ -11,7 +11,7 @@ use libqdevice::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, authorize, instance_id,
     reload_certificates,
 };
-use libqdevice::report::{ConnectionState, DeviceReport, ForcedState, Health, judge};
+use libqdevice::report::{ConnectionState, DeviceReport, ForcedState, Health, HealthLevel, judge};
 use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
 use zbus::fdo::{self, Error};
@@ -69,8 +69,8 @@ impl BusService for Qdevice {
     }
 
     async fn object(&self, listeners: &mut Listeners, path: &str) -> fdo::Result<Option<Object>> {
-        let report = ask(&self.requests, HubRequest::Report).await?;
-        let objects = Objects::from([(ROOT.to_owned(), self.interfaces(&report))]);
+        let (report, level) = ask(&self.requests, HubRequest::Report).await?;
+        let objects = Objects::from([(ROOT.to_owned(), self.interfaces(&report, level))]);
         listeners.announce(ROOT, &objects).await?;
         Ok(Object::find(objects, path))
     }
@@ -110,7 +110,7 @@ impl BusService for Qdevice {
 }
 
 impl Qdevice {
-    fn interfaces(&self, report: &DeviceReport) -> Vec<Interface> {
+    fn interfaces(&self, report: &DeviceReport, level: HealthLevel) -> Vec<Interface> {
         let info = &self.info;
         let last = report.history.last();
         let vote = last.map_or(NO_VOTE, |change| Vote::word(change.new));
@@ -154,6 +154,7 @@ impl Qdevice {
                 variables: vec![
                     ("Connected", is_connected.into()),
                     ("Forced", ForcedState::of(report.forced).word().into()),
+                    ("HealthLevel", level.word().into()),
                     ("Vote", vote.into()),
                     ("Reason", reason.word().into()),
                     ("Ring", (ring.node.0, ring.seq).into()),

@@ -1,6 +1,6 @@
 use libqdevice::events::DeviceEventBuilder;
 use libqdevice::notify;
-use libqdevice::report::{DeviceReport, NoForce};
+use libqdevice::report::{DeviceReport, HealthLevel, NoForce};
 use tokio::sync::oneshot;
 
 /// Publishes the client's events and receives requests to the hub.
@@ -13,8 +13,8 @@ pub(crate) type EventPublisher = notify::EventPublisher<DeviceEventBuilder>;
     expect(dead_code, reason = "only D-Bus sends requests")
 )]
 pub(crate) enum HubRequest {
-    /// Reports the state of the daemon.
-    Report(oneshot::Sender<DeviceReport>),
+    /// Reports the state of the daemon, and its announced health.
+    Report(oneshot::Sender<(DeviceReport, HealthLevel)>),
     /// Runs the heuristics now. Answers whether they are enabled.
     RunHeuristics(oneshot::Sender<bool>),
     /// Forces the vote, or answers why not.

@@ -1,6 +1,7 @@
 //! Log lines about the health of the node.
 
 use libqdevice::base::{Facts, Level, Millis, Time};
+use libqdevice::events::{Event, EventKind};
 use libqdevice::io::log::tell_of;
 use libqdevice::report::checks::Severity;
 use libqdevice::report::{Code, Health};
@@ -58,6 +59,17 @@ impl HealthLog {
             (self.logged, self.due_at) = (Some(health.clone()), None);
         }
         is_due
+    }
+}
+
+/// Logs an announced change of health. The lines of [`HealthLog`] have the fix, so only they are warnings.
+pub(crate) fn log_level(event: &Event) {
+    if event.kind == EventKind::HealthChanged {
+        let facts = Facts {
+            reason: event.reason,
+            ..Facts::default()
+        };
+        tell_of(Level::Info, &facts, event);
     }
 }
 

@@ -28,6 +28,10 @@ pub(crate) enum Answer {
     Reply(Reply, Then),
     /// Stream of all events from now on.
     Events,
+    /// How each hook has last ended.
+    Hooks,
+    /// Results of the hooks, after they have run for a test.
+    TestHooks,
     /// The node must take over. The reply is empty.
     TakeOver,
     /// The node must start a take-over, and drop it if the connection ends first.
@@ -78,6 +82,8 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
             Reply::json(&RunReport::report(state.last_run, heading, &wall_moment))
         }
         Ok(QdeviceRequest::Json(QdeviceJson::Events)) => return Answer::Events,
+        Ok(QdeviceRequest::Json(QdeviceJson::Hooks)) => return Answer::Hooks,
+        Ok(QdeviceRequest::Json(QdeviceJson::TestHooks)) => return Answer::TestHooks,
         Ok(QdeviceRequest::Shutdown) => return Answer::Reply(Reply::done(), Then::Shutdown),
         Err(error) => error.into(),
     };

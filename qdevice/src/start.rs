@@ -36,7 +36,7 @@ use libqdevice::io::log::{Log, tell};
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::Requests;
-use libqdevice::notify::hooks::{self, HookOptions};
+use libqdevice::notify::hooks::{self, HookControl, HookOptions};
 use libqdevice::report::phrases::with_port;
 use libqdevice::tls::{Connector, with_remedy};
 use std::fmt::Display;
@@ -130,7 +130,7 @@ impl Start<'_> {
         master_wins.map_err(|cause| crit(format_args!("Can't set master wins. Error {cause}")))?;
         let facts = corosync.vote_facts(config.nodes.ids().collect()).await;
         let (keys, connector) = keys;
-        publish_events(&config, settings, &event_publisher, hub_requests);
+        let hooks = publish_events(&config, settings, &event_publisher, hub_requests);
         let server = with_port(&config.host, config.port);
         let left_vote = left_vote::take(&settings.lock_file);
         let mut last_servers = LastServers::read(&settings.server_file, &config.cluster_name);
@@ -177,6 +177,7 @@ impl Start<'_> {
             heuristics: Heuristics::new(settings),
             keys,
             event_publisher,
+            hooks,
             requests,
             ipc,
             signals: Signals::install().map_err(failed)?,
@@ -297,14 +298,14 @@ fn publish_events(
     settings: &QdeviceSettings,
     event_publisher: &EventPublisher,
     requests: mpsc::Sender<HubRequest>,
-) {
+) -> HookControl {
     let hooks = HookOptions {
         path: settings.event_hook.clone().into(),
         user: settings.event_hook_user.clone(),
         patience: Duration::from_millis(settings.event_hook_timeout.0.into()),
     };
-    hooks::start(hooks, event_publisher.feed().subscribe_hooks());
     show_on_bus(config, settings, event_publisher, requests);
+    hooks::start(hooks, event_publisher.feed().subscribe_hooks())
 }
 
 #[cfg(feature = "dbus")]

@@ -1,29 +1,58 @@
 use crate::failures::Failures;
 use libqdevice::base::{Facts, Level, Time};
-use libqdevice::events::{self, EventKind, RejectionLimit, server_events};
+use libqdevice::events::{self, ClusterHealth, EventKind, RejectionLimit, server_events};
 use libqdevice::io::log::tell_of;
 use libqdevice::notify;
-use libqdevice::report::Certificate;
+use libqdevice::report::{Certificate, Moment};
 use libqdevice::server::{Event, Notice, Server};
 
 /// Publishes the server's events and receives requests to the hub.
 pub(crate) type EventPublisher = notify::EventPublisher<RejectionLimit>;
 
-/// Request to the hub from D-Bus. It reads the state of the server, the certificates in use and the last failures of clients.
-/// The server then handles the returned event.
+/// Request to the hub from D-Bus. It reads the state of the server, the certificates in use, the last failures of clients
+/// and the health of the clusters. The server then handles the returned event.
 pub(crate) type HubRequest =
-    Box<dyn FnOnce(&Server, &[Certificate], &Failures) -> Option<Event> + Send>;
+    Box<dyn FnOnce(&Server, &[Certificate], &Failures, &ClusterHealth) -> Option<Event> + Send>;
 
 /// Publishes the events caused by a notice of the server.
-pub(crate) fn publish(publisher: &mut EventPublisher, now: Time, notice: &Notice) {
+pub(crate) fn publish(
+    publisher: &mut EventPublisher,
+    health: &mut ClusterHealth,
+    now: Time,
+    notice: &Notice,
+) {
     publisher.publish(|rejections, events| {
         for event in server_events(notice) {
             if rejections.passes(now, &event) {
                 log_vote(&event, notice);
+                health.note(now, &event);
                 events.push(event);
             }
         }
     });
+}
+
+/// Judges one cluster whose check is due. Logs and publishes a change of its health.
+pub(crate) fn check_health(
+    publisher: &mut EventPublisher,
+    health: &mut ClusterHealth,
+    now: Time,
+    server: &Server,
+) {
+    let report_of = |name: &_| server.cluster_report(name, &|_| Moment::default());
+    let Some(event) = health.check_next(now, report_of) else {
+        return;
+    };
+    if event.kind == EventKind::HealthChanged {
+        let facts = Facts {
+            cluster: event.cluster.as_ref(),
+            reason: event.reason,
+            ..Facts::default()
+        };
+        // Not a warning, because each reboot of a node causes this line.
+        tell_of(Level::Notice, &facts, &event);
+    }
+    publisher.publish_one(event);
 }
 
 /// Logs a changed vote. A NACK and the next ACK have level info, all other votes level debug.

@@ -10,11 +10,12 @@ use crate::mailbox::{self, Full, mailbox};
 use crate::memory_budget::{MemoryBudget, MemoryShare};
 use crate::quota::{Quota, RateKey, TokenBucket};
 use libqdevice::base::Time;
-use libqdevice::events::Source;
+use libqdevice::events::{ClusterHealth, Source};
 use libqdevice::io::clock;
 use libqdevice::io::ipc_server::{Question, Then};
 use libqdevice::io::log::tell_of;
 use libqdevice::ipc::Reply;
+use libqdevice::notify::hooks::HookControl;
 use libqdevice::notify::{Incoming, lines};
 use libqdevice::report::Certificate;
 use libqdevice::server::{Action, Event, PeerId, QnetdSettings, Server};
@@ -52,6 +53,7 @@ pub(crate) struct Hub {
     /// Serves nodes that join with a token. `None` if TLS is disabled.
     joins: Option<Arc<Joins>>,
     event_publisher: EventPublisher,
+    health: ClusterHealth,
     failures: Failures,
     /// Actions of the current event. Empty between two events, but keeps its memory.
     actions: Vec<Action>,
@@ -135,6 +137,7 @@ impl Hub {
             tls,
             joins,
             event_publisher,
+            health: ClusterHealth::default(),
             failures: Failures::default(),
             actions: Vec::new(),
         }
@@ -155,7 +158,7 @@ impl Hub {
     }
 
     /// Answers the question of a tool.
-    pub(crate) fn answer(&mut self, question: Question) {
+    pub(crate) fn answer(&mut self, question: Question, hooks: &HookControl) {
         let query = Query {
             line: question.line(),
             from: question.from(),
@@ -171,6 +174,8 @@ impl Hub {
                 let records = self.event_publisher.feed().subscribe();
                 question.answer_lines(lines(Source::Qnetd, records));
             }
+            Answer::Hooks => hooks.report(question),
+            Answer::TestHooks => hooks.test(Source::Qnetd, question),
             Answer::TakeOver(cluster) => {
                 self.handle(Event::TakeOver(cluster));
                 question.answer(Reply::done(), Then::Close);
@@ -182,7 +187,10 @@ impl Hub {
     pub(crate) fn take(&mut self, incoming: Incoming<HubRequest>) {
         match incoming {
             Incoming::Request(request) => {
-                if let Some(event) = request(&self.server, self.certificates(), &self.failures) {
+                let certificates = self.certificates();
+                if let Some(event) =
+                    request(&self.server, certificates, &self.failures, &self.health)
+                {
                     self.handle(event);
                 }
             }
@@ -276,7 +284,21 @@ impl Hub {
     }
 
     fn next_alarm(&self) -> Option<Time> {
-        Some(self.grace.wake_at(self.server.next_deadline()?))
+        let of_server = self.server.next_deadline();
+        let of_server = of_server.map(|deadline| self.grace.wake_at(deadline));
+        of_server
+            .into_iter()
+            .chain(self.health.next_deadline())
+            .min()
+    }
+
+    /// Judges the health of a few clusters. Returns whether more are due.
+    pub(crate) fn check_health(&mut self) -> bool {
+        let (now, publisher) = (clock::now(), &mut self.event_publisher);
+        for _ in 0..HEALTH_CHECKS {
+            event_publisher::check_health(publisher, &mut self.health, now, &self.server);
+        }
+        self.health.next_deadline().is_some_and(|at| at <= now)
     }
 
     pub(crate) fn handle_timeout(&mut self) {
@@ -332,7 +354,7 @@ impl Hub {
                     None => tell_of(level, &facts, &notice),
                 }
                 self.failures.note(now, &notice);
-                event_publisher::publish(&mut self.event_publisher, now, &notice);
+                event_publisher::publish(&mut self.event_publisher, &mut self.health, now, &notice);
                 None
             }
             Action::StartTls { peer } => self.start_tls(peer),
@@ -373,6 +395,9 @@ impl Hub {
 pub(crate) fn address_text(from: SocketAddr) -> String {
     format!("{}:{}", from.ip(), from.port())
 }
+
+/// Number of clusters that are judged at once. Meanwhile, the hub serves no client.
+const HEALTH_CHECKS: usize = 16;
 
 /// Maximum number of TLS handshakes of admitted clients.
 const LATE_HANDSHAKES: usize = 16;

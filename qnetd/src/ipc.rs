@@ -30,6 +30,10 @@ pub(crate) enum Answer {
     Piece(Piece),
     /// Stream of all events from now on.
     Events,
+    /// How each hook has last ended.
+    Hooks,
+    /// Results of the hooks, after they have run for a test.
+    TestHooks,
     /// Take a cluster over from another server, then reply that this is done.
     TakeOver(ClusterName),
 }
@@ -109,6 +113,8 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
             Reply::json(&report)
         }
         QnetdJson::Events => return Answer::Events,
+        QnetdJson::Hooks => return Answer::Hooks,
+        QnetdJson::TestHooks => return Answer::TestHooks,
         QnetdJson::List(name) => return list_in_json(server, name.as_ref(), query.from),
         QnetdJson::History(name) => match history(server, query.failures, &name) {
             Some(history) => Reply::json(&history),
@@ -235,7 +241,9 @@ mod tests {
                 Answer::Reply(reply, _) => {
                     return String::from_utf8(reply.encode(1 << 20).unwrap()).unwrap();
                 }
-                Answer::Events | Answer::TakeOver(_) => unreachable!("no test sends this request"),
+                Answer::Events | Answer::Hooks | Answer::TestHooks | Answer::TakeOver(_) => {
+                    unreachable!("no test sends this request")
+                }
                 Answer::Piece(piece) => {
                     text.extend(piece.text);
                     from = piece.next;

@@ -9,6 +9,7 @@ use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::ipc_server::{Ipc, IpcEvent};
 use libqdevice::io::systemd::Watchdog;
 use libqdevice::notify::Requests;
+use libqdevice::notify::hooks::HookControl;
 use libqdevice::server::{Action, Event, Notice};
 use std::io;
 use std::time::Duration;
@@ -27,6 +28,7 @@ pub(crate) struct MainLoop {
     /// Receives the results of nodes that join with a token.
     pub(crate) join_notices: mpsc::Receiver<Notice>,
     pub(crate) requests: Requests<HubRequest>,
+    pub(crate) hooks: HookControl,
 }
 
 impl MainLoop {
@@ -64,12 +66,16 @@ impl MainLoop {
                 reached = self.alarm.reached(deadline) => {
                     reached?;
                     hub.lock().handle_timeout();
+                    let has_more = hub.lock().check_health();
+                    if has_more {
+                        yield_now().await;
+                    }
                 }
                 () = earlier.notified() => {}
                 () = pulse.due() => pulse.beat(hub.lock().server().summary()),
                 event = ipc.next() => match event {
                     IpcEvent::Asked(question) => {
-                        hub.lock().answer(question);
+                        hub.lock().answer(question, &self.hooks);
                         // Clients must not wait for many tools, and any user may send requests.
                         yield_now().await;
                     }

@@ -20,7 +20,7 @@ use libqdevice::io::log::{Log, Place, tell};
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::{options, show_help, show_version, systemd};
 use libqdevice::notify::Requests;
-use libqdevice::notify::hooks::{self, HookOptions};
+use libqdevice::notify::hooks::{self, HookControl, HookOptions};
 use libqdevice::server::{Server, ServerConfig};
 use libqdevice::tls::{Follower, with_remedy};
 use rustix::fs::FlockOperation;
@@ -162,7 +162,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         let listener = Listener::serve(listener).map_err(crit("Can't serve clients"))?;
         let event_publisher = EventPublisher::new(Source::Qnetd, RejectionLimit::default());
         let (requests, hub_requests, certificate_events) = Requests::new();
-        publish_events(cli, &event_publisher, hub_requests);
+        let hooks = publish_events(cli, &event_publisher, hub_requests);
         let (join_results, join_notices) = mpsc::channel(JOIN_NOTICES);
         let (mut tls, mut joins, mut renewed_keys) = (None, None, None);
         if let (Some((keys, follower)), Some(handshakes), Some(dir)) = (keys, handshakes, database)
@@ -188,6 +188,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
             renewed_keys,
             join_notices,
             requests,
+            hooks,
         };
         if let Some(readiness) = readiness.take() {
             readiness
@@ -224,15 +225,19 @@ fn bind_ipc(cli: &Cli) -> Result<IpcSocket, Fatal> {
 }
 
 /// Starts the event hooks and the D-Bus service. Their errors never affect votes.
-fn publish_events(cli: &Cli, event_publisher: &EventPublisher, requests: mpsc::Sender<HubRequest>) {
+fn publish_events(
+    cli: &Cli,
+    event_publisher: &EventPublisher,
+    requests: mpsc::Sender<HubRequest>,
+) -> HookControl {
     let settings = &cli.settings;
     let hooks = HookOptions {
         path: settings.event_hook.clone().into(),
         user: settings.event_hook_user.clone(),
         patience: Duration::from_millis(settings.event_hook_timeout.0.into()),
     };
-    hooks::start(hooks, event_publisher.feed().subscribe_hooks());
     show_on_bus(cli, event_publisher, requests);
+    hooks::start(hooks, event_publisher.feed().subscribe_hooks())
 }
 
 #[cfg(feature = "dbus")]

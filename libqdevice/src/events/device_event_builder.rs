@@ -1,10 +1,11 @@
+use super::health::Announcer;
 use super::{Event, EventKind, NO_VOTE};
 use crate::base::{
     Change, ClusterName, Heuristics, NodeId, NodeList, NodeName, NodeNames, Quorate, RingId,
-    ServerLoss, Vote, VoteReason,
+    ServerLoss, Time, Vote, VoteReason,
 };
 use crate::client::Notice;
-use crate::report::{ForcedEnd, ForcedState};
+use crate::report::{DeviceReport, ForcedEnd, ForcedState, HealthLevel, node_condition};
 use std::mem::{replace, take};
 
 /// Converts notices of `corosync-qdevice` and notifications of corosync into events for D-Bus and
@@ -23,6 +24,9 @@ pub struct DeviceEventBuilder {
     forced: ForcedState,
     /// Whether [`EventKind::ServerUnavailable`] was already reported.
     reported_unavailable: bool,
+    health: Announcer,
+    /// Whether the node was quorate at the last call of [`health`](Self::health).
+    was_quorate: bool,
 }
 
 impl DeviceEventBuilder {
@@ -38,6 +42,8 @@ impl DeviceEventBuilder {
             quorum: Quorate::No.word(),
             forced: ForcedState::Off,
             reported_unavailable: false,
+            health: Announcer::new(),
+            was_quorate: false,
         }
     }
 
@@ -140,6 +146,32 @@ impl DeviceEventBuilder {
     pub fn quorum(&mut self, quorate: Quorate, out: &mut Vec<Event>) {
         let old = replace(&mut self.quorum, quorate.word());
         self.change(old, self.quorum, EventKind::QuorumChanged, None, out);
+    }
+
+    /// Handles the current report of the node.
+    pub fn health(&mut self, now: Time, report: &DeviceReport, out: &mut Vec<Event>) {
+        let condition = node_condition(report);
+        let event = if replace(&mut self.was_quorate, report.quorate) {
+            self.health.update_after_loss(now, condition)
+        } else {
+            self.health.update(now, condition)
+        };
+        out.extend(event.map(|event| Event {
+            change: event.change,
+            reason: event.reason,
+            text: event.text,
+            ..self.of_node(event.kind)
+        }));
+    }
+
+    /// Returns the announced level of health.
+    pub const fn health_level(&self) -> HealthLevel {
+        self.health.announced()
+    }
+
+    /// Returns when to call [`health`](Self::health), even if nothing has changed.
+    pub fn next_deadline(&self) -> Option<Time> {
+        self.health.next_deadline()
     }
 
     fn vote(&mut self, new: Vote, ring: RingId, reason: VoteReason, out: &mut Vec<Event>) {

@@ -106,6 +106,12 @@ pub enum EventKind {
     CertificatesReloaded { directory: String },
     /// Reloading the certificates failed. The old ones stay in use.
     CertificatesKept { directory: String },
+    /// The level of health has changed, and the new one has lasted. The loss of the quorum is reported at once.
+    HealthChanged,
+    /// The first level of health is `ok`. Nobody needs a message about that.
+    HealthReported,
+    /// An administrator tests the hooks. Only they get this event.
+    HookTest,
 }
 
 impl From<EventKind> for Event {
@@ -134,14 +140,15 @@ impl EventKind {
             .to_owned()
     }
 
-    /// Whether hooks run for this event. They do not run for membership, configuration and quorum
-    /// reports.
+    /// Whether hooks run for this event. They do not run for reports of the membership, the configuration, the quorum and
+    /// the health.
     pub const fn runs_hooks(&self) -> bool {
         !matches!(
             self,
             Self::MembershipReported { .. }
                 | Self::ConfigurationReported { .. }
                 | Self::QuorumReported { .. }
+                | Self::HealthReported
         )
     }
 }

@@ -103,6 +103,10 @@ impl fmt::Display for Event {
                 f,
                 "Cannot reload certificates, still using the old ones: {text}"
             ),
+            EventKind::HealthChanged | EventKind::HealthReported => {
+                write!(f, "Cluster {cluster} is {new}: {text}")
+            }
+            EventKind::HookTest => f.write_str("An administrator tests the hooks"),
         }
     }
 }

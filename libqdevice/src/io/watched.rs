@@ -1,7 +1,9 @@
 //! Child processes that [`WatchedChild::end`] reaps. Another task reaps all other children.
 
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, kill_process_group, test_kill_process_group, waitid,
+};
 use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -11,7 +13,7 @@ use std::sync::{Mutex, PoisonError, TryLockError};
 /// Process ids of all watched children.
 static WATCHED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
-/// Child process that leads its own process group. Only [`end`](Self::end) reaps it.
+/// Child process that leads its own process group. Only its own methods reap it.
 #[derive(Debug)]
 pub struct WatchedChild {
     child: Child,
@@ -70,6 +72,38 @@ impl WatchedChild {
         let status = self.child.wait()?;
         self.status = Some(status);
         Ok(status)
+    }
+
+    /// Waits for the child and reaps it, but lets the other processes of its group run.
+    ///
+    /// # Errors
+    ///
+    /// The child was already reaped elsewhere.
+    pub fn leave_group(mut self) -> io::Result<(ExitStatus, LeftGroup)> {
+        let status = self.child.wait()?;
+        self.status = Some(status);
+        Ok((status, LeftGroup(Some(self.leader))))
+    }
+}
+
+/// Process group whose leader was reaped. Its id stays reserved only while it has a process.
+#[derive(Debug)]
+pub struct LeftGroup(Option<Pid>);
+
+impl LeftGroup {
+    /// Whether the group still has a process. Once it has none, its id is not used again.
+    pub fn is_alive(&mut self) -> bool {
+        self.0
+            .take_if(|id| test_kill_process_group(*id) == Err(Errno::SRCH));
+        self.0.is_some()
+    }
+
+    /// Kills the processes that the last call of [`is_alive`](Self::is_alive) has found.
+    pub fn kill(self) {
+        if let Some(id) = self.0 {
+            // This fails if they have just ended.
+            let _ = kill_process_group(id, Signal::KILL);
+        }
     }
 }
 

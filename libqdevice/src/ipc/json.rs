@@ -16,6 +16,10 @@ pub enum QnetdJson {
     WhatIf(ClusterName, Split),
     /// Stream of events, one per line, until the tool disconnects.
     Events,
+    /// How each hook has last ended.
+    Hooks,
+    /// Results of the hooks, after they have run for a test.
+    TestHooks,
 }
 
 /// Request from `corosync-qdevice-tool` to its daemon for a reply in JSON. The C programs do not
@@ -26,6 +30,10 @@ pub enum QdeviceJson {
     Heuristics,
     /// Stream of events, one per line, until the tool disconnects.
     Events,
+    /// How each hook has last ended.
+    Hooks,
+    /// Results of the hooks, after they have run for a test.
+    TestHooks,
 }
 
 impl QnetdJson {
@@ -49,6 +57,8 @@ impl QnetdJson {
         match subject.as_slice() {
             b"status" => Ok(Self::Status),
             b"events" => Ok(Self::Events),
+            b"hooks" => Ok(Self::Hooks),
+            b"test-hooks" => Ok(Self::TestHooks),
             b"list" => Ok(Self::List(cluster)),
             b"history" => Ok(Self::History(named?)),
             b"what-if" => {
@@ -68,6 +78,8 @@ impl QnetdJson {
         match self {
             Self::Status => line.extend(b"status "),
             Self::Events => line.extend(b"events "),
+            Self::Hooks => line.extend(b"hooks "),
+            Self::TestHooks => line.extend(b"test-hooks "),
             Self::List(None) => line.extend(b"list "),
             Self::List(Some(name)) => {
                 line.extend(b"list ");
@@ -108,6 +120,8 @@ impl QdeviceJson {
             b"status" => Ok(Self::Status),
             b"heuristics" => Ok(Self::Heuristics),
             b"events" => Ok(Self::Events),
+            b"hooks" => Ok(Self::Hooks),
+            b"test-hooks" => Ok(Self::TestHooks),
             _ => Err(RequestError::NotInJson(subject)),
         }
     }
@@ -118,6 +132,8 @@ impl QdeviceJson {
             Self::Status => b"json status \n".to_vec(),
             Self::Heuristics => b"json heuristics \n".to_vec(),
             Self::Events => b"json events \n".to_vec(),
+            Self::Hooks => b"json hooks \n".to_vec(),
+            Self::TestHooks => b"json test-hooks \n".to_vec(),
         }
     }
 }

@@ -72,6 +72,31 @@ words! {
     }
 }
 
+words! {
+    /// Health of a cluster in one word, as a daemon announces it.
+    pub enum HealthLevel {
+        /// The daemon has not announced a level yet.
+        Starting = "starting";
+        /// The cluster is quorate, and no node, vote or arbiter is missing.
+        Ok = "ok";
+        /// The cluster is quorate, but a node, its vote or an arbiter is missing.
+        Degraded = "degraded";
+        /// This node is not quorate. On the server: no connected node is quorate.
+        Inquorate = "inquorate";
+        /// No node of the cluster is connected. Only on the server.
+        Gone = "gone";
+    }
+}
+
+/// Level of health, and its cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Condition {
+    pub level: HealthLevel,
+    pub cause: HealthState,
+    /// The cause in English.
+    pub text: String,
+}
+
 /// Reason why a node does not take over. `Display` is the reply to the administrator.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoTakeOver {

@@ -14,6 +14,7 @@ mod forecast;
 mod heading;
 mod health;
 mod heuristics;
+mod hooks;
 mod judgement;
 pub mod phrases;
 mod quorum;
@@ -30,11 +31,13 @@ pub use device::{
 pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};
 pub use forecast::{Failure as SingleFailure, Forecast, Prediction};
 pub use heading::{Heading, Moment, SCHEMA};
-pub use health::{Health, HealthState, NoTakeOver};
+pub use health::{Condition, Health, HealthLevel, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
+pub use hooks::{HookReport, HookRun, HooksReport};
 pub use judgement::{
     CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
 };
+pub use judgement::{cluster_condition, node_condition};
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,

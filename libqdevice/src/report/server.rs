@@ -5,7 +5,7 @@ use crate::base::{
 };
 use crate::vote::Finding;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Output of `corosync-qnetd-tool -s --json`: state of the server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -228,6 +228,29 @@ impl ClusterReport {
         let all = configured.chain(connected);
         all.filter_map(|(id, name)| Some((id, name.clone()?)))
             .collect()
+    }
+
+    /// Returns the nodes in the newest configuration that are not connected.
+    pub fn missing(&self) -> Vec<NodeId> {
+        let version = |node: &NodeReport| node.about.configuration_version;
+        let newest = self.nodes.iter().map(version).max().flatten();
+        let missing: BTreeSet<NodeId> = self
+            .nodes
+            .iter()
+            .filter(|node| version(node) == newest)
+            .flat_map(|node| &node.configured)
+            .map(|node| node.id)
+            .filter(|id| self.nodes.iter().all(|node| node.id != *id))
+            .collect();
+        missing.into_iter().collect()
+    }
+
+    /// Whether one of the connected nodes has the vote of this server.
+    pub fn has_vote(&self, node: &NodeReport) -> bool {
+        match self.algorithm {
+            Algorithm::Test => node.ruling == Some(Vote::Ack),
+            Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => node.may_cast,
+        }
     }
 
     /// Returns the name byte for byte.

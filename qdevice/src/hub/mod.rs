@@ -30,6 +30,7 @@ use libqdevice::io::ipc_server::{Ipc, IpcEvent};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::systemd::Watchdog;
+use libqdevice::notify::hooks::HookControl;
 use libqdevice::notify::{Incoming, Requests};
 use libqdevice::tls::Connector;
 use libqdevice::wire::Message;
@@ -52,6 +53,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) heuristics: Heuristics,
     pub(crate) keys: Keys,
     pub(crate) event_publisher: EventPublisher,
+    pub(crate) hooks: HookControl,
     pub(crate) requests: Requests<HubRequest>,
     pub(crate) ipc: Ipc,
     pub(crate) signals: Signals,
@@ -198,6 +200,7 @@ impl<C: Corosync> Hub<'_, C> {
             self.node.next_deadline(),
             self.watchdog.next(),
             self.health_log.next_deadline(),
+            self.event_publisher.builder().next_deadline(),
         ];
         let deadline = deadlines.into_iter().flatten().min();
         tokio::select! {

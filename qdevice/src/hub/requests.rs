@@ -3,6 +3,7 @@
 use super::{Ended, Hub, Order};
 use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
+use crate::health_log::log_level;
 use crate::ipc::{self, Answer, State};
 use crate::service_manager::feed_watchdog;
 use libqdevice::client::{Event, HeuristicsMode};
@@ -26,7 +27,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Updates the log and the status line of the service manager. After `join`, that line says what the node waits for.
+    /// Updates the log, the announced health and the status line of the service manager. After `join`, that line says what the node waits for.
     pub(super) fn show_state(&mut self) {
         let report = ipc::report(self.state());
         self.vote_log.update(&report);
@@ -34,6 +35,10 @@ impl<C: Corosync> Hub<'_, C> {
             self.health_log
                 .update(clock::now(), health, self.node.config().timeout);
         }
+        self.event_publisher.publish(|builder, events| {
+            builder.health(clock::now(), &report, events);
+            events.iter().for_each(log_level);
+        });
         match (report.joining, report.health) {
             (Some(_), Some(health)) => self.watchdog.beat(health.to_string()),
             (None, _) | (_, None) => feed_watchdog(&mut self.watchdog, &self.node),
@@ -44,7 +49,8 @@ impl<C: Corosync> Hub<'_, C> {
     pub(super) async fn on_request(&mut self, request: HubRequest) -> Option<Ended> {
         match request {
             HubRequest::Report(answer) => {
-                let _ = answer.send(ipc::report(self.state()));
+                let level = self.event_publisher.builder().health_level();
+                let _ = answer.send((ipc::report(self.state()), level));
                 None
             }
             HubRequest::RunHeuristics(answer) => {
@@ -66,6 +72,8 @@ impl<C: Corosync> Hub<'_, C> {
                 let records = self.event_publisher.feed().subscribe();
                 question.answer_lines(lines(Source::Qdevice, records));
             }
+            Answer::Hooks => self.hooks.report(question),
+            Answer::TestHooks => self.hooks.test(Source::Qdevice, question),
             Answer::TakeOver => {
                 tell!(Notice, "An administrator requested a take-over");
                 question.answer(Reply::done(), Then::Close);

@@ -44,7 +44,7 @@ impl Qnetd {
 
     /// Returns the cluster with this displayed name.
     async fn find(&self, name: &str) -> fdo::Result<ClusterName> {
-        let names = self.read(|server, _, _| server.cluster_names()).await?;
+        let names = self.read(|server, _, _, _| server.cluster_names()).await?;
         names
             .into_iter()
             .find(|cluster| cluster.to_string() == name)
@@ -54,7 +54,7 @@ impl Qnetd {
     async fn history(&self, cluster: &str) -> fdo::Result<String> {
         // A disconnected cluster has no object, but may have a history.
         let name = self.find(cluster).await.unwrap_or_else(|_| cluster.into());
-        let found = self.read(move |server, _, failures| ipc::history(server, failures, &name));
+        let found = self.read(move |server, _, failures, _| ipc::history(server, failures, &name));
         let unknown = || invalid(format_args!("cluster {cluster} is unknown"));
         serde_json::to_string(&found.await?.ok_or_else(unknown)?).map_err(invalid)
     }
@@ -68,7 +68,7 @@ impl Qnetd {
             return Err(invalid("the split is too long"));
         }
         let cluster = name.clone();
-        let report = move |server: &Server, _: &_, _: &_| {
+        let report = move |server: &Server, _: &_, _: &_, _: &_| {
             let report = server.cluster_report(&cluster, &|_| Moment::default());
             report.as_ref().map(ClusterReport::names)
         };
@@ -76,7 +76,7 @@ impl Qnetd {
         let (partitions, unreachable) = (partitions.as_bytes(), unreachable.as_bytes());
         let split = Split::parse(partitions, unreachable, &names.unwrap_or_default());
         let Split { parts, unreachable } = split.map_err(invalid)?;
-        let answer = self.read(move |server, _, _| {
+        let answer = self.read(move |server, _, _, _| {
             server.what_if(&name, &parts, &unreachable, heading("qnetd-what-if"))
         });
         serde_json::to_string(&answer.await?.map_err(invalid)?).map_err(invalid)
@@ -84,7 +84,7 @@ impl Qnetd {
 
     async fn disconnect(&self, (name, id): (&str, u32)) -> fdo::Result<()> {
         let (cluster, node) = (self.find(name).await?, NodeId(id));
-        let request = self.ask(move |server, _, _| {
+        let request = self.ask(move |server, _, _, _| {
             let report = server.cluster_report(&cluster, &|_| Moment::default());
             let is_connected =
                 report.is_some_and(|report| report.nodes.iter().any(|one| one.id == node));

@@ -9,13 +9,13 @@ mod objects;
 use crate::event_publisher::HubRequest;
 use crate::failures::Failures;
 use libqdevice::base::{ClusterName, TlsSupport};
-use libqdevice::events::{EventKind, Record};
+use libqdevice::events::{ClusterHealth, EventKind, Record};
 use libqdevice::io::clock::wall_moment;
 use libqdevice::notify::Subscriber;
 use libqdevice::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, instance_id, path,
 };
-use libqdevice::report::{Certificate, ClusterReport, Moment};
+use libqdevice::report::{Certificate, ClusterReport, HealthLevel, Moment};
 use libqdevice::server::{self, Cursor, Server};
 use objects::of_cluster;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,8 +50,8 @@ pub(crate) fn start(info: StaticInfo, requests: mpsc::Sender<HubRequest>, events
     bus::start(service, events);
 }
 
-/// Connected clusters with their reports.
-type Clusters = BTreeMap<ClusterName, ClusterReport>;
+/// Connected clusters with their reports and their announced health.
+type Clusters = BTreeMap<ClusterName, (ClusterReport, HealthLevel)>;
 
 struct Qnetd {
     info: StaticInfo,
@@ -106,7 +106,7 @@ impl BusService for Qnetd {
             }));
         }
         if path.strip_prefix(ROOT) == Some("/cluster") {
-            let names = self.read(|server, _, _| server.cluster_names()).await?;
+            let names = self.read(|server, _, _, _| server.cluster_names()).await?;
             return Ok(Some(Object {
                 interfaces: Vec::new(),
                 children: names.iter().map(path::cluster_element).collect(),
@@ -120,7 +120,7 @@ impl BusService for Qnetd {
             .await?;
         let mut objects = clusters
             .iter()
-            .map(|(name, report)| of_cluster(name, report));
+            .map(|(name, (report, level))| of_cluster(name, report, *level));
         Ok(objects
             .next()
             .and_then(|objects| Object::find(objects, path)))
@@ -136,8 +136,8 @@ impl BusService for Qnetd {
     }
 
     fn each_part(clusters: &Clusters, pass: &mut dyn FnMut(Objects)) {
-        for (name, report) in clusters {
-            pass(of_cluster(name, report));
+        for (name, (report, level)) in clusters {
+            pass(of_cluster(name, report, *level));
         }
     }
 
@@ -154,26 +154,30 @@ impl Qnetd {
         unread: &mut Unread,
     ) -> fdo::Result<Clusters> {
         let mut rest = take(unread);
-        let read = move |server: &Server, _: &_, _: &_| (rest.read_part(server), rest);
+        let read = move |server: &Server, _: &_, _: &_, health: &ClusterHealth| {
+            let part = rest.read_part(server).into_iter();
+            let part = part.map(|(name, report)| (health.level(&name), name, report));
+            (part.collect::<Vec<_>>(), rest)
+        };
         let part;
         (part, *unread) = self.read(read).await?;
         let mut connected = Clusters::new();
-        for (name, report) in part {
+        for (level, name, report) in part {
             unread.names.remove(&name);
             let objects = match &report {
-                Some(report) => of_cluster(&name, report),
+                Some(report) => of_cluster(&name, report, level),
                 None => Objects::new(),
             };
             let path = path::cluster(ROOT, &name);
             listeners.announce(&path, &objects).await?;
-            connected.extend(report.map(|report| (name, report)));
+            connected.extend(report.map(|report| (name, (report, level))));
         }
         Ok(connected)
     }
 
     /// Reads and announces the interface of the manager object.
     async fn manager(&self, listeners: &mut Listeners) -> fdo::Result<Vec<Interface>> {
-        let read = |server: &Server, certificates: &[Certificate], _: &Failures| {
+        let read = |server: &Server, certificates: &[Certificate], _: &Failures, _: &_| {
             let pair = |one: &Certificate| (one.subject.clone(), micros(one.not_after_ms));
             let certificates: Vec<_> = certificates.iter().map(pair).collect();
             (server.connected(), certificates)
@@ -211,10 +215,10 @@ impl Qnetd {
     /// The daemon is shutting down.
     async fn read<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&Server, &[Certificate], &Failures) -> T + Send + 'static,
+        read: impl FnOnce(&Server, &[Certificate], &Failures, &ClusterHealth) -> T + Send + 'static,
     ) -> fdo::Result<T> {
-        let read = |server: &_, certificates: &_, failures: &_| {
-            (read(server, certificates, failures), None)
+        let read = |server: &_, certificates: &_, failures: &_, health: &_| {
+            (read(server, certificates, failures, health), None)
         };
         self.ask(read).await
     }
@@ -222,13 +226,18 @@ impl Qnetd {
     /// Reads the state of the server in the hub. The hub then handles the returned event.
     async fn ask<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&Server, &[Certificate], &Failures) -> (T, Option<server::Event>)
+        read: impl FnOnce(
+            &Server,
+            &[Certificate],
+            &Failures,
+            &ClusterHealth,
+        ) -> (T, Option<server::Event>)
         + Send
         + 'static,
     ) -> fdo::Result<T> {
         let request = |answer: oneshot::Sender<T>| -> HubRequest {
-            Box::new(move |server, certificates, failures| {
-                let (value, event) = read(server, certificates, failures);
+            Box::new(move |server, certificates, failures, health| {
+                let (value, event) = read(server, certificates, failures, health);
                 // The caller may have disconnected.
                 let _ = answer.send(value);
                 event

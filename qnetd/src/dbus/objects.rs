@@ -4,14 +4,18 @@ use super::{ROOT, micros};
 use libqdevice::base::{ClusterName, TieBreaker, Vote, VoteReason};
 use libqdevice::events::NO_VOTE;
 use libqdevice::notify::bus::{Interface, Objects, numbers, path};
-use libqdevice::report::{ClusterReport, NodeReport};
+use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
 use libqdevice::vote::Finding;
 
 const CLUSTER: &str = "org.corosync.Qnetd1.Cluster";
 const NODE: &str = "org.corosync.Qnetd1.Node";
 
 /// Returns the objects of a cluster and its nodes.
-pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects {
+pub(super) fn of_cluster(
+    name: &ClusterName,
+    report: &ClusterReport,
+    level: HealthLevel,
+) -> Objects {
     let mut objects = Objects::new();
     for node in &report.nodes {
         let path = path::node(ROOT, name, node.id);
@@ -45,6 +49,7 @@ pub(super) fn of_cluster(name: &ClusterName, report: &ClusterReport) -> Objects 
         ],
         variables: vec![
             ("Chosen", numbers(&finding.nodes()).into()),
+            ("HealthLevel", level.word().into()),
             ("NodeNames", names.into()),
             ("Reason", reason.word().into()),
         ],

@@ -73,6 +73,10 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
             "ForceChanged",
             vec![cluster(), node(), old.into(), new.into(), reason()],
         ),
+        EventKind::HealthChanged => (
+            "HealthChanged",
+            vec![cluster(), old.into(), new.into(), reason()],
+        ),
         EventKind::ClientRejected { address } => {
             ("ClientRejected", vec![text(address), cluster(), reason()])
         }
@@ -92,7 +96,9 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         EventKind::CertificatesKept { directory } => ("CertificatesKept", vec![text(directory)]),
         EventKind::MembershipReported { .. }
         | EventKind::ConfigurationReported { .. }
-        | EventKind::QuorumReported { .. } => return None,
+        | EventKind::QuorumReported { .. }
+        | EventKind::HealthReported
+        | EventKind::HookTest => return None,
     };
     let last = [record.sequence.into(), Value::Dict(details.into())];
     let mut body = StructureBuilder::new();

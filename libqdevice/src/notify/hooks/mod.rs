@@ -4,19 +4,27 @@
 //! limit. If hooks are too slow, the oldest events are skipped, and the log says how many.
 
 mod find;
+mod results;
 mod run;
 
 use super::Records;
 use crate::base::{Facts, Level, Repeats};
+use crate::events::{EventKind, Record, Source};
+use crate::io::clock;
+use crate::io::ipc_server::{Question, Then};
 use crate::io::log::{tell, tell_of};
+use crate::ipc::Reply;
+use crate::report::HooksReport;
 pub use find::{Found, Refusal, lasting_directory};
 use nix::unistd::{User, geteuid};
 use run::Runner;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
+use tokio::sync::{mpsc, watch};
 
 /// Hook settings.
 #[derive(Debug, Clone)]
@@ -34,31 +42,69 @@ pub fn installed(path: &Path) -> Found {
     find::hooks(path, OWNER)
 }
 
-/// Starts the thread that runs the hooks. Logs an error if this fails. An empty path disables
-/// hooks.
-pub fn start(options: HookOptions, records: Records) {
-    if options.path.as_os_str().is_empty() {
-        return;
+/// The daemon's side of the thread that runs the hooks. It never waits for that thread.
+#[derive(Debug)]
+pub struct HookControl {
+    report: watch::Receiver<HooksReport>,
+    tests: mpsc::Sender<(Source, Question)>,
+}
+
+impl HookControl {
+    /// Answers the request `json hooks`.
+    pub fn report(&self, question: Question) {
+        question.answer(Reply::json(&*self.report.borrow()), Then::Close);
     }
-    if let Err(error) = start_thread(options, records) {
-        tell!(Error, "Can't start event hooks: {error}");
+
+    /// Runs the hooks for the event `hook-test`. The request `json test-hooks` is answered when they have ended.
+    pub fn test(&self, source: Source, question: Question) {
+        let (why, (_, question)) = match self.tests.try_send((source, question)) {
+            Ok(()) => return,
+            Err(mpsc::error::TrySendError::Full(test)) => ("Another test is waiting", test),
+            Err(mpsc::error::TrySendError::Closed(test)) => (NO_THREAD, test),
+        };
+        question.answer(Reply::error(why), Then::Close);
     }
 }
 
+const NO_THREAD: &str =
+    "The daemon runs no hooks: its setting event_hook is empty, or its log has another reason";
+
+/// Starts the thread that runs the hooks. Logs an error if this fails. An empty path disables
+/// hooks.
+pub fn start(options: HookOptions, records: Records) -> HookControl {
+    let (results, report) = watch::channel(HooksReport {
+        path: options.path.display().to_string(),
+        ..HooksReport::default()
+    });
+    let (tests, requests) = mpsc::channel(1);
+    if !options.path.as_os_str().is_empty() {
+        if let Err(error) = start_thread(options, records, results, requests) {
+            tell!(Error, "Can't start event hooks: {error}");
+        }
+    }
+    HookControl { report, tests }
+}
+
 /// Starts the thread that runs the hooks. The thread ends when the event feed is closed.
-fn start_thread(options: HookOptions, records: Records) -> io::Result<()> {
+fn start_thread(
+    options: HookOptions,
+    records: Records,
+    results: watch::Sender<HooksReport>,
+    tests: mpsc::Receiver<(Source, Question)>,
+) -> io::Result<()> {
     let hooks = Hooks {
         runner: Runner::new(account(&options.user)?, options.patience),
         path: options.path,
         owner: OWNER,
         logged: BTreeSet::new(),
+        results,
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     thread::Builder::new()
         .name("hooks".to_owned())
-        .spawn(move || runtime.block_on(hooks.serve(records)))?;
+        .spawn(move || runtime.block_on(hooks.serve(records, tests)))?;
     Ok(())
 }
 
@@ -85,38 +131,63 @@ struct Hooks {
     runner: Runner,
     /// Messages about unusable hooks that were already logged.
     logged: BTreeSet<String>,
+    results: watch::Sender<HooksReport>,
 }
 
 impl Hooks {
-    async fn serve(mut self, mut records: Records) {
-        while let Some((events, missed)) = records.batch().await {
-            if missed > 0 {
-                tell_of(
-                    Level::Warning,
-                    &Facts {
-                        reason: Some("missed"),
-                        repeats: Repeats::Counted,
-                        ..Facts::default()
-                    },
-                    &format_args!("Hooks are too slow: skipped {missed} events"),
-                );
-            }
-            for record in events
-                .iter()
-                .filter(|record| record.event.kind.runs_hooks())
-            {
-                let found = find::hooks(&self.path, self.owner);
-                let refused = found.refused.iter().map(ToString::to_string);
-                self.log_once(Level::Error, refused.collect());
-                self.log_once(Level::Info, found.skipped);
-                if found.hooks.is_empty() {
-                    // The directory is not searched again for each of the events that arrive together.
-                    records.pause_hooks();
-                    break;
+    async fn serve(mut self, mut records: Records, mut tests: mpsc::Receiver<(Source, Question)>) {
+        loop {
+            tokio::select! {
+                batch = records.batch() => match batch {
+                    Some((events, missed)) => self.handle(&events, missed, &records).await,
+                    None => return,
+                },
+                Some((source, question)) = tests.recv() => {
+                    // The feed does not have this event, so it has no sequence number.
+                    let test = Record::new(source, 0, clock::wall_millis(), EventKind::HookTest.into());
+                    let hooks = self.find();
+                    self.run(&hooks, &test).await;
+                    question.answer(Reply::json(&*self.results.borrow()), Then::Close);
                 }
-                self.runner.run(&found.hooks, record).await;
             }
         }
+    }
+
+    async fn handle(&mut self, events: &[Arc<Record>], missed: u64, records: &Records) {
+        if missed > 0 {
+            tell_of(
+                Level::Warning,
+                &Facts {
+                    reason: Some("missed"),
+                    repeats: Repeats::Counted,
+                    ..Facts::default()
+                },
+                &format_args!("Hooks are too slow: skipped {missed} events"),
+            );
+        }
+        for record in events.iter().filter(|one| one.event.kind.runs_hooks()) {
+            let hooks = self.find();
+            if hooks.is_empty() {
+                // The directory is not searched again for each of the events that arrive together.
+                records.pause_hooks();
+                break;
+            }
+            self.run(&hooks, record).await;
+        }
+    }
+
+    fn find(&mut self) -> Vec<PathBuf> {
+        let found = find::hooks(&self.path, self.owner);
+        let refused = found.refused.iter().map(ToString::to_string);
+        self.log_once(Level::Error, refused.collect());
+        self.log_once(Level::Info, found.skipped);
+        found.hooks
+    }
+
+    async fn run(&self, hooks: &[PathBuf], record: &Record) {
+        let runs = self.runner.run(hooks, record).await;
+        self.results
+            .send_modify(|report| results::store(report, runs));
     }
 
     fn log_once(&mut self, level: Level, texts: Vec<String>) {

@@ -1,7 +1,9 @@
 use crate::base::{Facts, Level, Repeats};
 use crate::events::Record;
+use crate::io::clock;
 use crate::io::log::tell_of;
 use crate::io::watched::WatchedChild;
+use crate::report::HookRun;
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -10,7 +12,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Runs hooks and waits for them.
 #[derive(Debug)]
@@ -25,18 +27,23 @@ impl Runner {
         Self { account, patience }
     }
 
-    /// Runs all hooks for an event in parallel and waits for the last one.
-    pub(super) async fn run(&self, hooks: &[PathBuf], record: &Record) {
+    /// Runs all hooks for an event in parallel and waits for the last one. Returns how each has ended.
+    pub(super) async fn run(&self, hooks: &[PathBuf], record: &Record) -> Vec<(String, HookRun)> {
         let mut running = JoinSet::new();
         for hook in hooks {
-            let (hook, command) = (hook.clone(), self.command(hook, record));
-            let patience = self.patience;
+            let (hook, command) = (hook.display().to_string(), self.command(hook, record));
+            let (event, patience) = (record.event.kind.name(), self.patience);
             running.spawn(async move {
                 let ended = execute(command, patience).await;
-                log_result(&hook, ended, patience);
+                let run = HookRun {
+                    event,
+                    ended_at_ms: clock::wall_moment(clock::now()),
+                    error: log_result(&hook, ended, patience),
+                };
+                (hook, run)
             });
         }
-        while running.join_next().await.is_some() {}
+        running.join_all().await
     }
 
     /// Builds the command. Hooks inherit nothing from the daemon's environment.
@@ -100,13 +107,20 @@ enum Ended {
     TimedOut,
 }
 
-/// Runs a hook. Afterwards kills all processes that the hook started.
+/// Runs a hook, and waits for the processes that it leaves behind. Kills them all at the time limit.
 async fn execute(mut command: Command, patience: Duration) -> io::Result<Ended> {
     // The handler is registered before the start, so that no SIGCHLD is missed.
     let mut ends = signal(SignalKind::child())?;
     let mut process = WatchedChild::start(&mut command)?;
-    if timeout(patience, end_of(&process, &mut ends)).await.is_ok() {
-        return Ok(Ended::Exited(process.end()?));
+    let limit = Instant::now() + patience;
+    if timeout_at(limit, end_of(&process, &mut ends)).await.is_ok() {
+        // The `sendmail` of exim returns at once, and its child delivers the mail.
+        let (status, mut rest) = process.leave_group()?;
+        while rest.is_alive() && Instant::now() < limit {
+            sleep(GROUP_POLL).await;
+        }
+        rest.kill();
+        return Ok(Ended::Exited(status));
     }
     process.signal(Signal::TERM);
     // A hook that ignores SIGTERM is killed below.
@@ -121,15 +135,16 @@ async fn end_of(process: &WatchedChild, ends: &mut tokio::signal::unix::Signal) 
     }
 }
 
-fn log_result(hook: &Path, ended: io::Result<Ended>, patience: Duration) {
-    let hook = hook.display().to_string();
+/// Returns the logged text if the hook has failed.
+fn log_result(hook: &str, ended: io::Result<Ended>, patience: Duration) -> Option<String> {
     let (reason, text) = match ended {
         Ok(Ended::Exited(status)) if status.success() => {
             let facts = Facts {
-                program: Some(&hook),
+                program: Some(hook),
                 ..Facts::default()
             };
-            return tell_of(Level::Debug, &facts, &format_args!("Hook {hook} finished"));
+            tell_of(Level::Debug, &facts, &format_args!("Hook {hook} finished"));
+            return None;
         }
         Ok(Ended::Exited(status)) => ("failed", format!("Hook {hook} failed: {status}")),
         Ok(Ended::TimedOut) => {
@@ -140,13 +155,17 @@ fn log_result(hook: &Path, ended: io::Result<Ended>, patience: Duration) {
         Err(error) => ("not-started", format!("Cannot run hook {hook}: {error}")),
     };
     let facts = Facts {
-        program: Some(&hook),
+        program: Some(hook),
         reason: Some(reason),
         repeats: Repeats::Counted,
         ..Facts::default()
     };
     tell_of(Level::Warning, &facts, &text);
+    Some(text)
 }
+
+/// Interval at which the processes that a hook has left behind are checked. No signal reports their end.
+const GROUP_POLL: Duration = Duration::from_millis(10);
 
 /// Time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(1);

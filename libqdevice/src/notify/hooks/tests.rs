@@ -43,7 +43,7 @@ fn current_user() -> u32 {
 }
 
 /// Runs the hooks in `path` for these events and waits until all hooks have ended.
-fn serve(path: &Path, patience: Duration, events: impl IntoIterator<Item = Event>) {
+fn serve(path: &Path, patience: Duration, events: impl IntoIterator<Item = Event>) -> HooksReport {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -54,13 +54,16 @@ fn serve(path: &Path, patience: Duration, events: impl IntoIterator<Item = Event
         feed.publish(event);
     }
     drop(feed);
+    let (results, report) = watch::channel(HooksReport::default());
     let hooks = Hooks {
         path: path.to_owned(),
         owner: current_user(),
         runner: Runner::new(None, patience),
         logged: BTreeSet::new(),
+        results,
     };
-    runtime.block_on(hooks.serve(records));
+    runtime.block_on(hooks.serve(records, mpsc::channel(1).1));
+    report.borrow().clone()
 }
 
 fn vote(node: u32) -> Event {
@@ -171,11 +174,37 @@ fn late_hook_is_killed_with_its_children() {
 }
 
 #[test]
-fn background_children_of_hook_are_killed() {
+fn children_of_hook_are_killed_at_the_limit() {
     let folder = Folder::new();
     folder.add("leave", 0o755, "sleep 1000 & echo $! > $OUT");
-    serve(&folder.hooks(), LONG, [vote(1)]);
+    serve(&folder.hooks(), Duration::from_secs(3), [vote(1)]);
     assert!(ends(folder.out().trim()));
+}
+
+/// The `sendmail` of exim delivers in this way.
+#[test]
+fn child_of_hook_may_finish_its_work() {
+    let folder = Folder::new();
+    folder.add("mail", 0o755, "(sleep 0.3; echo delivered > $OUT) &");
+    serve(&folder.hooks(), Duration::from_secs(5), [vote(1)]);
+    assert_eq!(folder.out(), "delivered\n");
+}
+
+#[test]
+fn ignored_event_does_not_hide_a_failure() {
+    let folder = Folder::new();
+    let hook = folder.add("mail", 0o755, "test \"$COROSYNC_EVENT_NODE\" != 1");
+    let failure_after = |last: Event| {
+        let mut report = serve(&folder.hooks(), LONG, [vote(1), last]);
+        let hook = report.hooks.remove(hook.to_str().unwrap()).unwrap();
+        assert_eq!(hook.last.error, None);
+        hook.failure
+    };
+    let failure = failure_after(EventKind::ClusterGone.into()).unwrap();
+    assert_eq!(failure.event, "vote-changed");
+    assert!(failure.error.unwrap().ends_with("failed: exit status: 1"));
+    assert_eq!(failure_after(vote(2)), None);
+    assert_eq!(failure_after(EventKind::HookTest.into()), None);
 }
 
 #[test]

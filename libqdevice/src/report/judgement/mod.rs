@@ -2,9 +2,11 @@
 
 mod agreement;
 mod change;
+mod condition;
 mod forced;
 mod link;
 
+pub use condition::{cluster_condition, node_condition};
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 
 use super::checks::{Finding, Severity};

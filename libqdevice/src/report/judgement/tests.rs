@@ -371,3 +371,26 @@ fn stall_of_the_daemon_is_not_a_slow_network() {
         assert_eq!(text.contains("stood still"), !blames_network, "{text}");
     }
 }
+
+#[test]
+fn level_says_whether_something_is_missing() {
+    use crate::report::HealthLevel::{Degraded, Inquorate, Ok};
+    let three = [("a", "connected"), ("b", "connected"), ("c", "connecting")];
+    let three = three.map(|(host, state)| server(host, state, "ack"));
+    for (changes, level) in [
+        (json!({}), Ok),
+        (json!({"awaits_corosync_restart": ["key"]}), Ok),
+        (json!({"other_host_names": [2]}), Ok),
+        (json!({"membership": [1]}), Degraded),
+        (json!({"link": link("connecting")}), Degraded),
+        (json!({"cast": cast("wait-for-reply")}), Degraded),
+        (json!({"apart": [{"node": 2, "since_ms": 0}]}), Degraded),
+        (json!({"servers": three}), Degraded),
+        (json!({"servers": three, "other_host_names": [2]}), Degraded),
+        (json!({"membership": [1], "quorate": false}), Inquorate),
+    ] {
+        assert_eq!(node_condition(&report(&changes)).level, level, "{changes}");
+    }
+    let alone = node_condition(&report(&json!({"membership": [1]})));
+    assert_eq!(alone.text, "n2 is down or cut off");
+}

@@ -211,6 +211,16 @@ fn answers_are_as_recorded() {
     let mut testbed = testbed();
     boot(&mut testbed);
     wait_for("the names", || has_owner(QNETD) && has_owner(QDEVICE));
+    let cluster = format!("{ROOT}/cluster/loopback");
+    let level = || {
+        property(
+            QNETD,
+            &cluster,
+            "org.corosync.Qnetd1.Cluster",
+            "HealthLevel",
+        )
+    };
+    wait_for("the first level", || level() == "s \"ok\"");
     answers::compare();
 }
 

@@ -72,6 +72,7 @@ fn kinds() -> Vec<EventKind> {
         EventKind::ServerUnavailable,
         EventKind::QuorumChanged,
         EventKind::ForceChanged,
+        EventKind::HealthChanged,
         EventKind::CertificateExpiring {
             subject: text(),
             not_after: 0,

@@ -74,3 +74,30 @@ fn watch_prints_events_of_partition() {
     watch.1.read_to_string(&mut rest).unwrap();
     assert_eq!(watch.0.wait().unwrap().code(), Some(3));
 }
+
+#[test]
+fn watch_prints_health_of_partition() {
+    let mut testbed = our_testbed();
+    testbed.start_arbiter().unwrap();
+    let mut server = Watch::start(
+        "qnetd-tool",
+        &testbed.arbiter_socket(),
+        &["--watch", "--json"],
+    );
+    testbed.start_two().unwrap();
+    let first = server.until(&["\"health-"]);
+    assert!(first.contains("health-reported"), "{first}");
+    let nodes =
+        [1, 2].map(|id| Watch::start("qdevice-tool", &testbed.node_socket(id), &["--watch"]));
+    let [mut winner, mut loser] = nodes;
+    testbed.split_two().unwrap();
+    for (watch, expected) in [
+        (&mut loser, "old=ok new=inquorate"),
+        (&mut winner, "old=ok new=degraded reason=node-missing"),
+        (&mut server, r#""new":"degraded","reason":"not-chosen""#),
+    ] {
+        let line = watch.until(&["health-changed"]);
+        assert!(line.contains(expected), "{line}");
+    }
+    assert!(testbed.logs().contains("Cluster loopback is degraded: "));
+}

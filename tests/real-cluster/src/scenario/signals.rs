@@ -196,7 +196,10 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
         let event = line["event"].as_str().unwrap_or_default();
         let is_news = !matches!(
             event,
-            "membership-reported" | "configuration-reported" | "quorum-reported"
+            "membership-reported"
+                | "configuration-reported"
+                | "quorum-reported"
+                | "health-reported"
         );
         let is_there = !(first..=last).contains(&number) || is_news == received.contains(&number);
         ensure!(is_there, "the bus and --watch differ about {line}");
