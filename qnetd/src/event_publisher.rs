@@ -22,6 +22,9 @@ pub(crate) fn publish(
     notice: &Notice,
 ) {
     publisher.publish(|rejections, events| {
+        if rejections.may_be_reboot(now, notice) {
+            return;
+        }
         for event in server_events(notice) {
             if rejections.passes(now, &event) {
                 log_vote(&event, notice);

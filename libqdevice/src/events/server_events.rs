@@ -2,10 +2,10 @@
 
 use super::{Event, EventKind, NO_VOTE};
 use crate::base::{
-    AboutNode, Change, DisconnectReason, Heuristics, NodeId, RejectReason, RingId, Time, Trigger,
-    Vote, VoteReason,
+    AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason, RingId,
+    Time, Trigger, Vote, VoteReason,
 };
-use crate::server::{ClientInfo, Notice, VoteChange};
+use crate::server::{ClientInfo, Notice, Refusal, VoteChange};
 use std::collections::BTreeMap;
 
 /// Returns the events that a notice reports, in order.
@@ -237,7 +237,12 @@ fn vote_changed(client: &ClientInfo, ring: RingId, change: &VoteChange) -> Event
 ///
 /// Anyone can cause rejections, so they must not crowd out other events.
 #[derive(Debug, Clone, Default)]
-pub struct RejectionLimit(BTreeMap<&'static str, Time>);
+pub struct RejectionLimit {
+    /// Time of the last published rejection for each reason.
+    published: BTreeMap<&'static str, Time>,
+    /// Times of the first and the last refusal of a duplicate node id, while such refusals go on in a cluster.
+    duplicates: BTreeMap<ClusterName, (Time, Time)>,
+}
 
 impl RejectionLimit {
     /// Whether to publish this event.
@@ -245,14 +250,34 @@ impl RejectionLimit {
         let (EventKind::ClientRejected { .. }, Some(reason)) = (&event.kind, event.reason) else {
             return true;
         };
-        let last = self.0.get(reason);
+        let last = self.published.get(reason);
         let is_due = last.is_none_or(|last| now.since(*last) >= REJECTION_INTERVAL_MS);
         if is_due {
-            self.0.insert(reason, now);
+            self.published.insert(reason, now);
         }
         is_due
     }
+
+    /// Whether a notice may only show that a dead node has returned before its old connection has timed out.
+    ///
+    /// The server cannot tell that from a second client with the same node id, except that its refusals end.
+    pub fn may_be_reboot(&mut self, now: Time, notice: &Notice) -> bool {
+        let Notice::Refused(client, Refusal::DuplicateNodeId) = notice else {
+            return false;
+        };
+        let Some(cluster) = client.cluster.clone() else {
+            return false;
+        };
+        self.duplicates
+            .retain(|_, (_, last)| now.since(*last) < OLD_CONNECTION_MS);
+        let (first, last) = self.duplicates.entry(cluster).or_insert((now, now));
+        *last = now;
+        now.since(*first) < OLD_CONNECTION_MS
+    }
 }
+
+/// Time within which the server drops the connection of a dead node with default timeouts, also that of a C node.
+const OLD_CONNECTION_MS: u64 = 30_000;
 
 /// Minimum time between two reported rejections for the same reason.
 const REJECTION_INTERVAL_MS: u64 = 1000;
@@ -384,6 +409,17 @@ mod tests {
         assert_eq!(reported, 3);
         let dropped = Notice::Dropped(stranger, Cause::NoCertificate);
         assert!(passes(2500, &dropped), "each reason has its own limit");
+    }
+
+    #[test]
+    fn only_lasting_duplicate_is_a_rejection() {
+        let mut limit = RejectionLimit::default();
+        let duplicate = Notice::Refused(client(1), Refusal::DuplicateNodeId);
+        let excused = [0, 10, 100, 110, 129, 130, 140]
+            .map(|second| limit.may_be_reboot(Time::from_millis(second * 1_000), &duplicate));
+        assert_eq!(excused, [true, true, true, true, true, false, false]);
+        let other = Notice::TlsFailed(client(1), "no".into());
+        assert!(!limit.may_be_reboot(Time::default(), &other));
     }
 
     #[test]
