@@ -42,9 +42,9 @@ impl Situation {
             late: None,
         };
         situation.machine.last_versions = last_versions(&situation);
-        let copy = situation.clone();
+        let (copy, path) = (situation.clone(), socket.to_owned());
         let file_tests = ask("the files of hooks and heuristics", move || {
-            test_files(&copy)
+            test_files(&copy, &path)
         });
         situation.machine.corosync_log = log_without_quorum(&situation);
         situation.machine.file_tests = file_tests.answer().unwrap_or_default();
@@ -227,14 +227,18 @@ fn check_options() -> Option<Finding> {
     doctor::check_options(DAEMON, corosync_qdevice::cli::check_options)
 }
 
-fn test_files(situation: &Situation) -> Vec<Finding> {
+fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
     let (settings, edit) = (&situation.site.daemon.settings, situation.edit());
     let mut findings = Vec::new();
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();
         findings.extend(commands::check(&config, settings, last_run, edit));
         findings.extend(check_options());
-        findings.extend(doctor::check_hooks(settings.event_hook.as_ref()));
+        findings.extend(doctor::check_hooks(
+            settings.event_hook.as_ref(),
+            crate::command_line::NAME,
+            socket,
+        ));
         if situation.machine.is_proxmox {
             findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));
         }

@@ -264,8 +264,9 @@ fn ask_files(
             ]
         }));
     }
+    let socket = daemon.socket().to_owned();
     questions.push(ask("the directory of the hooks", move || {
-        doctor::check_hooks(&hooks)
+        doctor::check_hooks(&hooks, crate::command_line::NAME, &socket)
     }));
     questions
 }

@@ -1,12 +1,48 @@
+//! The hooks in the doctors, and the command `test-hooks` of both tools.
+
+use super::output::Report;
 use super::unknown::no_permission;
+use crate::answer::Source;
+use crate::cli::Context;
+use crate::tool::Exit;
+use crate::words;
+use libqdevice::io::clock;
+use libqdevice::ipc::QdeviceJson;
 use libqdevice::notify::hooks;
-use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::{Code, HookReport, HookRun, HooksReport};
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// Lists the hooks in a directory that run, and those that do not.
-pub fn check_hooks(directory: &Path) -> Vec<Finding> {
+/// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the daemon's tool.
+pub fn check_hooks(directory: &Path, tool: &str, socket: &Path) -> Vec<Finding> {
+    // Both daemons take the same request. A stopped or older one says nothing about its hooks.
+    let ask = || Source::at(socket).read(&QdeviceJson::Hooks.line()).ok();
+    describe_hooks(directory, tool, ask)
+}
+
+/// Lets the daemon run its hooks for the event `hook-test`, and prints how they have ended.
+pub fn test_hooks(context: &Context) -> Exit {
+    let report: HooksReport = match context.daemon().read(&QdeviceJson::TestHooks.line()) {
+        Ok(report) => report,
+        Err(fault) => return context.tool.failed(&fault),
+    };
+    let (directory, tool) = (Path::new(&report.path), context.tool.name);
+    let mut findings = describe_hooks(directory, tool, || Some(report.clone()));
+    if report.hooks.is_empty() {
+        let lasting = hooks::lasting_directory(directory);
+        let shown = lasting.as_deref().unwrap_or(directory).display();
+        let remedy = format!("put an executable file into {shown}");
+        findings.push(Finding::error(Code::HookFailed, "No hook has run", remedy));
+    }
+    Report::new(clock::heading("hook-test"), findings).print(context.format)
+}
+
+fn describe_hooks(
+    directory: &Path,
+    tool: &str,
+    ask_daemon: impl FnOnce() -> Option<HooksReport>,
+) -> Vec<Finding> {
     let found = hooks::installed(directory);
     let shown = directory.display();
     let refused = found.refused.into_iter().map(|refusal| {
@@ -19,12 +55,39 @@ pub fn check_hooks(directory: &Path) -> Vec<Finding> {
         };
         Finding::error(Code::HookRefused, refusal.text, remedy)
     });
+    let report = if found.hooks.is_empty() {
+        None
+    } else {
+        ask_daemon()
+    };
     let runs = found.hooks.iter().map(|hook| {
-        let hook = hook.display();
-        Finding::ok(format!("Hook {hook} runs for every event"))
+        let hook = hook.display().to_string();
+        match report.as_ref().map(|report| report.hooks.get(&hook)) {
+            Some(Some(results)) => describe_results(&hook, results, tool),
+            Some(None) => Finding::ok(format!("Hook {hook} has not run since the daemon started")),
+            None => Finding::ok(format!("Hook {hook} is installed")),
+        }
     });
     let skipped = found.skipped.into_iter().map(Finding::ok);
     refused.chain(runs).chain(skipped).collect()
+}
+
+fn describe_results(hook: &str, results: &HookReport, tool: &str) -> Finding {
+    let when = |run: &HookRun| {
+        let ago = words::ago(run.ended_at_ms, clock::wall_moment(clock::now()));
+        format!("event {}, {ago} ago", run.event)
+    };
+    let run = results.failure.as_ref().unwrap_or(&results.last);
+    match &run.error {
+        Some(error) => Finding::warning(
+            Code::HookFailed,
+            format!("{error} ({})", when(run)),
+            format!(
+                "repair the hook, and run {tool} test-hooks. For our mail hook, journalctl -t corosync-mail shows the reason"
+            ),
+        ),
+        None => Finding::ok(format!("Hook {hook} has succeeded ({})", when(run))),
+    }
 }
 
 #[cfg(test)]
@@ -41,17 +104,20 @@ mod tests {
         for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
             test_support::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
         }
-        let found = check_hooks(dir.path());
+        let found = describe_hooks(dir.path(), "tool", || None);
         let texts: Vec<&str> = found.iter().map(|finding| &*finding.text).collect();
         let [refused, runs, skipped] = texts[..] else {
             panic!("{texts:?}");
         };
         assert!(refused.contains("/open: it must be owned"), "{refused}");
-        assert!(runs.ends_with("/mail runs for every event"), "{runs}");
+        assert!(runs.ends_with("/mail is installed"), "{runs}");
         assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
         assert_eq!(found[0].code, Code::HookRefused);
         test_support::script::apply(found[0].remedy.as_deref());
-        let codes: Vec<Code> = check_hooks(dir.path()).iter().map(|one| one.code).collect();
+        let codes: Vec<Code> = describe_hooks(dir.path(), "tool", || None)
+            .iter()
+            .map(|one| one.code)
+            .collect();
         assert_eq!(codes, [Code::Passed; 3]);
     }
 }

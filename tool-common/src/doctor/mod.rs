@@ -7,7 +7,7 @@ mod output;
 mod unknown;
 
 pub use certificates::{check_certificates, of_certificate_check};
-pub use hooks::check_hooks;
+pub use hooks::{check_hooks, test_hooks};
 pub use options::{
     DaemonOptions, check_option_files, check_options, check_pending_options, options_file, socket,
 };

@@ -35,15 +35,7 @@ pub fn run_with_verdict(
         verdict,
         ..Report::new(clock::heading(name), findings)
     };
-    let printed = match format {
-        Format::Json => print_json(&report),
-        Format::Text => print(&report.text(Screen::of_stdout())),
-    };
-    if printed == Exit::Done {
-        Exit::Found(report.result)
-    } else {
-        printed
-    }
+    report.print(format)
 }
 
 const PROGRESS: &str = "Checking...";
@@ -69,6 +61,19 @@ impl Report {
             result: checks::worst(&findings),
             findings,
             verdict: Vec::new(),
+        }
+    }
+
+    /// Prints the report. Returns its highest severity, unless printing fails.
+    pub(super) fn print(&self, format: Format) -> Exit {
+        let printed = match format {
+            Format::Json => print_json(self),
+            Format::Text => print(&self.text(Screen::of_stdout())),
+        };
+        if printed == Exit::Done {
+            Exit::Found(self.result)
+        } else {
+            printed
         }
     }
 
