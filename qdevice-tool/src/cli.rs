@@ -33,6 +33,8 @@ pub(crate) enum Command {
     Quorum,
     /// Show events as they happen
     Watch,
+    /// Let the daemon run its hooks for a test, such as a test mail
+    TestHooks,
     /// Print or serve metrics
     Metrics(MetricsOptions),
     /// Wait until every node has the vote of its device

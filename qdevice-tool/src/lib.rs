@@ -71,6 +71,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Heuristics(table) => reports::heuristics(context, table.layout()),
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),
+        Command::TestHooks => tool_common::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, votequorum, options),
         Command::Wait { seconds, safe } => {
             let goal = if safe {

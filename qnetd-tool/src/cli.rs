@@ -90,6 +90,8 @@ pub(crate) enum Command {
     Security,
     /// Show events as they happen
     Watch,
+    /// Let the daemon run its hooks for a test, such as a test mail
+    TestHooks,
     /// Print or serve metrics
     Metrics(MetricsOptions),
     /// Print the line with which the nodes of a cluster join

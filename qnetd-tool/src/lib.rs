@@ -63,6 +63,7 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         }
         Command::Security => reports::security(context)?,
         Command::Watch => reports::watch(context)?,
+        Command::TestHooks => tool_common::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Token(command) => certs::token(context, &command),
         Command::Certs { command } => certs::certs(context, command),
