@@ -53,6 +53,7 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "heuristics" -d 'Show the last run of the heuristics commands'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "quorum" -d 'Show the votes and flags that votequorum reports'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "test-hooks" -d 'Let the daemon run its hooks for a test, such as a test mail'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "wait" -d 'Wait until every node has the vote of its device'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "join" -d 'Set up the quorum device on this node. Run it on every node'
@@ -88,6 +89,9 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F

@@ -62,6 +62,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "what-if" -d 'Predict who gets the vote after a split'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "security" -d 'Show how many clients use TLS and certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "test-hooks" -d 'Let the daemon run its hooks for a test, such as a test mail'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the line with which the nodes of a cluster join'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
@@ -99,6 +100,9 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s p -l socket -d 'Use this local socket of the daemon' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
