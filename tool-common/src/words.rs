@@ -2,9 +2,8 @@ use libqdevice::base::{
     Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Vote, VoteReason,
 };
 use libqdevice::base::{is_unprintable, shell_word};
-use libqdevice::report::{ClusterReport, LinkFailure, Moment, NodeReport, Trigger, VoteChange};
+use libqdevice::report::{ClusterReport, LinkFailure, Moment, Trigger, VoteChange};
 use libqdevice::vote::Finding;
-use std::collections::BTreeSet;
 
 pub use libqdevice::report::phrases::{nodes, sentence, verb};
 
@@ -18,17 +17,7 @@ pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
 ///
 /// Only the node lists with the highest `config_version` count, because older ones may still name a deleted node.
 pub fn missing(cluster: &ClusterReport) -> Vec<NodeId> {
-    let version = |node: &NodeReport| node.about.configuration_version;
-    let newest = cluster.nodes.iter().map(version).max().flatten();
-    let missing: BTreeSet<NodeId> = cluster
-        .nodes
-        .iter()
-        .filter(|node| version(node) == newest)
-        .flat_map(|node| &node.configured)
-        .map(|node| node.id)
-        .filter(|id| cluster.nodes.iter().all(|node| node.id != *id))
-        .collect();
-    missing.into_iter().collect()
+    cluster.missing()
 }
 
 /// Proposes how a cluster that had another server before gets the vote from this one.

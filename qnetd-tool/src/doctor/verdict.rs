@@ -3,7 +3,7 @@
 //! The server knows who gets its own vote. It does not know whether that vote makes a partition quorate: nodes send neither
 //! their votes, nor `expected_votes`, nor the state of their further arbiters.
 
-use libqdevice::base::{Algorithm, NodeId, Vote};
+use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::{ClusterReport, NodeReport};
 use std::net::IpAddr;
 use tool_common::{address, words};
@@ -60,10 +60,7 @@ impl Verdict {
 }
 
 pub(crate) fn has_vote(cluster: &ClusterReport, node: &NodeReport) -> bool {
-    match cluster.algorithm {
-        Algorithm::Test => node.ruling == Some(Vote::Ack),
-        Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => node.may_cast,
-    }
+    cluster.has_vote(node)
 }
 
 /// Whether a node connects from an address of this machine.
