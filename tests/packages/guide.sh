@@ -18,22 +18,28 @@ printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.
 HOOK
     for name in $machines; do
         n=$((n + 1))
-        ip netns add "$lan-$name" && ip -n "$lan-$name" link set lo up || return
-        if [ "$name" = server ]; then
-            ip -n "$lan-server" link add lan type bridge
-        else
-            ip -n "$lan-server" link add "$name" type veth peer name lan netns "$lan-$name"
-            ip -n "$lan-server" link set "$name" master lan up
-        fi
-        ip -n "$lan-$name" address add "10.0.0.$n/24" dev lan
-        ip -n "$lan-$name" link set lan up
-        ip -n "$lan-$name" route add default via 10.0.0.254
+        plugs_in "$name" $n || return
         boots "$name" || return
     done
     [ "${cluster_conf:-}" != none ] || return 0
     for name in node1 node2; do
         ${cluster_conf:-two_nodes} | "$here/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
     done
+}
+
+# Creates the network namespace of a machine. NUMBER is the last part of its address.
+plugs_in() { # MACHINE NUMBER
+    ip netns add "$lan-$1" && ip -n "$lan-$1" link set lo up || return
+    if [ "$1" = server ]; then
+        # Without an address of its own, the bridge takes that of a port, and changes it when that node is unplugged.
+        ip -n "$lan-server" link add lan address 02:00:00:00:00:01 type bridge
+    else
+        ip -n "$lan-server" link add "$1" type veth peer name lan netns "$lan-$1"
+        ip -n "$lan-server" link set "$1" master lan up
+    fi
+    ip -n "$lan-$1" address add "10.0.0.$2/24" dev lan
+    ip -n "$lan-$1" link set lan up
+    ip -n "$lan-$1" route add default via 10.0.0.254
 }
 
 boots() { # MACHINE

@@ -10,6 +10,7 @@ programs=$(readlink -f "$1")
 . "$here/guide.sh"
 . "$here/commands.sh"
 . "$here/advice.sh"
+. "$here/mail.sh"
 packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.

@@ -23,6 +23,11 @@ impl TestPrograms {
             let text = format!("#!/bin/sh\n({script}) > '{}'\n", log.display());
             test_support::script::install(&folder.path().join(program), 0o755, &text);
         }
+        // The mail hook must reach neither the log nor the mail server of this machine, even if the test runs in a sandbox.
+        for (program, script) in [("logger", "cat >&2"), ("grep", "false")] {
+            let text = format!("#!/bin/sh\n{script}\n");
+            test_support::script::install(&folder.path().join(program), 0o755, &text);
+        }
         Self(folder)
     }
 
@@ -37,6 +42,7 @@ impl TestPrograms {
             .env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()))
             .env("COROSYNC_EVENT", event)
             .env("COROSYNC_EVENT_SOURCE", "qnetd")
+            .env("COROSYNC_EVENT_CLUSTER", "K")
             .env("COROSYNC_EVENT_NEW", new)
             .env("COROSYNC_EVENT_TEXT", "Node 1 of cluster K disconnected.")
             .env("COROSYNC_EVENT_JSON", "{\"node\":1}")
@@ -69,19 +75,26 @@ fn desktop_hook_shows_lost_vote_as_urgent() {
     }
 }
 
+/// `tests/packages/mail.sh` tries it with real mail servers, and in the sandbox of the arbiter.
 #[test]
-fn mail_hook_reports_losses_only() {
+fn mail_hook_reports_health_and_no_steps() {
     let programs = TestPrograms::new();
-    let mail = programs.run_hook("mail", "node-disconnected", "");
-    assert!(mail.starts_with("-i\nroot\nTo: root\nSubject: corosync-qnetd on "));
-    assert!(mail.contains(": node-disconnected\n"));
-    assert!(mail.ends_with("\n\nNode 1 of cluster K disconnected.\n\n{\"node\":1}\n"));
-    assert!(
-        programs
-            .run_hook("mail", "vote-changed", "none")
-            .contains("vote-changed")
-    );
-    for (event, new) in [("vote-changed", "ack"), ("node-connected", "")] {
+    for level in ["degraded", "ok"] {
+        let mail = programs.run_hook("mail", "health-changed", level);
+        assert!(mail.starts_with("-i\nroot\nFrom: "), "{mail}");
+        assert!(
+            mail.contains(&format!(": cluster K is {level}\n")),
+            "{mail}"
+        );
+        assert!(mail.ends_with("\n\nNode 1 of cluster K disconnected.\n\n{\"node\":1}\n"));
+    }
+    let test = programs.run_hook("mail", "hook-test", "");
+    assert!(test.contains(": hook-test\n"), "{test}");
+    for (event, new) in [
+        ("vote-changed", "nack"),
+        ("quorum-changed", "quorate"),
+        ("node-disconnected", ""),
+    ] {
         assert_eq!(programs.run_hook("mail", event, new), "");
     }
 }

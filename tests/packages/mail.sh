@@ -1,0 +1,209 @@
+# Trials that count the mails and the D-Bus signals of each machine, with real mail servers. The mails stay on their machines.
+# quick.sh sources this file after advice.sh. Each trial takes about ten minutes, so only the nightly campaigns run them.
+
+mail_exim() { mail_trial bookworm exim4-daemon-light; }
+# Debian 13 also has another OpenSSL.
+mail_postfix() { mail_trial trixie postfix; }
+
+mail_trial() { # SUITE PACKAGE
+    local commands=0 token name root=$work/$1-$2-root
+    local server_root=$root node_root=$root
+    say "Mails and signals: $2 on $1"
+    made_root "$root" "$1" "corosync,libnss3-tools,$2" >"$work/output" 2>&1 || { tail "$work/output"; return 1; }
+    installed_machines "$root" || return
+    on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req\"' >$options; systemctl restart corosync-qnetd"
+    for name in $machines; do
+        record_signals $name
+        # The warnings of the set-up without -s req are not routine.
+        on $name 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
+    done
+    all_join
+    for case in ${CASES:-set_up_mail quiet_routine quiet_outages quiet_boot lost_node lost_arbiter lost_quorum broken_mail_server}; do
+        $case
+    done
+    check "no shutdown has warned about D-Bus" warns_of_nothing D-Bus
+    lan_down
+}
+
+record_signals() { # MACHINE
+    "$here/sysboot.sh" in "$1" sh -c 'cat >/etc/systemd/system/signals.service; systemctl -q enable --now signals' <<'UNIT'
+[Unit]
+After=dbus.service
+Before=corosync.service corosync-qnetd.service
+[Service]
+ExecStart=busctl monitor --json=short --match member=HealthChanged --match member=ClientRejected
+StandardOutput=append:/var/log/signals
+StandardError=null
+[Install]
+WantedBy=multi-user.target
+UNIT
+}
+
+# These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
+mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n 's/^Subject: corosync-.* //p' | xargs; }
+signals_of() {
+    sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \
+        "$SB_DIR/$1/upper/var/log/signals" | xargs
+}
+# has_news mails|signals 'SERVER|NODE1|NODE2': compares the levels that have arrived since the last case.
+declare -A earlier_news
+has_news() {
+    local name all news=''
+    for name in $machines; do
+        all=$("$1"_of $name)
+        news+="|$(xargs <<<"${all#"${earlier_news[$1$name]:-}"}")"
+    done
+    echo "$1: ${news#|}"
+    [ "${news#|}" = "$2" ]
+}
+# announces WHAT MAILS [SIGNALS]: waits for these levels, and then for longer than a further one could need.
+announces() {
+    tries=120 soon "$1: the mails are $2" has_news mails "$2"
+    sleep 25
+    check "and no more" has_news mails "$2"
+    check "the signals are ${3:-$2}" has_news signals "${3:-$2}"
+    forget_news
+}
+forget_news() {
+    local name kind
+    for name in $machines; do
+        for kind in mails signals; do
+            earlier_news[$kind$name]=$(${kind}_of $name)
+        done
+    done
+}
+# warns_of_nothing [WORD]
+warns_of_nothing() {
+    local name
+    for name in $machines; do
+        on $name "journalctl -q --merge -t corosync-qnetd -t corosync-qdevice >/run/all && test -s /run/all &&
+            ! journalctl -q --merge -t corosync-qnetd -t corosync-qdevice -p warning | grep '${1:-}'" || return
+    done
+}
+
+set_up_mail() {
+    local name guide=docs/guide/monitoring.md
+    earlier_news=()
+    documented server 'install /usr/share/doc/corosync-qnetd/examples/hooks/mail /etc/corosync/qnetd/hooks.d/' $guide
+    documented server 'corosync-qnetd-tool test-hooks' $guide
+    for name in node1 node2; do
+        documented $name 'install /usr/share/doc/corosync-qdevice/examples/hooks/mail /etc/corosync/qdevice-hooks.d/' $guide
+        documented $name "$tool test-hooks" $guide
+    done
+    check "the arbiter runs in its sandbox" on server 'grep "NoNewPrivs:.*1" /proc/$(systemctl show -P MainPID corosync-qnetd)/status'
+    announces "the test" 'hook-test|hook-test|hook-test' '||'
+}
+
+quiet_routine() {
+    local name round
+    for name in $machines; do
+        check "$name: the package is updated" on $name 'dpkg -i /root/give/*.deb'
+    done
+    announces "updates" '||'
+    for round in $(seq 15); do
+        on node2 "systemctl stop corosync && systemctl start corosync && $tool wait" >/dev/null || check "node2 restarts" false
+        sleep 1
+    done
+    announces "15 restarts of corosync" '||'
+    check "no journal has a warning" warns_of_nothing
+}
+
+# drops MACHINE: drops its packets for 5 s. The server has the switch, and keeps forwarding.
+drops() {
+    if [ "$1" = server ]; then
+        ip -n "$lan-server" route add blackhole 10.0.0.2/31 && sleep 5 && ip -n "$lan-server" route del blackhole 10.0.0.2/31
+    else
+        ip -n "$lan-server" link set "$1" nomaster && sleep 5 && ip -n "$lan-server" link set "$1" master lan
+    fi
+}
+quiet_outages() {
+    local name
+    for name in $machines; do
+        check "$name loses its network for 5 s" drops $name
+        announces "that outage" '||'
+    done
+}
+
+quiet_boot() {
+    local name
+    for name in $machines; do
+        "$here/sysboot.sh" down $name
+    done
+    boots server
+    boots node1
+    sleep 20
+    boots node2
+    tries=120 soon "both nodes have the vote" votes 2
+    announces "a boot of all machines" '||'
+}
+
+# The new network namespace knows none of the old connections.
+loses_power() { # NODE NUMBER
+    ip -n "$lan-server" link delete "$1"
+    kill -KILL "$(cat "$SB_DIR/$1/init.pid")"
+    "$here/sysboot.sh" down "$1" 2>/dev/null
+    ip netns delete "$lan-$1"
+    plugs_in "$@"
+}
+lost_node() {
+    loses_power node1 2
+    announces "node1 loses power" 'degraded||degraded'
+    boots node1
+    announces "it returns" 'ok||ok'
+
+    # The server still has the old connection, and refuses the new one at first. Mails depend on the speed of the boot.
+    loses_power node1 2
+    boots node1
+    tries=120 soon "node1 returns at once" on node1 "$tool wait"
+    check "and is not announced as rejected" fails grep ClientRejected "$SB_DIR/server/upper/var/log/signals"
+    sleep 25
+    forget_news
+
+    "$here/sysboot.sh" down node2
+    # The time of the firmware.
+    sleep 15
+    boots node2
+    announces "node2 reboots" 'degraded ok|degraded ok|'
+
+    step node2 'systemctl stop corosync-qdevice'
+    announces "node2 has no daemon" 'degraded|degraded|'
+    step node2 'systemctl start corosync-qdevice'
+    announces "it has one again" 'ok|ok|'
+}
+
+lost_arbiter() {
+    ip -n "$lan-server" route add blackhole 10.0.0.2/31
+    kill -KILL "$(cat "$SB_DIR/server/init.pid")"
+    "$here/sysboot.sh" down server 2>/dev/null
+    announces "the arbiter loses power" '|degraded|degraded'
+    ip -n "$lan-server" route del blackhole 10.0.0.2/31
+    boots server
+    announces "it returns" '|ok|ok'
+}
+
+lost_quorum() {
+    isolated on
+    announces "a split" 'degraded|degraded|inquorate'
+    check "the property agrees" on node2 \
+        'busctl get-property org.corosync.Qdevice1 /org/corosync/Qdevice1 org.corosync.Qdevice1.Net HealthLevel | grep inquorate'
+    isolated off
+    announces "its end" 'ok|ok|ok'
+
+    loses_power node1 2
+    loses_power node2 3
+    announces "both nodes lose power" 'gone||'
+    boots node1
+    boots node2
+    announces "they return" 'ok||'
+}
+
+broken_mail_server() {
+    local units='exim4 postfix'
+    on server "systemctl stop $units" 2>/dev/null
+    check "without a mail server, the test fails" on server '! corosync-qnetd-tool test-hooks'
+    check "the doctor says so" on server 'corosync-qnetd-tool doctor | grep "Code: hook-failed"'
+    check "the journal has the reason" on server 'journalctl -t corosync-mail | grep "Connection refused"'
+    on server "for unit in $units; do systemctl start \$unit; done" 2>/dev/null
+    soon "with one, the test succeeds" on server 'corosync-qnetd-tool test-hooks'
+    check "the doctor says so" on server 'corosync-qnetd-tool doctor | grep "^ok .*mail has succeeded"'
+}
