@@ -62,6 +62,7 @@ fn failed_hook_is_shown_until_a_test_succeeds() {
     let failed = "/mail failed: exit status: 7 (event hook-test";
     assert_eq!(expect("test-hooks", failed), 1);
     expect("doctor", failed);
+    expect("doctor", "hook-failed");
     expect("doctor", "run corosync-qnetd-tool test-hooks");
 
     script::install(&hook, 0o755, "#!/bin/sh\ntest \"$*\" = 'hook-test qnetd'\n");

@@ -50,7 +50,7 @@ impl Story {
 
     /// Creates a story with `wait_for_all`, in which the second node serves before the first one notices the split.
     ///
-    /// The first node reconnects, and is told to wait.
+    /// The first node reconnects, and waits for a decision.
     pub fn with_late_node(setup: Setup, insertions: usize) -> Self {
         let takes_over = vec![
             [reconnect(setup, LATE), vec![Step::Form(1 << LATE)]].concat(),
