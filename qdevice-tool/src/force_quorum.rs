@@ -1,7 +1,7 @@
 //! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter answers.
 
 use crate::outcome::{self, problem};
-use crate::setup::check_earlier_arbiters;
+use crate::setup::{NewVote, check_earlier_arbiters};
 use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::NodeId;
@@ -18,7 +18,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         let daemon = context.daemon();
         let status = reports::status(daemon)?;
         daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
-        check_earlier_arbiters(daemon, &status)?;
+        check_earlier_arbiters(daemon, &status, NewVote::Forced)?;
         change.confirm(&danger(&status))?;
         let action = "Cast the vote of the device without an arbiter";
         let Some(_connection) = change.step(action, || order::give(daemon, "force-quorum"))? else {

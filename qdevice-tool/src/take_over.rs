@@ -1,8 +1,8 @@
 //! The command `take-over`: the nodes count a new arbiter without the nodes that are down.
 
 use crate::outcome::{self, problem};
-use crate::setup::check_earlier_arbiters;
 use crate::setup::commands::end_wait_for_nodes;
+use crate::setup::{NewVote, check_earlier_arbiters};
 use crate::site::{Votequorum, has_change_marker};
 use crate::{order, reports};
 use anyhow::bail;
@@ -29,7 +29,8 @@ pub(crate) fn run_option(context: &Context, votequorum: Votequorum, request: &Te
     }
     tool.complain(&WARNING);
     if let Some(status) = status.filter(|status| check_take_over(status).is_ok()) {
-        if let Err(refusal) = check_earlier_arbiters(daemon, &status) {
+        if let Err(refusal) = check_earlier_arbiters(daemon, &status, NewVote::OfConfiguredArbiters)
+        {
             tool.complain(&refusal);
             return Exit::Refused;
         }
@@ -42,7 +43,7 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
         let daemon = context.daemon();
         let status = reports::status(daemon)?;
         if waits_for_absent_nodes(&status) {
-            check_earlier_arbiters(daemon, &status)?;
+            check_earlier_arbiters(daemon, &status, NewVote::OfConfiguredArbiters)?;
             change.confirm(WARNING)?;
             return end_wait_for_nodes(context, votequorum, change);
         }
@@ -58,7 +59,7 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
             ),
             Err(why) => return Err(why.into()),
         }
-        check_earlier_arbiters(daemon, &status)?;
+        check_earlier_arbiters(daemon, &status, NewVote::OfConfiguredArbiters)?;
         change.confirm(WARNING)?;
         let action = "Count the arbiters in corosync.conf without the missing nodes";
         let Some(_connection) = change.step(action, || order::give(daemon, "take-over"))? else {

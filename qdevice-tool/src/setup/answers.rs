@@ -62,8 +62,16 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         answers.arbiters.insert(arbiter, answer);
     }
     if wish.takes_over() && !node.absent().is_empty() {
-        let (earlier, new) = (earlier_lists(node).concat(), final_arbiters(node, wish));
+        let (earlier, new) = (earlier_lists(node), final_arbiters(node, wish));
         answers.earlier = answering(&certificates, &config.cluster_name, &earlier, &new);
+        // Before the enrolment, only the token shows that a reinstalled server has two addresses.
+        if let (Some(token), Some(Enrolment::OtherAuthority)) = (token, answers.enrolment) {
+            answers.earlier.retain(|one| {
+                let mut token = token.clone();
+                (token.host, token.port) = (one.host.clone(), one.port);
+                terms_of(&token, cluster.as_deref()).is_none()
+            });
+        }
     }
     // A connection outlasts the name, the route and the certificates with which it has begun.
     if let (Some(report), Wish::Join(_) | Wish::SetArbiters(_)) = (site.daemon.report(), wish) {
@@ -134,7 +142,7 @@ fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
 }
 
 /// Returns the arbiters that the file will have if a token replaces all that it does not name.
-fn final_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
+pub(super) fn final_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
     let Wish::Join(join) = wish else {
         return new_arbiters(node, wish);
     };

@@ -2,7 +2,7 @@
 //!
 //! The daemon cannot tell. Without an agreement, it forgets them at its restart. With another CA, it cannot connect to them.
 
-use super::plan::check_lost;
+use super::plan::{check_lost, overruled};
 use super::wish::{Address, Host};
 use crate::site::{QDEVICE, resolve};
 use anyhow::Result;
@@ -10,21 +10,32 @@ use corosync_net_certutil::{NodeCertificates, ServerFault};
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::client::{LastServers, QdeviceSettings};
 use libqdevice::report::DeviceReport;
-use std::collections::BTreeSet;
-use std::{fs, thread};
+use std::collections::{BTreeMap, BTreeSet};
+use std::{fs, slice, thread};
 use tool_common::answer::Source;
 use tool_common::doctor::DaemonOptions;
 use tool_common::words;
 
-/// Fails if the arbiters that a running daemon has left still answer.
-pub(crate) fn check_earlier_arbiters(daemon: Source<'_>, status: &DeviceReport) -> Result<()> {
+/// The source of the vote after a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NewVote {
+    OfConfiguredArbiters,
+    Forced,
+}
+
+/// Fails if a running daemon would overrule arbiters that still answer.
+pub(crate) fn check_earlier_arbiters(
+    daemon: Source<'_>,
+    status: &DeviceReport,
+    vote: NewVote,
+) -> Result<()> {
     let absent = status.absent();
     if absent.is_empty() {
         return Ok(());
     }
     let settings: QdeviceSettings = DaemonOptions::of(daemon, QDEVICE.0).settings();
     let cluster = ClusterName::from(status.cluster.as_str());
-    let (earlier, new) = if let Some(agreement) = &status.agreement {
+    let (earlier, new): (Vec<String>, Vec<String>) = if let Some(agreement) = &status.agreement {
         (agreement.servers.clone(), agreement.configured.clone())
     } else {
         // A node without a record knows no earlier arbiter.
@@ -36,46 +47,39 @@ pub(crate) fn check_earlier_arbiters(daemon: Source<'_>, status: &DeviceReport) 
             servers.map(|server| server.host).collect(),
         )
     };
+    let (earlier, new) = match vote {
+        NewVote::OfConfiguredArbiters => (earlier, new),
+        NewVote::Forced if earlier.is_empty() => (new, Vec::new()),
+        NewVote::Forced => (earlier, Vec::new()),
+    };
     let [earlier, new]: [Vec<Address>; 2] = [earlier, new].map(|hosts| {
         let at_port = |host: &String| Address::new(host, status.server.port);
         hosts.iter().map(at_port).collect()
     });
     let certificates = NodeCertificates::at(settings.net_nss_db_dir.into());
-    let alive = answering(&certificates, &cluster, &earlier, &new);
+    let alive = answering(&certificates, &cluster, slice::from_ref(&earlier), &new);
     let absent = words::nodes(&status.names(), &absent);
     check_lost(&earlier, |one| alive.contains(one), &absent)
 }
 
-/// Returns the `earlier` addresses at which another server than the `new` ones answers. It need not accept this node.
+/// Returns the arbiters in these lists that the `new` ones would overrule, although they answer. They need not accept this node.
 pub(super) fn answering(
     certificates: &NodeCertificates,
     cluster: &ClusterName,
-    earlier: &[Address],
+    lists: &[Vec<Address>],
     new: &[Address],
 ) -> BTreeSet<Address> {
-    let identify = |one: &Address| {
-        let found = resolve([one.host.clone()].into()).into_values();
-        let process = certificates.process_of_server(&one.host, one.port, cluster);
-        Host {
-            addresses: found.flatten().flatten().collect(),
-            processes: process.into_iter().flatten().collect(),
-            ..Host::default()
-        }
-    };
-    let is_other_server = |one: &Address| {
+    let by_name = |list: &Vec<Address>| overruled(list, new, Address::eq);
+    let suspects: BTreeSet<Address> = lists.iter().flat_map(by_name).collect();
+    let replies = |one: &Address| {
         let reply =
             certificates.check_server(&one.host, one.port, cluster, TlsSupport::Unsupported);
-        if matches!(reply, Err(ServerFault::Unreachable(_))) {
-            return false;
-        }
-        let host = identify(one);
-        !new.iter().any(|other| identify(other).is_same(&host))
+        !matches!(reply, Err(ServerFault::Unreachable(_)))
     };
-    let leaving: BTreeSet<&Address> = earlier.iter().filter(|one| !new.contains(one)).collect();
     // Each lost arbiter can take seconds, while the services are down.
-    thread::scope(|scope| {
-        let ask = |one| (one, scope.spawn(move || is_other_server(one)));
-        let trials: Vec<_> = leaving.into_iter().map(ask).collect();
+    let mut alive = thread::scope(|scope| {
+        let ask = |one| (one, scope.spawn(move || replies(one)));
+        let trials: Vec<_> = suspects.iter().map(ask).collect();
         let mut alive = BTreeSet::new();
         for (one, trial) in trials {
             // A trial that has panicked does not show a loss.
@@ -84,5 +88,28 @@ pub(super) fn answering(
             }
         }
         alive
-    })
+    });
+    if alive.is_empty() {
+        return alive;
+    }
+    // A new arbiter may be an earlier one under another name.
+    let identify = |one: &Address| {
+        let found = resolve([one.host.clone()].into()).into_values();
+        let process = certificates.process_of_server(&one.host, one.port, cluster);
+        let host = Host {
+            addresses: found.flatten().flatten().collect(),
+            processes: process.into_iter().flatten().collect(),
+            ..Host::default()
+        };
+        (one.clone(), host)
+    };
+    let hosts: BTreeMap<Address, Host> = alive.iter().chain(new).map(identify).collect();
+    let is_same = |one: &Address, other: &Address| {
+        let both = hosts.get(one).zip(hosts.get(other));
+        one == other || both.is_some_and(|(one, other)| one.is_same(other))
+    };
+    let by_server = |list: &Vec<Address>| overruled(list, new, is_same);
+    let others: BTreeSet<Address> = lists.iter().flat_map(by_server).collect();
+    alive.retain(|one| others.contains(one));
+    alive
 }

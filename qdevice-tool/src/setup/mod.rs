@@ -46,4 +46,4 @@ mod wait;
 mod wish;
 
 pub(crate) use advice::{Obstacle, dry_run, join_needs_arbiters, obstacle};
-pub(crate) use earlier::check_earlier_arbiters;
+pub(crate) use earlier::{NewVote, check_earlier_arbiters};

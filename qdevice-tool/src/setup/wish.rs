@@ -112,7 +112,7 @@ pub(super) struct Answers {
     pub(super) own_node: Option<NodeId>,
     /// Why the disk of this node would not take the agreement of the nodes.
     pub(super) disk_fault: Option<String>,
-    /// Earlier arbiters that still answer, and are not one of the new ones. Only a take-over asks them.
+    /// Earlier arbiters that still answer, and that the new ones would overrule. Only a take-over asks them.
     pub(super) earlier: BTreeSet<Address>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,

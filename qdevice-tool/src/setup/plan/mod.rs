@@ -14,7 +14,7 @@ mod remove;
 mod take_over;
 mod terms;
 
-pub(super) use take_over::{check_lost, earlier_lists};
+pub(super) use take_over::{check_lost, earlier_lists, overruled};
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};

@@ -35,6 +35,23 @@ pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {
     lists
 }
 
+/// Returns the `earlier` arbiters whose votes a take-over to the `new` ones overrules.
+///
+/// Those that stay still decide, unless the added ones are a majority by themselves.
+pub(in crate::setup) fn overruled(
+    earlier: &[Address],
+    new: &[Address],
+    is_same: impl Fn(&Address, &Address) -> bool,
+) -> Vec<Address> {
+    let is_in = |one: &Address, list: &[Address]| list.iter().any(|other| is_same(one, other));
+    let added = new.iter().filter(|one| !is_in(one, earlier)).count();
+    let mut overruled = earlier.to_vec();
+    if added * 2 <= new.len() {
+        overruled.retain(|one| !is_in(one, new));
+    }
+    overruled
+}
+
 /// Fails if more than half of a list of earlier arbiters answer. `absent` names the nodes that may have their vote.
 pub(in crate::setup) fn check_lost(
     list: &[Address],
@@ -90,9 +107,8 @@ impl Plan {
                 return refuse_beside(&hosts.join(", "), &absent);
             }
         }
-        let still_answers = |one: &Address| !new.contains(one) && answers.earlier.contains(one);
         for list in &lists {
-            check_lost(list, still_answers, &absent)?;
+            check_lost(list, |one| answers.earlier.contains(one), &absent)?;
         }
         // A second plan ends the wait when the daemon runs. Its questions must come before the first step.
         if self.will_wait(node)
@@ -162,4 +178,29 @@ fn has_last_needed_vote(node: Node<'_>) -> bool {
             && members.map(|voter| voter.votes).sum::<u32>() < view.quorum
             && !node.peers().iter().any(|peer| view.has_vote(*peer))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn staying_arbiter_is_overruled_by_added_majority() {
+        let list = |hosts: &str| -> Vec<Address> {
+            let hosts = hosts.split_whitespace();
+            hosts.map(|host| Address::new(host, 5403)).collect()
+        };
+        for (earlier, new, expected) in [
+            ("a", "a", ""),
+            ("a", "b", "a"),
+            ("a", "a d", ""),
+            ("a", "a d e", "a"),
+            ("a b c", "a b d", "c"),
+            ("a b c", "a", "b c"),
+            ("a b c", "", "a b c"),
+        ] {
+            let found = overruled(&list(earlier), &list(new), Address::eq);
+            assert_eq!(found, list(expected), "{earlier} to {new}");
+        }
+    }
 }

@@ -2,9 +2,10 @@
 
 use super::votes::{Voter, Votes, keys};
 use crate::fixture;
-use crate::setup::plan::{arbiters_to_ask, earlier_lists};
+use crate::setup::answers::final_arbiters;
+use crate::setup::plan::{arbiters_to_ask, earlier_lists, overruled};
 use crate::setup::step::{Step, Stored};
-use crate::setup::wish::{Answer, Answers, Wish};
+use crate::setup::wish::{Address, Answer, Answers, Wish};
 use crate::site::{
     Conf, Corosync, Daemon, Fencing, Process, Sbd, Site, TWO_NODE, Watchdog, arbiters_of,
 };
@@ -368,10 +369,11 @@ impl World {
             };
             answers.arbiters.insert(arbiter, answer);
         }
-        answers.earlier = earlier_lists(site.node().unwrap().unwrap())
-            .concat()
-            .into_iter()
-            .collect();
+        let node = site.node().unwrap().unwrap();
+        let new = final_arbiters(node, wish);
+        for list in earlier_lists(node) {
+            answers.earlier.extend(overruled(&list, &new, Address::eq));
+        }
         answers
             .earlier
             .retain(|one| self.arbiters.contains_key(&*one.host));

@@ -3,10 +3,11 @@
 use super::beside_c_arbiter;
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
-use crate::conf::{Conf, Device, QNETD};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::daemon::Daemon;
 use crate::host::Host;
 use crate::interrupt;
+use crate::keys::NODE_DB;
 use crate::program::{Program, Side};
 use crate::scenario::administrator::{edit, run_tool};
 use crate::scenario::command_mistakes::expect_no_change;
@@ -14,6 +15,7 @@ use crate::scenario::command_sites::{both_join, conf_of, second_server, type_on,
 use crate::scenario::commands::{
     STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, on_node, places, split,
 };
+use crate::scenario::partitions::wait_for_status;
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Result, ensure};
 
@@ -65,6 +67,18 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                     take_over_later(cluster, arbiter, set, "--take-over")
                 })
             },
+        )
+        .by_name_only(),
+        scenario(
+            "mixed-take-over-more",
+            "a C arbiter refuses node 2 in a split; two more arbiters do not outvote it by a take-over",
+            |stage| beside_c_arbiter(stage, take_over_with_more),
+        )
+        .by_name_only(),
+        scenario(
+            "mixed-revoked",
+            "the arbiter rejects node 2 in a split; force-quorum and a take-over with another CA change nothing",
+            revoked,
         )
         .by_name_only(),
         scenario(
@@ -159,6 +173,38 @@ fn take_over_by_hand(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> 
     expect_partitions(cluster, &[1], &[2], &[2])
 }
 
+fn take_over_with_more(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> {
+    let [first, second, third] = [0, 1, 2].map(|index| addresses(3)[index]);
+    let host = cluster.add_host("third", third)?;
+    let _third = start_c_arbiter(cluster, &host)?;
+    split(cluster, &[1], &[2], &[1])?;
+    let set = format!("arbiters set {first} {second} {third} --yes");
+    expect_refusal(cluster, 2, &set, "--take-over")?;
+    expect_refusal(cluster, 2, &format!("{set} --take-over"), ANSWERS)?;
+    expect_partitions(cluster, &[1], &[2], &[1])?;
+    arbiter.kill()
+}
+
+fn revoked(stage: &Stage<'_>) -> Result<Outcome> {
+    with_nodes(stage, 2, "", |cluster, join| {
+        both_join(cluster, join)?;
+        let (_second, join) = second_server(cluster)?;
+        let revoke = format!("corosync-qnetd-tool certs revoke {CLUSTER} --node n2 --yes");
+        run_tool(cluster, cluster.qnetd_host(), &revoke)?;
+        wait_for_status(cluster, 2, "is rejected", |status| {
+            status["link"]["state"] != "connected"
+        })?;
+        split(cluster, &[1], &[2], &[1])?;
+        let certificates = || type_on(cluster, 2, &format!("cksum {NODE_DB}/cert9.db"));
+        let before = certificates()?;
+        for command in ["force-quorum --yes", &format!("{join} --take-over --yes")] {
+            expect_no_change(cluster, 2, command, ANSWERS)?;
+        }
+        ensure!(certificates()? == before, "node 2 has other certificates");
+        expect_partitions(cluster, &[1], &[2], &[1])
+    })
+}
+
 fn take_over_later(cluster: &Cluster, arbiter: Daemon, set: &str, take_over: &str) -> Result<()> {
     arbiter.kill()?;
     type_on(cluster, 2, STOP)?;
@@ -227,18 +273,23 @@ fn new_address(stage: &Stage<'_>, arbiter: Side, second_node: Side) -> Result<Ou
 /// Starts a C arbiter on a second host.
 fn other_c_arbiter(cluster: &Cluster) -> Result<(Host, Daemon)> {
     let host = cluster.add_host("second", addresses(2)[1])?;
+    let daemon = start_c_arbiter(cluster, &host)?;
+    Ok((host, daemon))
+}
+
+fn start_c_arbiter(cluster: &Cluster, host: &Host) -> Result<Daemon> {
     let program = cluster.programs().path(Side::C, Program::Qnetd);
     host.succeed("mkdir", &["-p", "/run/corosync-qnetd"])?;
     let daemon = Daemon::start(
-        &host,
+        host,
         &program.map_err(anyhow::Error::msg)?,
         &["-f", "-s", "off"],
     )?;
-    interrupt::until("the port of the second arbiter", EVENT_TIMEOUT, || {
+    interrupt::until("the port of the C arbiter", EVENT_TIMEOUT, || {
         let sockets = host.succeed("ss", &["-Htln"])?;
         Ok(sockets.contains(":5403").then_some(()))
     })?;
-    Ok((host, daemon))
+    Ok(daemon)
 }
 
 fn template(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> {
