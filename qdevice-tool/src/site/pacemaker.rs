@@ -5,6 +5,7 @@ use libqdevice::base::NodeId;
 use roxmltree::{Document, Node};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::Output;
 use tool_common::program;
 use tool_common::service::Service;
 
@@ -49,12 +50,18 @@ impl Pacemaker {
             PacemakerSettings::parse(&String::from_utf8_lossy(&output.stdout)).map(Self::Running)
         } else if unit.is_masked() {
             Ok(Self::Unused)
-        } else if unit.is_started()? {
+        } else if !is_unreachable(&output) && unit.is_started()? {
             Err(Unknown(format!("cibadmin ended with {}", output.status)))
         } else {
             Ok(Self::Stopped)
         }
     }
+}
+
+/// Whether `cibadmin` has found no Pacemaker, as while its unit starts or fails again and again. Another user may only lack the right.
+fn is_unreachable(output: &Output) -> bool {
+    // `CRM_EX_DISCONNECT` of Pacemaker.
+    output.status.code() == Some(102) && rustix::process::geteuid().is_root()
 }
 
 /// The transient attributes have a standby that ends with the next reboot.

@@ -132,6 +132,7 @@ impl Trial<'_> {
                 "mount -t tmpfs tmpfs /var/lib/pacemaker/cib; touch /var/lib/pacemaker/cib/cib.xml",
             )?;
             self.hang("n1", "cibadmin", &[SURVIVES, LATE, "granted"])?;
+            self.pacemaker_does_not_come_up()?;
             machines.run("n1", "umount /var/lib/pacemaker/cib")?;
         } else {
             println!("skip  a hanging cibadmin: pacemakerd is not installed");
@@ -145,6 +146,19 @@ impl Trial<'_> {
             }
         }
         expect_content(machines)
+    }
+
+    /// A program that answers with a failure has made its check.
+    fn pacemaker_does_not_come_up(&self) -> Result<()> {
+        self.machines.run(
+            "n1",
+            r#"mkdir /run/failing; printf '#!/bin/sh\nexit 102\n' | install /dev/stdin /run/failing/cibadmin
+            printf '#!/bin/sh\n[ "$*" != "is-active pacemaker" ] || exec echo activating\nexec /run/bin/systemctl "$@"\n' |
+            install /dev/stdin /run/failing/systemctl"#,
+        )?;
+        let wait = "PATH=/run/failing:$PATH corosync-qdevice-tool wait --safe 0 || echo status $?";
+        let words = ["but Pacemaker does not", "status 1\n"];
+        until_printed(self.machines, "n1", wait, &words).map(drop)
     }
 
     /// Opening a pipe without a writer hangs, as pmxcfs can.
