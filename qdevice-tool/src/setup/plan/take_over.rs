@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn staying_arbiter_is_overruled_by_added_majority() {
+    fn added_majority_overrules_staying_arbiter() {
         let list = |hosts: &str| -> Vec<Address> {
             let hosts = hosts.split_whitespace();
             hosts.map(|host| Address::new(host, 5403)).collect()

@@ -96,10 +96,14 @@ impl Corosync for Library {
         retry(self.retries, register, |error| *error == CsError::TRY_AGAIN)
             .await
             .map_err(RegisterFault::Register)?;
-        self.votequorum
-            .run(VotequorumClient::track)
-            .await
-            .map_err(RegisterFault::Info)?
+        // It says the same while a ring forms, as when this node has just started and meets the others.
+        let track = async || {
+            let tracked = self.votequorum.run(VotequorumClient::track).await;
+            tracked.map_err(RegisterFault::Info)?
+        };
+        let is_forming =
+            |fault: &RegisterFault| matches!(fault, RegisterFault::Track(CsError::TRY_AGAIN));
+        retry(self.retries, track, is_forming).await
     }
 
     async fn end_old_vote(&mut self) -> Result<(), RegisterFault> {
