@@ -6,7 +6,7 @@
 use super::{Outcome, Scenario, Stage};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
-use crate::conf::{Conf, Device, QNETD};
+use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::fake_server::FakeServer;
 use crate::interrupt;
 use crate::program::Side;
@@ -164,14 +164,16 @@ fn answered(cluster: &Cluster, since: Moment) -> Duration {
     longest
 }
 
-/// Counts the log lines of both qdevices. Ignores debug messages.
+/// Counts the log lines of both qdevices. Ignores debug messages, and the announcements of health, which every split causes.
 fn lines(cluster: &Cluster) -> Result<usize> {
     let mut count = 0;
+    let announcement = format!("info    Cluster {CLUSTER} is ");
     for id in cluster.ids() {
         let text = fs::read_to_string(cluster.node(id)?.qdevice()?.output())?;
         // Three words of time, then the level.
         let levels = text
             .lines()
+            .filter(|line| !line.contains(&announcement))
             .filter_map(|line| line.split_whitespace().nth(3));
         count += levels.filter(|level| LEVELS.contains(level)).count();
     }
