@@ -36,7 +36,10 @@ const LAYERS: [(&str, &[&str]); 15] = [
         &["base", "wire", "report", "ipc", "settings", "corosync_conf"],
     ),
     ("tls", &["base", "wire", "events", "report", "io", "certs"]),
-    ("notify", &["base", "events", "report", "settings", "io"]),
+    (
+        "notify",
+        &["base", "events", "report", "ipc", "settings", "io"],
+    ),
 ];
 
 /// Fails if a module uses another module that `LAYERS` does not allow. The error lists each use.
