@@ -70,6 +70,9 @@ fn suggests_similar_commands() {
         1,
     );
     expect("history --tabel", "'--table'", 1);
+    expect("show", "exists: 'status'", 1);
+    expect("--show", "Did you mean 'corosync-qnetd-tool status'?", 1);
+    expect("shutdwn", "'shutdown'", 1);
 }
 
 #[test]

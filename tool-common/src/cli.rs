@@ -7,7 +7,7 @@ use crate::command_line::{Form, Invocation, Task, UsageError};
 use crate::tool::{Exit, Tool};
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::{ContextKind, ContextValue};
-use clap::{Arg, ArgAction, Args, FromArgMatches as _, Subcommand, ValueHint};
+use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches as _, Subcommand, ValueHint};
 use libqdevice::io::options::BadOption;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -210,7 +210,7 @@ pub fn typed<C: Commands>(
     usual_socket: &str,
     args: &[OsString],
 ) -> Result<(C, Context), clap::Error> {
-    let matches = declaration::<C>().try_get_matches_from(args)?;
+    let matches = parse_words::<C>(args)?;
     let global = GlobalOptions::from_arg_matches(&matches)?;
     let command = match matches.subcommand() {
         Some(_) => C::from_arg_matches(&matches)?,
@@ -226,6 +226,27 @@ pub fn typed<C: Commands>(
         },
     };
     Ok((command, context))
+}
+
+fn parse_words<C: Commands>(args: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    declaration::<C>()
+        .try_get_matches_from(args)
+        .map_err(without_careless_shutdown)
+}
+
+/// Proposes `status` in place of `shutdown`, which clap finds similar to words such as `show`.
+fn without_careless_shutdown(mut error: clap::Error) -> clap::Error {
+    let (Some(ContextValue::String(word)), Some(ContextValue::Strings(names))) = (
+        error.get(ContextKind::InvalidSubcommand),
+        error.get(ContextKind::SuggestedSubcommand),
+    ) else {
+        return error;
+    };
+    if !word.starts_with("shu") && names.iter().any(|name| name == "shutdown") {
+        let status = ContextValue::Strings(vec!["status".to_owned()]);
+        error.insert(ContextKind::SuggestedSubcommand, status);
+    }
+    error
 }
 
 /// Names the subcommand that is most similar to a long option on this command line, if there is one.
@@ -250,7 +271,7 @@ fn similar_command<C: Commands>(word: &str) -> Option<String> {
     if C::has_subcommand(word) {
         return Some(word.to_owned());
     }
-    let error = declaration::<C>().try_get_matches_from(["", word]).err()?;
+    let error = parse_words::<C>(&["".into(), word.into()]).err()?;
     // clap sorts the best match to the end.
     if let ContextValue::Strings(names) = error.get(ContextKind::SuggestedSubcommand)? {
         names.last().cloned()
