@@ -206,6 +206,10 @@ fn join_on_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         let command =
             format!("corosync-qdevice-tool {join} --dry-run | grep 'belongs on each node'");
         run_tool(cluster, cluster.qnetd_host(), &command)?;
+        let pasted = format!(
+            "! corosync-qdevice-tool {join} && ! test -e /etc/corosync/qdevice/net/nssdb/cert9.db"
+        );
+        run_tool(cluster, cluster.qnetd_host(), &pasted)?;
         let new_machine = cluster.add_host("second", addresses(2)[1])?;
         run_tool(cluster, &new_machine, &format!("! {command}")).map(drop)
     })
