@@ -71,6 +71,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     if two_node.is_none() && node.conf.text.is_set(TWO_NODE) {
         edits.extend(end_two_node(node));
     }
+    plan.warnings.extend(lost_settings(&node.conf.text));
     let new = plan.change(node, Edits(edits))?;
     if reloads {
         plan.reload(node, &new)?;
@@ -83,6 +84,36 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     plan.delete_files(&site.daemon);
     Ok(plan)
 }
+
+/// Lists the settings of the device that a later `join` would not write.
+fn lost_settings(conf: &CorosyncConf) -> Option<String> {
+    let mut lines = Vec::new();
+    for key in conf.keys() {
+        let Some(name) = key.name.strip_prefix("quorum.device.") else {
+            continue;
+        };
+        if !KEYS_OF_JOIN.contains(&name) {
+            let value = String::from_utf8_lossy(key.value);
+            lines.push(format!("\n  {}: {value}", key.name));
+        }
+    }
+    (!lines.is_empty()).then(|| {
+        format!(
+            "This also deletes your own settings of the device. If you join again, add them to corosync.conf afterwards:{}",
+            lines.concat()
+        )
+    })
+}
+
+/// Keys of the device that `join` writes, by the token and its own options.
+const KEYS_OF_JOIN: [&str; 6] = [
+    "model",
+    "votes",
+    "net.host",
+    "net.port",
+    "net.algorithm",
+    "net.tls",
+];
 
 /// Fails if an editor has deleted the section of the device, but has left its votes in `expected_votes`.
 fn check_expected_votes(node: Node<'_>) -> Result<()> {

@@ -19,6 +19,26 @@ fn unfinished_join_gives_two_node_back() {
 }
 
 #[test]
+fn remove_lists_the_settings_that_join_does_not_write() {
+    let listed = |world: &World| {
+        let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
+        let warnings = plan.warnings.join("\n");
+        let lines = warnings.lines().filter_map(|line| line.strip_prefix("  "));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let mut world = joined(2, Algorithm::FfSplit);
+    assert_eq!(listed(&world), [""; 0]);
+    let device = "device {\nmodel: net\nvotes: 1\nnet {\nhost: a\ntie_breaker: 2\n}\nheuristics {\nexec_a: /bin/a -b\n}\n}\n";
+    world.nodes[0].file = conf(2, device);
+    world.nodes[0].boot();
+    let expected = [
+        "quorum.device.net.tie_breaker: 2",
+        "quorum.device.heuristics.exec_a: /bin/a -b",
+    ];
+    assert_eq!(listed(&world), expected);
+}
+
+#[test]
 fn remove_asks_about_the_time_between() {
     let asks = |world: World| {
         let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
