@@ -12,7 +12,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 /// Runs a program with this input. The error of a late program has the kind `TimedOut`.
 pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
@@ -46,6 +46,8 @@ pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
 fn output(mut command: Command, lock: Option<File>, input: &[u8]) -> io::Result<Output> {
     let file = match lock {
         Some(file) => file,
+        // The server gives its programs no input, and runs on kernels without memfd_create.
+        None if input.is_empty() => return command.stdin(Stdio::null()).output(),
         None => memfd_create("input", MemfdFlags::CLOEXEC)?.into(),
     };
     flock(&file, FlockOperation::LockExclusive)?;

@@ -26,8 +26,8 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
 pub fn rename_to_new(from: &Path, to: &Path) -> io::Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
         Ok(()) => sync_name(to),
-        // The file system has no such operation.
-        Err(Errno::INVAL) if !to.exists() => rename(from, to),
+        // The file system has no such operation, or Linux is older than 3.15.
+        Err(Errno::INVAL | Errno::NOSYS) if !to.exists() => rename(from, to),
         Err(error) => Err(error.into()),
     }
 }
