@@ -17,6 +17,7 @@ pub mod program;
 pub mod screen;
 pub mod service;
 pub mod shutdown;
+pub mod supervisor;
 pub mod table;
 pub mod tool;
 pub mod watch;

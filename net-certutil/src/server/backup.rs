@@ -5,6 +5,7 @@
 
 use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::{AUTHORITY_FILE, existing_authority};
+use crate::server::daemon::control;
 use crate::server::database_dir::{self, FILES, beside, is_ours, server_dir};
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
@@ -25,6 +26,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tool_common::supervisor::Supervisor;
 
 /// Fails if [`backup`] would.
 pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
@@ -101,11 +103,17 @@ impl Moved {
         let [dir, disabled] =
             [&self.dir, &disabled].map(|path| shell_word(&path.to_string_lossy()));
         let undo = if self.dir.exists() { "/*" } else { "" };
+        let way_back = match Supervisor::find() {
+            Supervisor::Systemd => {
+                format!("run: mv {disabled}{undo} {dir}, then {}", control("start"))
+            }
+            Supervisor::Container => format!("restore {file} into a new volume"),
+        };
         let steps = format!(
             "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
              {restore_command} {file}\nWhen all nodes are connected there, delete {file} and the files in {disabled}.\n\
              Keep that directory, because it prevents a start without TLS.\n\
-             To stay here instead, stop the new server for good and run: mv {disabled}{undo} {dir}, then systemctl start corosync-qnetd"
+             To stay here instead, stop the new server for good and {way_back}"
         );
         if self.was_running || !database_dir::is_mount_point(&self.dir) {
             return steps;
@@ -207,10 +215,13 @@ pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<M
     };
     let state = if file == Path::new("-") {
         // Another program may have read a complete output, so the database stays disabled.
-        "The server is stopped and can no longer start. Run this command again."
+        "The server is stopped and can no longer start. Run this command again.".to_owned()
     } else {
         database_dir::put_in(&disabled, dir).map_err(failed)?;
-        "The server was not moved. Start it again: systemctl start corosync-qnetd"
+        format!(
+            "The server was not moved. Start it again: {}",
+            control("start")
+        )
     };
     let cause = failure.lines(Side::Server).join("\n");
     Err(Failure::failed(format!("{state}\n{cause}")).exiting_with(failure.exit()))
@@ -306,9 +317,10 @@ impl Stopped {
     /// file with its process id.
     pub(super) fn check(dir: &Path) -> Result<Self, Failure> {
         let running = || {
-            Failure::failed(
-                "corosync-qnetd is running. Stop it first: systemctl stop corosync-qnetd",
-            )
+            Failure::failed(format!(
+                "corosync-qnetd is running. Stop it first: {}",
+                control("stop")
+            ))
         };
         let dir =
             lock_directory(dir, FlockOperation::NonBlockingLockExclusive).map_err(|_| running())?;
@@ -354,9 +366,10 @@ fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failur
         )]
         std::thread::sleep(Duration::from_millis(100));
     }
-    Err(Failure::failed(
-        "corosync-qnetd does not stop. Stop it: systemctl stop corosync-qnetd",
-    ))
+    Err(Failure::failed(format!(
+        "corosync-qnetd does not stop. Stop it: {}",
+        control("stop")
+    )))
 }
 
 /// Writes a new file that only its owner can read. Writes to `out` if `file` is `-`.

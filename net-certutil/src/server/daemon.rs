@@ -12,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::doctor::{self, DaemonOptions};
+use tool_common::supervisor::Supervisor;
 
 const NAME: &str = "corosync-qnetd";
 
@@ -42,6 +43,11 @@ impl Daemon {
         let paths = (fs::canonicalize(dir), fs::canonicalize(&self.database));
         dir == self.database || matches!(paths, (Ok(one), Ok(other)) if one == other)
     }
+}
+
+/// Returns the command with which an administrator starts or stops the daemon.
+pub(super) fn control(action: &str) -> String {
+    Supervisor::find().command(action, NAME)
 }
 
 /// Fails if an operation would report success, although it has missed the database of the daemon or locks its nodes out.
@@ -91,11 +97,12 @@ pub(super) fn check_no_certified_nodes(daemon: Source<'_>) -> Result<(), Failure
     };
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
     if nodes.any(|node| node.protection != Protection::Plain) {
-        return Err(Failure::failed(
+        return Err(Failure::failed(format!(
             "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would lose the \
-             vote. Fix: put the files back. Or run systemctl stop corosync-qnetd, and then corosync-qnetd-tool restore \
+             vote. Fix: put the files back. Or run {}, and then corosync-qnetd-tool restore \
              FILE. Without a backup, stop the server, run this command again, and let every node of every cluster join again",
-        ));
+            control("stop")
+        )));
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::server::archive::Backup;
 use crate::server::backup::{self, secrecy_warning};
-use crate::server::daemon::Daemon;
+use crate::server::daemon::{Daemon, control};
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, fault_of_list};
 use crate::server::tokens::{self, Issued, TokenRequest, Uniqueness, ended_text};
@@ -12,6 +12,8 @@ use crate::shared::failure::Failure;
 use crate::shared::listing::SCHEMA;
 use libqdevice::certs::{DenyList, Side, shell_word};
 use serde::Serialize;
+use std::io::{self, IsTerminal as _};
+use std::path::Path;
 use std::time::Duration;
 
 /// Creates a token and prints the command for the nodes: to join, or with `--renew`, to get new certificates.
@@ -153,6 +155,7 @@ fn selection(call: &ServerCall) -> Result<Revocation, Failure> {
 }
 
 pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    check_output(&call.file)?;
     backup::backup(&env.database(Side::Server), &call.file, env.out)?;
     warn_of_invalid_list(env);
     env.print_error(secrecy_warning(&call.file));
@@ -160,8 +163,20 @@ pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
 }
 
 pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+    check_output(&call.file)?;
     let moved = backup::relocate(&env.database(Side::Server), &call.file, env.out)?;
     env.print_error(moved.next_steps(&call.file, "corosync-qnetd-certutil --restore"));
+    Ok(())
+}
+
+/// Fails if the archive would go to a terminal, which changes its bytes. `docker exec -t` has one, also before a `>`.
+fn check_output(file: &Path) -> Result<(), Failure> {
+    if file == Path::new("-") && io::stdout().is_terminal() {
+        return Err(Failure::usage(
+            "The output is a terminal, which would damage the backup. Nothing was changed. Fix: redirect it with >FILE, \
+             and leave out the option -t of docker, podman or ssh. docker compose needs the option -T",
+        ));
+    }
     Ok(())
 }
 
@@ -170,9 +185,7 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
     warn_of_invalid_list(env);
     match restored {
         Restored::Merged(merged) => {
-            env.print(format_args!(
-                "{merged} Start it: systemctl start corosync-qnetd"
-            ));
+            env.print(format_args!("{merged} Start it: {}", control("start")));
         }
         Restored::Replaced { old } => {
             if let Some(old) = old {
@@ -184,11 +197,11 @@ pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failur
                      starts. In that case, put it back first",
                 );
             }
-            env.print(
+            env.print(format_args!(
                 "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
                  Two servers must never answer under one name or address: both halves of a cluster could get the vote.\n\
-                 Start it: systemctl start corosync-qnetd\nIf its address has changed, run on each node: \
-                 corosync-qdevice-net-certutil --configure HOST..., with all arbiters of the cluster",
+                 Start it: {}\nIf its address has changed, run on each node: \
+                 corosync-qdevice-net-certutil --configure HOST..., with all arbiters of the cluster", control("start"))
             );
         }
     }

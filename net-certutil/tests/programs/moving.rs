@@ -114,6 +114,23 @@ fn backup_restores_server_on_new_host() {
 }
 
 #[test]
+fn archive_does_not_go_to_a_terminal() {
+    let Some(host) = crate::host::enrolled() else {
+        return;
+    };
+    let before = host.files("qnetd");
+    for option in ["--backup", "--move"] {
+        let terminal = fs::File::options().write(true).open("/dev/ptmx").unwrap();
+        let mut command = host.command(OURS.server, &[option, "-"]);
+        let output = command.stdout(terminal).output().unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{message}");
+        assert!(message.contains("is a terminal"), "{message}");
+    }
+    assert_eq!(host.files("qnetd"), before);
+}
+
+#[test]
 fn restore_keeps_server_that_has_clusters() {
     let Some(host) = Host::new() else {
         return;

@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use tool_common::address;
 use tool_common::answer::{Failed, Source};
 use tool_common::doctor::{DaemonOptions, is_stopped, options_file, without_report};
+use tool_common::supervisor::Supervisor;
 
 pub(crate) const DAEMON: &str = "corosync-qnetd";
 
@@ -33,7 +34,8 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
             Code::PortInUse,
             format!("corosync-qnetd is not running, and another program uses its port {port}"),
             format!(
-                "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run systemctl start {DAEMON}"
+                "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run {}",
+                Supervisor::find().command("start", DAEMON)
             ),
         ),
         Err(fault) => without_report(DAEMON, fault),
@@ -117,10 +119,15 @@ const ENROL: &str =
 
 /// Returns the instruction for a change of the daemon's options, such as `remove the option -l`.
 pub(super) fn with_options(change: &str) -> String {
-    format!(
-        "{change} in COROSYNC_QNETD_OPTIONS in {}, then run systemctl restart {DAEMON}",
-        options_file(DAEMON)
-    )
+    match Supervisor::find() {
+        Supervisor::Systemd => format!(
+            "{change} in COROSYNC_QNETD_OPTIONS in {}, then run systemctl restart {DAEMON}",
+            options_file(DAEMON)
+        ),
+        Supervisor::Container => format!(
+            "{change} in the arguments of the container (with Compose: in its line \"command\"), then create the container anew"
+        ),
+    }
 }
 
 pub(super) fn listens_on_loopback(status: &ServerReport) -> bool {

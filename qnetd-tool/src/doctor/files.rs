@@ -10,6 +10,7 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use tool_common::doctor::{is_denied, no_permission};
+use tool_common::supervisor::Supervisor;
 
 /// Checks that the daemon's user, and nobody else, can read the private keys.
 pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding> {
@@ -29,7 +30,10 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
         return Some(Finding::error(
             Code::KeysUnreadable,
             format!("User {} of corosync-qnetd cannot read {shown}", user.0),
-            format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
+            run_as_root(&format!(
+                "chown -R {} {shown} && chmod -R u+rwX {shown}",
+                user.0
+            )),
         ));
     }
     for parent in database.ancestors().skip(1) {
@@ -41,7 +45,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
                     "User {} of corosync-qnetd cannot enter {parent}, so it cannot read {shown}",
                     user.0
                 ),
-                format!("run chmod o-rwx {shown} && chmod a+x {parent}"),
+                run_as_root(&format!("chmod o-rwx {shown} && chmod a+x {parent}")),
             ));
         }
     }
@@ -52,7 +56,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
     Some(Finding::warning(
         Code::KeysExposed,
         format!("Every user of this host can read the private keys in {shown}"),
-        format!("run chmod o-rwx {shown}"),
+        run_as_root(&format!("chmod o-rwx {shown}")),
     ))
 }
 
@@ -83,7 +87,7 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
             "User {} of corosync-qnetd cannot use the tokens in {dir}, so no node can join",
             user.0
         ),
-        format!("run chown -R {} {database} {dir}", user.0),
+        run_as_root(&format!("chown -R {} {database} {dir}", user.0)),
     ))
 }
 
@@ -136,10 +140,17 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
                 "User {} of corosync-qnetd cannot save votes in {shown}: {HARM}",
                 user.0
             ),
-            format!("run chown -R {} {shown} && chmod -R u+rwX {shown}", user.0),
+            run_as_root(&format!(
+                "chown -R {} {shown} && chmod -R u+rwX {shown}",
+                user.0
+            )),
         ),
         Some(_) | None => Finding::ok(format!("Votes can be saved in {shown}")),
     }
+}
+
+fn run_as_root(commands: &str) -> String {
+    format!("run {}", Supervisor::find().as_root(commands))
 }
 
 /// Whether a user has the permissions for a file. `permissions` is a combination of [`READ`],

@@ -42,6 +42,7 @@ use tool_common::cli::Format;
 use tool_common::deadline::{self, Question, ask};
 use tool_common::doctor::{self, DaemonOptions};
 use tool_common::program;
+use tool_common::supervisor::Supervisor;
 use tool_common::tool::Exit;
 use tool_common::words;
 
@@ -278,8 +279,8 @@ fn ask_machine(
     clusters: &[ClusterReport],
 ) -> Vec<Question<Vec<Finding>>> {
     let mut questions = vec![ask("the clock", || Vec::from_iter(check_clock()))];
-    // A forwarder may have any port.
-    if !status.is_some_and(listens_on_loopback) {
+    // A forwarder may have any port, and a container cannot see the firewall of its host.
+    if !status.is_some_and(listens_on_loopback) && Supervisor::find() == Supervisor::Systemd {
         let listen = status.and_then(|status| address::split(&status.listen));
         let port = listen.map_or(places.port, |(_, port)| port);
         let has_nodes = clusters

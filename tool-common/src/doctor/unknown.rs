@@ -2,6 +2,7 @@
 
 use crate::answer::Failed;
 use crate::deadline::late_sources;
+use crate::supervisor::Supervisor;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
@@ -54,6 +55,7 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
             "{daemon} is running. It is the C program: see {daemon}-tool -s for its state"
         ));
     }
+    let supervisor = Supervisor::find();
     if let Failed::Connect(error) = fault {
         if is_denied(error) {
             return no_permission(daemon);
@@ -63,7 +65,9 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
                 Code::DaemonStopped,
                 format!("Cannot connect to {daemon}: {}", Plain(error)),
                 format!(
-                    "run systemctl start {daemon} (if that fails, journalctl -t {daemon} shows why)"
+                    "run {} (if that fails, {} shows why)",
+                    supervisor.command("start", daemon),
+                    supervisor.log_command("-t", daemon)
                 ),
             );
         }
@@ -72,6 +76,9 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
     Finding::warning(
         Code::CheckFailed,
         format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
-        format!("run journalctl -u {daemon} to see whether the daemon hangs or has failed"),
+        format!(
+            "run {} to see whether the daemon hangs or has failed",
+            supervisor.log_command("-u", daemon)
+        ),
     )
 }
