@@ -1,11 +1,12 @@
 #!/bin/bash
 # collect.sh TARBALL FILES [OPTION...]: puts the Debian packages into FILES/apt, and rpm packages of the same programs into FILES/rpm.
 #
-# deb.sh must have built the Debian packages from TARBALL. The options are for rpmbuild. dist/sign makes repositories of the folders.
+# dist/build-in-root must have built the Debian packages from TARBALL. The options are for rpmbuild. dist/sign makes repositories of the folders.
 set -eu
 tarball=$(readlink -f "$1") files=$2
 shift 2
-. "$(dirname "$0")/../tests/packages/lib.sh"
+# shellcheck source=dist/build-root.sh
+. "$(dirname "$0")/build-root.sh"
 build=$work/build-root/build
 
 say "Pack the same programs as rpm"

@@ -2,13 +2,14 @@
 # release.sh TARBALL BILL FILES: puts everything that a release publishes into the folder FILES. dist/sign comes next.
 #
 # TARBALL and BILL are the source and its bill of materials. rpm packages and the container get the programs of
-# the Debian packages, which deb.sh has built in the same root.
+# the Debian packages, which dist/build-in-root has built in the same root.
 set -eu
 tarball=$(readlink -f "$1") bill=$(readlink -f "$2") files=$3
-. "$(dirname "$0")/../tests/packages/lib.sh"
+# shellcheck source=dist/build-root.sh
+. "$(dirname "$0")/build-root.sh"
 build=$work/build-root/build
 
-"$here/../../dist/collect.sh" "$tarball" "$files"
+"$dist/collect.sh" "$tarball" "$files"
 mkdir "$build"
 mv "$files" "$build/files"
 cp "$tarball" "$bill" "$build/files"
@@ -45,7 +46,7 @@ for package in files/apt/corosync-qnetd_*.deb; do
     rm -rf programs image
     dpkg-deb -x "$package" programs
     mv programs/usr/bin programs/release
-    [ "$debian" = amd64 ] && tools=/bin || tools=/opt/$debian/bin
+    [ "$debian" = amd64 ] && tools=/ || tools=/opt/$debian
     source/dist/container/image programs image "$tools"
     same_times image
     processor=${debian%hf}

@@ -1,4 +1,5 @@
-# Builds the files of a release for all processors, signs them, and publishes them as GitHub Pages. docs/design/release.md has the set-up.
+# Builds the files of a release for all processors, signs them, and publishes them as GitHub Pages. Also pushes the image.
+# docs/design/release.md has the set-up.
 name: Release
 
 on:
@@ -61,3 +62,22 @@ jobs:
           path: site
       - id: pages
         uses: actions/deploy-pages@v4
+
+  image:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release-files
+      - name: Push
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          printenv TOKEN | skopeo login --username "$GITHUB_ACTOR" --password-stdin ghcr.io
+          for tag in "$GITHUB_REF_NAME" latest; do
+            skopeo copy --all "oci-archive:$(ls ./*.oci.tar)" "docker://ghcr.io/${GITHUB_REPOSITORY,,}:$tag"
+          done

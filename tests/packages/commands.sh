@@ -68,6 +68,16 @@ all_remove() {
             ! systemctl is-enabled corosync-qdevice && ! ls /etc/corosync/qdevice/net/nssdb"
     done
 }
+# Starts both nodes anew as a cluster that has never had a device.
+without_device() {
+    local name
+    for name in node1 node2; do
+        on $name 'systemctl stop corosync; rm -rf /etc/corosync/qdevice/net/nssdb /var/lib/corosync/qdevice*'
+        two_nodes | on $name "cat >$conf"
+    done
+    for name in node1 node2; do on $name 'systemctl start corosync'; done
+    soon "the nodes are one cluster" are_together
+}
 
 # Gives a file a change that only a reload shows to be impossible. join must say so, and leave the file as it is.
 refuses_reload() { # FILE ARGUMENTS

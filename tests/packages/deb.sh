@@ -15,33 +15,8 @@ tarball=$(readlink -f "$1")
 . "$here/agent.sh"
 . "$here/fips.sh"
 . "$here/signatures.sh"
-mkdir -p "$work/deb"
+. "$here/questions.sh"
 
-build() {
-    local root=$work/build-root
-    say "Set up a clean Debian 12 for the build"
-    with_progress "$work/build-root.log" build_root || return
-    rm -rf "$root/build" "$work"/deb/*
-    mkdir "$root/build"
-    tar -xJf "$tarball" -C "$root/build"
-    say "Compile and pack, without a network"
-    with_progress "$work/deb/build.log" in_build_root sh -c 'cd /build/corosync-* && dpkg-buildpackage -b -us -uc' || return
-    [ -z "${ARM:-}" ] || build_for_arm || return
-    cp "$root"/build/{*.deb,*.changes,*.buildinfo} "$work/deb/"
-    rm -rf "$root/build"
-}
-
-# With 32 bits only the server: no test runs a node's calls into corosync there.
-build_for_arm() {
-    local arm profiles
-    for arm in $arms; do
-        profiles=nocheck
-        [ $arm != armhf ] || profiles+=,pkg.corosync-qdevice.server-only
-        say "Compile and pack for $arm"
-        with_progress "$work/deb/build-$arm.log" \
-            in_build_root sh -c "cd /build/corosync-*/ && dpkg-buildpackage -b -us -uc -a$arm -d -P$profiles" || return
-    done
-}
 # What is left of the files and folders of both packages.
 leftovers() {
     sh_inside '! find / -xdev \( -path /proc -o -path /sys -o -path /root -o -path /tmp -o -path /var/log -o -path "/var/tmp/systemd-private*" \) -prune -o \
@@ -237,7 +212,7 @@ upgrade() {
     down
 }
 
-[ "${SKIP_BUILD:-}" = 1 ] || build || exit 1
+[ "${SKIP_BUILD:-}" = 1 ] || "$dist/build-in-root" "$tarball" || exit 1
 [ "${BUILD_ONLY:-}" != 1 ] || exit 0
 say "lintian of Debian 13"
 check "lintian has nothing to say" lintian_is_content
@@ -248,7 +223,7 @@ c_packages
 for trial in ${TRIALS:-signed_repositories installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
     verdict_reboots verdict_key_file metrics_timer commands_pcs crmsh_with_token crmsh_copies_key guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
     guide_proxmox guide_ansible guide_template guide_prometheus guide_tasks guide_lost_arbiter guide_outdated_node \
-    guide_container guide_compose}; do
+    guide_drill guide_daily_questions guide_pcs_new_node guide_debian_13 guide_container guide_compose}; do
     "$trial" || check "the machines of $trial boot" false
 done
 summary

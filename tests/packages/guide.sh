@@ -6,6 +6,12 @@ machines="server node1 node2"
 
 # on MACHINE COMMAND: runs a shell command.
 on() { "$here/sysboot.sh" in "$1" sh -c "$2"; }
+# online MACHINE COMMAND: the same with the network and the CAs of this machine, which lead to its mirrors.
+online() {
+    on "$1" 'mkdir -p /usr/local/share/ca-certificates'
+    tar -C /usr/local/share/ca-certificates -ch . | on "$1" 'tar -C /usr/local/share/ca-certificates -x && update-ca-certificates' &&
+        "$here/sysboot.sh" online "$1" sh -c "$2"
+}
 
 # Starts the server and a running cluster of two nodes. The server's network namespace has the switch.
 lan_up() {
@@ -48,6 +54,14 @@ boots() { # MACHINE
     SB_HOOK=$work/names "$here/sysboot.sh" up "$1" "$root" "$lan-$1"
 }
 reboots() { "$here/sysboot.sh" down "$1" && boots "$1"; }
+# The new network namespace knows none of the old connections.
+loses_power() { # NODE NUMBER
+    ip -n "$lan-server" link delete "$1"
+    kill -KILL "$(cat "$SB_DIR/$1/init.pid")"
+    "$here/sysboot.sh" down "$1" 2>/dev/null
+    ip netns delete "$lan-$1"
+    plugs_in "$@"
+}
 
 lan_down() {
     local name
@@ -113,6 +127,13 @@ documented() {
 # typed MACHINE COMMAND: replaces the words in capitals.
 typed() {
     local command=${2/#apt install /apt-get install -y -q }
+    if [ "${engine:-}" = podman ]; then
+        command=${command/docker compose/podman-compose}
+        command=${command//docker /podman }
+    fi
+    # The files of a release have a version in their names.
+    command=${command/.\/corosync-qnetd.deb/./corosync-qnetd*.deb}
+    command=${command/.\/corosync-qdevice.deb/./corosync-qdevice*.deb}
     command=${command/CLUSTER/trial}
     command=${command/ ADDRESS/ ${address:-10.0.0.1}}
     command=${command/%--node NODE/--node ${node:-}}
@@ -155,19 +176,13 @@ three_machines() {
 }
 
 first_steps() {
-    local commands=0 url=http://10.0.0.1 token begin name
+    local commands=0 token begin name
     say "First steps: a server and two nodes"
     deliver ours
-    publishes server "$site"
     begin=$(date +%s)
-    for name in $machines; do
-        # The machines cannot reach Debian's mirror.
-        on $name ': >/etc/apt/sources.list'
-        adds_repository $name
-    done
-    documented server 'apt install corosync-qnetd' docs/guide/cluster-tools.md
-    documented node1 'apt install corosync-qdevice' docs/guide/cluster-tools.md
-    documented node2 'apt install corosync-qdevice' docs/guide/cluster-tools.md
+    documented server 'apt install ./corosync-qnetd.deb'
+    documented node1 'apt install ./corosync-qdevice.deb'
+    documented node2 'apt install ./corosync-qdevice.deb'
     documented server 'corosync-qnetd-tool token CLUSTER'
     token=$(token_in_output)
     documented node1 'corosync-qdevice-tool join TOKEN'

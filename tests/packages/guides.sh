@@ -239,8 +239,8 @@ guide_template() {
   tasks:
     - ansible.builtin.template: {src: corosync.conf.j2, dest: /etc/corosync/corosync.conf}
 PLAY
-    for name in node1 node2; do documented $name 'apt install corosync-qdevice' $guide; done
-    documented server 'apt install corosync-qnetd' $guide
+    for name in node1 node2; do documented $name 'apt install ./corosync-qdevice.deb' $guide; done
+    documented server 'apt install ./corosync-qnetd.deb' $guide
     documented server 'corosync-qnetd-tool token CLUSTER' $guide
     token=$(token_in_output)
     documented node1 'corosync-qdevice-tool join TOKEN --dry-run' $guide
@@ -461,7 +461,7 @@ guide_container() {
     local run='podman run --rm -v qnetd:/data'
     say "Container"
     container_machines || return
-    leads_to_vote dist/container/README.md Start
+    leads_to_vote dist/container/README.md 'Without Compose'
     follow dist/container/README.md 'Start at boot'
     soon "systemd runs it" on server 'systemctl is-active corosync-qnetd && podman ps | grep qnetd'
     soon "both nodes have the vote" votes 2
@@ -491,23 +491,16 @@ container_made_anew() {
 
 # Three arbiters from compose.yaml. The second and third start from a backup of the first.
 guide_compose() {
-    local machines="server node1 node2 node3 server2 server3" guide=dist/container/README.md name node
+    local machines="server node1 node2 node3 server2 server3" guide=dist/container/README.md engine=podman name node
     say "Compose"
     container_machines || return
     for name in server server2 server3; do
         documented $name 'podman load -i corosync-qnetd-VERSION.oci.tar' $guide
     done
     follow $guide 'With Compose'
-    soon "the first arbiter serves" on server 'corosync-qnetd-tool -s'
-    documented server 'podman exec qnetd corosync-qnetd-tool token CLUSTER --host qnetd.example.org' $guide
-    token=$(token_in_output)
-    step server 'podman exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar'
     for node in server2 server3; do
         on server 'cat /root/give/qnetd.tar' | on $node 'cat >/root/give/qnetd.tar'
         follow $guide 'A second and third arbiter'
-    done
-    for name in node1 node2; do
-        step $name "apt-get install -y -q corosync-qdevice && corosync-qdevice-tool join $token"
     done
     for name in node1 node2; do step $name 'corosync-qdevice-tool arbiters set qnetd1 qnetd2 qnetd3'; done
     have_three_arbiters node1 node2

@@ -1,33 +1,9 @@
 # What the trials share. $work is where roots and packages are; sourced with `set -u`.
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-work=${WORK:?a folder for roots and packages}
+. "$here/../../dist/build-root.sh"
 export SB_DIR=$work/boot
-packages=$work/deb
 passed=0 failed=0
-# Debian's names of the processors that a release has beside x86-64.
-arms='arm64 armhf'
-
-say() { printf '\n== %s\n' "$*"; }
-
-# with_progress LOG COMMAND...: runs a long command with its output in a file, and shows the last line twice a minute.
-with_progress() {
-    local log=$1 begin=$SECONDS ticker status=0
-    shift
-    echo "   The whole output is in $log."
-    (
-        trap 'kill $!; exit' TERM
-        while sleep 30 & wait $! && kill -0 $$ 2>/dev/null; do
-            printf '   %2d:%02d  %.100s\n' $(((SECONDS - begin) / 60)) $(((SECONDS - begin) % 60)) "$(tail -n 1 "$log" | sed 's/^ *//')"
-        done
-    ) &
-    ticker=$!
-    "$@" >"$log" 2>&1 || status=$?
-    kill $ticker
-    wait $ticker || :
-    [ $status = 0 ] || tail -n 20 "$log"
-    return $status
-}
 
 # check WHAT COMMAND...: counts and tells; a failure shows what the command said.
 check() {
@@ -109,41 +85,6 @@ podman_root() {
     echo "$packages" >"$work/podman-root.made"
 }
 
-# A clean Debian root that builds packages, made once.
-build_root() {
-    local packages=debhelper,cargo-web,rustc-web,libssl-dev,pkgconf,fakeroot,libnss3,rpm,umoci,jq
-    local architectures arm
-    architectures=$(dpkg --print-architecture)
-    if [ -n "${ARM:-}" ]; then
-        packages+=,gcc-aarch64-linux-gnu,gcc-arm-linux-gnueabihf
-        for arm in $arms; do
-            architectures+=,$arm
-            packages+=,libc6-dev:$arm,libssl-dev:$arm,libstd-rust-web-dev:$arm,libnss3:$arm,libselinux1:$arm
-        done
-    fi
-    [ "$(cat "$work/build-root.made" 2>/dev/null)" = "$packages" ] && return
-    rm -rf "$work/build-root" "$work/build-root.made"
-    bootstrap bookworm "$work/build-root" --variant=buildd --architectures="$architectures" --include="$packages" || return
-    # The container needs these programs, which cannot be installed for two processors.
-    for arm in ${ARM:+$arms}; do
-        bootstrap bookworm "$work/build-root/opt/$arm" --variant=extract --architectures=$arm --include=dash,coreutils || return
-    done
-    echo "$packages" >"$work/build-root.made"
-}
-# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine, or else with its own.
-bootstrap() {
-    local mirrors
-    mapfile -t mirrors < <("$here/sources" "$1")
-    mmdebstrap --mode=root --components=main "${@:3}" "$1" "$2" "${mirrors[@]}" </dev/null
-}
-# in_build_root COMMAND...: runs a command there, without a network. No process is left behind.
-in_build_root() {
-    unshare -n -m -p -f --mount-proc="$work/build-root/proc" chroot "$work/build-root" \
-        env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEB_BUILD_OPTIONS="${DEB_BUILD_OPTIONS:-}" nice "$@"
-}
-
-# Our Debian packages.
-ours() { echo "$packages"/corosync-"$1"_*_"$(dpkg --print-architecture)".deb; }
 install_debs() { # FILE...
     give "$@" && sh_inside "cd /root/give && DEBIAN_FRONTEND=noninteractive dpkg -i $(basename -a "$@" | xargs)"
 }
@@ -152,12 +93,23 @@ install_debs() { # FILE...
 c_packages() {
     theirs qnetd | grep -qF '*' || return 0
     mkdir -p "$work/c/lists/partial"
-    "$here/sources" bookworm >"$work/c/sources.list"
+    "$dist/sources" bookworm >"$work/c/sources.list"
     local apt=(apt-get -qq -o Dir::Etc::SourceList="$work/c/sources.list" -o Dir::Etc::SourceParts=-
         -o Dir::State::Lists="$work/c/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$work/c/lists" -o APT::Sandbox::User=root)
     (cd "$work/c" && "${apt[@]}" update && "${apt[@]}" download corosync-qnetd corosync-qdevice && rm -r lists)
 }
 theirs() { echo "$work"/c/corosync-"$1"_3*.deb; }
+
+# Puts the source of the latest release into $released, and packs its programs with its own scripts, into the folder "quick" there.
+released=$work/released
+pack_release() {
+    local release programs
+    release=$("$here/../released/latest.sh") && programs=${RELEASE_PROGRAMS:-$("$here/../released/build.sh" "$release" --bins)} || return
+    rm -rf "$released" && mkdir "$released" && git -C "$here/../.." archive "$release" | tar -x -C "$released" || return
+    # With this file and this trial, the script only packs.
+    touch "$released/quick-root.made"
+    WORK=$released TRIALS=true "$released/tests/packages/quick.sh" "$programs"
+}
 
 # installed COMMAND...: what a package that COMMAND lists has beside documents, in the words of dist/contents.
 installed() {

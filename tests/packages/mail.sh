@@ -137,14 +137,6 @@ quiet_boot() {
     announces "a boot of all machines" '||'
 }
 
-# The new network namespace knows none of the old connections.
-loses_power() { # NODE NUMBER
-    ip -n "$lan-server" link delete "$1"
-    kill -KILL "$(cat "$SB_DIR/$1/init.pid")"
-    "$here/sysboot.sh" down "$1" 2>/dev/null
-    ip netns delete "$lan-$1"
-    plugs_in "$@"
-}
 lost_node() {
     loses_power node1 2
     announces "node1 loses power" 'degraded||degraded'

@@ -11,6 +11,8 @@ programs=$(readlink -f "$1")
 . "$here/commands.sh"
 . "$here/advice.sh"
 . "$here/mail.sh"
+. "$here/guides.sh"
+. "$here/compose.sh"
 packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
@@ -19,18 +21,19 @@ pack() (
     cd "$here/../.."
     rm -rf "$packages"
     tree=$packages/tree
-    mkdir -p "$tree/target/release"
-    tar -c debian dist man completions cockpit docs examples ./*.md LICENSE | tar -x -C "$tree"
+    built=$tree/target/debian
+    mkdir -p "$built/release"
+    tar -c debian dist man completions cockpit docs examples ./*.md LICENSE compose.yaml | tar -x -C "$tree"
     for name in corosync-qnetd{,-tool,-certutil} corosync-qdevice{,-tool,-net-certutil}; do
-        strip -o "$tree/target/release/$name" "$programs/$name"
+        strip -o "$built/release/$name" "$programs/$name"
     done
     cd "$tree"
-    touch THIRD-PARTY.md
+    touch "$built"/{THIRD-PARTY.md,crates.copyright}
     # debhelper does not build what is named here.
     printf '%s\n' corosync-qnetd corosync-qdevice >debian/debhelper-build-stamp
     printf '%s\n\n' 'corosync-qdevice (4.0.0~quick) unstable; urgency=low' '  * For a trial.' \
         ' -- Corosync Qdevice maintainers <corosync-qdevice@packages.invalid>  Thu, 01 Jan 2026 00:00:00 +0000' >debian/changelog
-    sed 's/@VERSION@/4.0.0/' dist/corosync-qdevice.pc.in >target/corosync-qdevice.pc
+    sed 's/@VERSION@/4.0.0/' dist/corosync-qdevice.pc.in >"$built/corosync-qdevice.pc"
     DEB_BUILD_OPTIONS=nostrip DPKG_DEB_COMPRESSOR_TYPE=none debian/rules binary
 )
 

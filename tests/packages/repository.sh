@@ -72,12 +72,12 @@ from_repository() {
     done
     since=$(date +%s)
     for name in node1 node2; do
-        documented $name 'apt install corosync-qdevice' $upgrade
+        documented $name 'apt install corosync-qdevice' $install
         soon "$name is connected" is_connected_to_server $name
         soon "both nodes have the vote" votes 2
         check "it runs our program" on $name '/proc/$(pidof corosync-qdevice)/exe --help'
     done
-    documented server 'apt install corosync-qnetd' $upgrade
+    documented server 'apt install corosync-qnetd' $install
     soon "both nodes have the vote" votes 2
     check "so has the server" on server 'corosync-qnetd -v | grep "version .4\."'
     check "node1 never lost quorum" kept_quorum node1
@@ -89,7 +89,7 @@ from_repository() {
     on server 'echo "COROSYNC_QNETD_OPTIONS=\"-m 77\"" >/etc/default/corosync-qnetd'
     since=$(date +%s)
     for name in $machines; do
-        documented "$name" 'rm /etc/apt/sources.list.d/corosync-qdevice.list' $upgrade
+        documented "$name" 'rm -f /etc/apt/sources.list.d/corosync-qdevice.list' $upgrade
         documented "$name" 'apt update' $upgrade
     done
     documented server "apt install $downgrade 'corosync-qnetd=3.*'" $upgrade
@@ -122,8 +122,8 @@ on_debian_13() {
     sh_inside 'mkdir /root/give'
     sh_inside ': >/etc/apt/sources.list'
     adds_repository trixie
-    documented trixie 'apt install corosync-qnetd' $upgrade
-    documented trixie 'apt install corosync-qdevice' $upgrade
+    documented trixie 'apt install corosync-qnetd' $install
+    documented trixie 'apt install corosync-qdevice' $install
     check "the node gets a certificate" enrol
     check "corosync and the device start" inside systemctl restart corosync corosync-qdevice
     soon "the node has the vote" is_connected

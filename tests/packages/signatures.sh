@@ -1,7 +1,7 @@
 # Trials of the signed repositories, with keys that last for one run. deb.sh and repository.sh source this file after guide.sh.
 
 site=$work/site
-install=docs/guide/install.md
+install=docs/reference/repository.md
 
 # signs FOLDER: signs it with a new key, which is made as the guide says and then deleted.
 signs() { with_new_key "$here/../../dist/sign" corosync-qdevice "$1"; }
@@ -74,8 +74,8 @@ installs_with_apt() {
     local version="dpkg-query -W -f '\${Version}\n' corosync-qnetd" update='apt-get install -y -q corosync-qnetd'
     sh_inside ': >/etc/apt/sources.list; mkdir /root/give'
     adds_repository signed
-    documented signed 'apt install corosync-qnetd' docs/guide/cluster-tools.md
-    documented signed 'apt install corosync-qdevice' docs/guide/cluster-tools.md
+    documented signed 'apt install corosync-qnetd' $install
+    documented signed 'apt install corosync-qdevice' $install
     check "the server runs, and will after a boot" sh_inside 'systemctl is-active corosync-qnetd && systemctl is-enabled corosync-qnetd'
     check "the node gets a certificate" enrol
     check "corosync and the device start" inside systemctl restart corosync corosync-qdevice

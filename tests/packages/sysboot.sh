@@ -6,6 +6,7 @@
 #   sysboot.sh up NAME LOWER [NETNS]   boot (overlay over LOWER, kept read-only)
 #                                      NETNS: existing `ip netns` name, default: new empty netns
 #   sysboot.sh in NAME cmd...          run a command inside
+#   sysboot.sh online NAME cmd...      the same, but in the network of the caller, for apt and cargo
 #   sysboot.sh down NAME [--wipe]      power off, kill, unmount (--wipe: delete the overlay)
 #   sysboot.sh root NAME               path of the mounted root as seen from outside (/proc/PID/root)
 #   env SB_HOOK=FILE   sourced as root with the new root as cwd, before systemd starts (write etc/hosts, ...)
@@ -99,10 +100,11 @@ STAGE
   done
   echo "$name: state '$st' after 60 s"; exit 2
   ;;
-in)
+in|online)
   name=$1; shift
+  [ "$cmd" = in ] && network=(-n) || network=()
   p=$(pid_of "$name") || die "$name is not up"
-  exec nsenter -t "$p" -m -u -i -n -p -C -- env -i HOME=/root TERM=${TERM:-dumb} LANG=C.UTF-8 \
+  exec nsenter -t "$p" -m -u -i "${network[@]}" -p -C -- env -i HOME=/root TERM=${TERM:-dumb} LANG=C.UTF-8 \
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
   ;;
 root) p=$(pid_of "$1") || die "$1 is not up"; echo "/proc/$p/root" ;;
@@ -120,5 +122,5 @@ down)
   [ "${2:-}" = --wipe ] && rm -rf "${SB_DIR:?}/$name"
   true
   ;;
-*) sed -n '2,13p' "$0"; exit 64 ;;
+*) sed -n '2,14p' "$0"; exit 64 ;;
 esac

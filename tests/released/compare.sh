@@ -8,13 +8,6 @@ results=${RESULTS:-$root/target/compared}
 mkdir -p "$results"
 results=$(realpath "$results")
 
-# Prints the newest commit that has recorded reports.
-latest_release() {
-    for release in $(ls "$root/tests/released/reports"); do
-        git -C "$root" log -1 --format="%ct $release" "$release" --
-    done | sort -n | tail -n 1 | cut -d ' ' -f 2
-}
-
 real_cluster() {
     # shellcheck disable=SC2086
     (cd "$root" && ${REAL_CLUSTER:-cargo xtask cluster} "$@")
@@ -48,7 +41,7 @@ observe() {
         "$observations" "$@" || [ $? = 1 ]
 }
 
-earlier=${1:-$(latest_release)} later=${2:-today}
+earlier=${1:-$("$root/tests/released/latest.sh")} later=${2:-today}
 shift $(($# < 2 ? $# : 2))
 observe earlier "$earlier" "$@"
 earlier=$observations

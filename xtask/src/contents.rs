@@ -91,19 +91,9 @@ fn walk(part: &str, top: &Path, folder: &Path, found: &mut BTreeSet<String>) -> 
     Ok(())
 }
 
-/// Lists files that `debian/` or the rpm spec file names, but that do not exist.
+/// Lists files that the rpm spec file names, but that do not exist.
 fn missing(root: &Path) -> Result<Vec<String>, String> {
     let mut named: Vec<(PathBuf, String)> = Vec::new();
-    for entry in fs::read_dir(root.join("debian")).map_err(|e| format!("debian: {e}"))? {
-        let path = entry.map_err(|e| format!("debian: {e}"))?.path();
-        if path
-            .extension()
-            .is_some_and(|end| end == "docs" || end == "examples")
-        {
-            let text = read(&path)?;
-            named.extend(lines(&text).map(|line| (path.clone(), line.to_owned())));
-        }
-    }
     let spec = root.join("rpm/corosync-qdevice.spec.in");
     for line in read(&spec)?.lines() {
         if let Some(files) = line

@@ -5,7 +5,6 @@
 
 use crate::crates::{self, Crate};
 use crate::run::{Outcome, output, status_of};
-use crate::third_party;
 use crate::version::{package_version, version};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -42,7 +41,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     )?;
     vendor(&tree)?;
     let crates = crates::in_programs(root, &tree.join("vendor"))?;
-    write(&tree.join("THIRD-PARTY.md"), &third_party::text(&crates)?)?;
+    shell(&tree, "dist/third-party texts >THIRD-PARTY.md")?;
     fill_in(&tree, &version, &date, &crates)?;
 
     println!("\n== Compress the source");
@@ -113,7 +112,7 @@ fn strip_crate(folder: &Path) -> Outcome {
     )
 }
 
-/// Writes the version into debian/changelog and the rpm spec file, which also gets the crates.
+/// Writes the date of the commit into debian/changelog, and the version and the crates into the rpm spec file.
 ///
 /// The spec must not read them from the tarball: `dnf builddep` and `rpmlint` parse it without its sources.
 fn fill_in(tree: &Path, version: &str, date: &str, crates: &[Crate]) -> Outcome {

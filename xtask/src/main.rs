@@ -25,7 +25,6 @@ mod sizes;
 mod skips;
 mod take_back;
 mod testing;
-mod third_party;
 mod version;
 
 use clap::{Args, Parser, ValueEnum};
@@ -81,7 +80,7 @@ enum Task {
     },
     /// Build signed repositories for apt and dnf in target/repository (needs root)
     Repository {
-        /// Key of gpg; docs/guide/install.md shows how to create it
+        /// Key of gpg; docs/reference/repository.md shows how to create it
         key: String,
     },
     /// Build the files that a release publishes, in target/release-files, and install from them (needs root and cargo-deny)
@@ -220,12 +219,12 @@ fn repository(root: &Path, key: &str) -> Outcome {
     trial.arg(root.join("LICENSE")).stdout(Stdio::null());
     run::status_of(trial, "gpg").map_err(|why| {
         format!(
-            "{why}\nCannot sign with the key {key}. docs/guide/install.md shows how to create one."
+            "{why}\nCannot sign with the key {key}. docs/reference/repository.md shows how to create one."
         )
     })?;
     let tarball = dist::make(root)?;
-    let mut build = package_script(root, "deb")?;
-    build.arg(&tarball.path).env("BUILD_ONLY", "1");
+    let mut build = script(root, "dist/build-in-root")?;
+    build.arg(&tarball.path);
     run::status_of(build, "deb")?;
     let files = root.join("target/repository");
     let mut collect = script(root, "dist/collect.sh")?;
@@ -271,9 +270,8 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
     // This check is offline, so it needs the crates that the tarball has downloaded.
     dependencies::check_rules(root)?;
     let bill = sbom::make(&tarball)?;
-    let mut build = package_script(root, "deb")?;
-    build.arg(&tarball.path);
-    build.envs([("BUILD_ONLY", "1"), ("ARM", "1")]);
+    let mut build = script(root, "dist/build-in-root")?;
+    build.arg(&tarball.path).env("ARM", "1");
     run::status_of(build, "deb")?;
     let files = root.join("target/release-files");
     let mut collect = script(root, "dist/release.sh")?;

@@ -1,4 +1,4 @@
-//! Checks that only `[workspace.package]` of the top `Cargo.toml` contains the version.
+//! Checks that only `[workspace.package]` of the top `Cargo.toml` contains the version, beside `debian/changelog`.
 
 use crate::run::Outcome;
 use std::fs;
@@ -16,7 +16,7 @@ pub(crate) fn package_version(version: &str) -> String {
     version.replacen('-', "~", 1)
 }
 
-/// Fails if another file contains the version.
+/// Fails if another file contains the version, or if `debian/changelog` has another one.
 pub(crate) fn check(root: &Path) -> Outcome {
     let version = version(root)?;
     let mut wrong = Vec::new();
@@ -27,12 +27,19 @@ pub(crate) fn check(root: &Path) -> Outcome {
             wrong.push(format!("{name}: write version.workspace = true"));
         }
     }
+    // dpkg-buildpackage reads this file before it runs anything of ours.
+    let changelog = root.join("debian/changelog");
+    let head = format!("corosync-qdevice ({}-1) ", package_version(&version));
+    if !read(&changelog)?.starts_with(&head) {
+        wrong.push(format!("debian/changelog: begin with \"{head}\""));
+    }
     for folder in ["debian", "dist", "rpm"] {
         for entry in fs::read_dir(root.join(folder)).into_iter().flatten() {
             let path = entry.map_err(|e| format!("{folder}: {e}"))?.path();
             // Maintainer scripts name the first version that removes files of the C packages.
             let is_maintscript = path.extension().is_some_and(|end| end == "maintscript");
-            if is_maintscript || path.is_dir() {
+            let is_built = path.ends_with("debian/files");
+            if is_maintscript || is_built || path == changelog || path.is_dir() {
                 continue;
             }
             let content = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;

@@ -1,0 +1,126 @@
+#!/bin/bash
+# clone.sh: follows the README from "git clone" to the vote, on a clean Debian 13. Then tries what it has built, also for ARM.
+#
+# It builds the last commit. Root and mmdebstrap are needed, and for ARM qemu-user-static and Linux 6.7.
+# shellcheck disable=SC2016 # The machines expand these words.
+set -u
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/packages/guide.sh
+. "$here/guide.sh"
+# shellcheck source=tests/packages/commands.sh
+. "$here/commands.sh"
+# shellcheck source=tests/packages/emulated.sh
+. "$here/emulated.sh"
+server_root=$work/clone-root node_root=$work/clone-root
+built=$work/clone
+commands=0
+
+# builds COMMAND: runs it on node1, with two compilers at once. Prints its processor time, and checks its memory.
+builds() {
+    local sampler kib
+    (while sleep 0.5; do on node1 "ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'"; done) >"$work/memory" &
+    sampler=$!
+    check "node1: $1" online node1 "cd /root/give && CARGO_BUILD_JOBS=2 && export CARGO_BUILD_JOBS && $1 && times >/run/times"
+    kill $sampler
+    wait $sampler
+    kib=$(sort -n "$work/memory" | tail -n 1)
+    echo "        $(on node1 'tail -n 1 /run/times') of processor time, $((kib / 1024)) MiB"
+    check "it leaves 400 MiB of 2 GB to the system" test "$kib" -gt 0 -a "$kib" -lt $((2000000000 / 1024 - 400 * 1024))
+}
+keeps() { on node1 "cd /root/give && tar -c $1" | tar -x -C "$built"; }
+
+from_clone() {
+    local line command name token before lines
+    say "From a clone to the vote"
+    mapfile -t lines < <(sed -n '/^## Install$/,/^```/s/^    //p' "$here/../../README.md")
+    check "the README has ${#lines[@]} commands" test "${#lines[@]}" -ge 1 -a "${#lines[@]}" -le 8
+    check "node1 has no compiler" on node1 '! command -v cargo rustc cc'
+    before=$(on node1 'pidof corosync')
+    for line in "${lines[@]}"; do
+        command=$(sed -e 's/  *# .*//' -e 's#URL#/root/project#' -e 's/CLUSTER/trial/' -e "s#TOKEN#${token:-}#" <<<"$line")
+        case $command in
+        git\ *) step node1 "$command" ;;
+        */build-deb) builds "$command" ;;
+        scp\ *) for name in server node2; do step node1 "${command/HOST:/$name:give}"; done ;;
+        *qnetd*) step server "yes | $command" ;;
+        *) for name in node1 node2; do step $name "yes | $command"; done ;;
+        esac
+        token=${token:-$(token_in_output)}
+    done
+    soon "the cluster has three votes" on node2 'corosync-quorumtool -s | grep "^Total votes: *3"'
+    check "corosync has run throughout" test "$before" = "$(on node1 'pidof corosync')"
+    check "the clone has no new file" on node1 'cd /root/give/corosync-qdevice && ! git status --porcelain | grep .'
+    check "the package has the licences of its crates" on server 'cd /usr/share/doc/corosync-qnetd && grep "^| tokio " THIRD-PARTY.md &&
+        grep "^Files: vendor/tokio" copyright'
+    for name in server node2; do
+        check "$name: apt offers the C packages, and an upgrade keeps ours" online $name 'apt-get update && apt-get -y full-upgrade &&
+            apt-cache madison corosync-qnetd | grep " 3\." && dpkg-query -W "corosync-q*" | grep "	4\."'
+    done
+    keeps '*.deb'
+    splits Yes No
+}
+
+usual_build() {
+    say "dpkg-buildpackage in a clone, without root and without optimisation"
+    on node1 'useradd -m builder && cp -r /root/project /home/builder/project && chown -R builder /home/builder'
+    check "it builds" online node1 'cd /home/builder && runuser -u builder -- sh -ec "git clone project clone; cd clone
+        DEB_BUILD_OPTIONS=noopt dpkg-buildpackage -b -us -uc"'
+    check "both packages, and their debug information" on node1 'ls /home/builder/corosync-q*.deb | wc -l | grep -x 4'
+}
+
+for_arm() {
+    local command
+    say "Packages for ARM"
+    command=$(grep -o '[^ ]*build-deb --server --arch arm64' "$here/../../docs/guide/install.md")
+    builds "${command/arm64/armhf}"
+    builds "${command/ --server/}"
+    keeps '*-arm*.deb'
+}
+
+on_arm() {
+    local arm
+    for arm in $arms; do
+        say "An emulated arbiter on $arm"
+        emulated_arbiter "$arm" "$built"/corosync-q*-"$arm".deb
+    done
+}
+
+from_release() {
+    local name since
+    say "An update of the latest release"
+    for name in $machines; do
+        on "$name" 'dpkg -P corosync-qnetd corosync-qdevice; rm -f /root/give/*.deb' >/dev/null 2>&1
+    done
+    without_device
+    check "the release is packed" pack_release
+    packages=$released/quick deliver ours
+    for name in $machines; do
+        step "$name" 'apt-get install -y -q ./*.deb'
+        machine=$name give "$built"/corosync-q{netd,device}.deb
+    done
+    all_join
+    since=$(date +%s)
+    for name in node1 node2; do
+        step $name 'apt-get install -y -q ./corosync-qdevice.deb && corosync-qdevice-tool wait'
+    done
+    step server 'apt-get install -y -q ./corosync-qnetd.deb'
+    soon "both nodes have the vote" votes 2
+    check "the server runs the new program" on server 'dpkg-deb --fsys-tarfile /root/give/corosync-qnetd.deb | tar -xO ./usr/bin/corosync-qnetd |
+        cmp - /proc/$(pidof corosync-qnetd)/exe'
+    check "it knows both nodes" on server 'corosync-qnetd-tool certs list | grep -c "Node:" | grep -x 2'
+    check "node1 never lost quorum" on node1 "journalctl -t corosync | grep 'the primary component' &&
+        ! journalctl -t corosync --since @$since | grep non-primary"
+    splits Yes No
+}
+
+made_root "$node_root" trixie git,corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 || { tail "$work/output"; exit 1; }
+mkdir -p "$built"
+lan_up || exit 1
+for name in $machines; do on "$name" 'mkdir -p /root/give'; done
+ssh_access
+git -C "$here" bundle create -q - HEAD | on node1 'cat >/root/project'
+for trial in ${TRIALS:-from_clone usual_build for_arm from_release on_arm}; do
+    "$trial"
+done
+summary

@@ -1,0 +1,121 @@
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # deb.sh sources this file after guides.sh. The machines expand these words.
+# Trials of the drill, and of the answers in docs/guide/questions.md.
+
+status_says() { tries=120 soon "$1: status says: $2" on "$1" "$tool status | grep -F '$2'"; }
+all_are_back() {
+    local name
+    for name in node1 node2; do documented $name "$tool wait --safe 300" docs/guide/drill.md; done
+}
+
+guide_drill() {
+    local guide=docs/guide/drill.md name line begin
+    say "The drill"
+    fresh_machines || return
+    first_steps
+    begin=$SECONDS
+    all_are_back
+    documented server 'systemctl stop corosync-qnetd' $guide
+    for name in node1 node2; do
+        status_says $name 'is quorate in cluster "trial": it has 2 of 3 votes'
+        status_says $name 'does NOT survive'
+    done
+    documented server 'systemctl start corosync-qnetd' $guide
+    all_are_back
+
+    loses_power node1 2
+    status_says node2 'is quorate in cluster "trial": it has 2 of 3 votes'
+    boots node1
+    all_are_back
+
+    while read -r line; do step node2 "$line"; done < <(grep '^    nft .\?add' "$here/../../$guide")
+    status_says node2 'NO QUORUM'
+    status_says node1 'is quorate in cluster "trial": it has 2 of 3 votes'
+    step server 'corosync-qnetd-tool explain trial'
+    says 'The partition of node1 wins'
+    documented node2 'nft delete table inet drill' $guide
+    all_are_back
+    echo "        $((SECONDS - begin)) s"
+    lan_down
+}
+
+guide_daily_questions() {
+    local name since
+    say "The node that wins a tie"
+    fresh_machines || return
+    first_steps
+    on node1 "sed -i 's/^\s*net {/&\n            tie_breaker: 2/' $conf"
+    copy_conf node2
+    step node1 'corosync-cfgtool -R'
+    for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' $tasks; done
+    all_are_back
+    documented node1 "$tool forecast" $tasks
+    says 'If the nodes lose sight  node2 goes on'
+    splits No Yes
+
+    say "node2 is off for the night, and node1 reboots"
+    all_are_back
+    since=$(date +%s)
+    "$here/sysboot.sh" down node2
+    soon "node1 goes on" has_served_since "$since"
+    reboots node1
+    tries=120 soon "also after its reboot" is_quorate_alone
+    boots node2
+    all_are_back
+
+    say "A UPS shuts the hosts down"
+    since=$(date +%s)
+    "$here/sysboot.sh" down node2
+    sleep 20
+    check "the last node keeps its quorum" has_served_since "$since"
+    for name in node1 server; do "$here/sysboot.sh" down $name; done
+    for name in node1 server; do boots $name; done
+    tries=120 soon "one node and the arbiter give a quorum" is_quorate_alone
+    for name in node1 server; do "$here/sysboot.sh" down $name; done
+    for name in node2 node1; do boots $name; done
+    tries=120 soon "so do both nodes" are_together
+    lan_down
+}
+
+guide_pcs_new_node() {
+    local machines="server node1 node2 node3" name token
+    say "pcs adds a node, and the server has no pcsd"
+    fresh_machines || return
+    pcs_cluster
+    on server 'systemctl stop pcsd'
+    leads_to_vote $tools 'With a token'
+    step node1 'pcs quorum device update model tie_breaker=2 heuristics mode=sync exec_own=/bin/true'
+    all_are_back
+    step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
+    for name in node1 node2; do
+        documented $name "$tool remove" $tasks
+        says 'quorum.device.net.tie_breaker: 2'
+        says 'quorum.device.heuristics.exec_own: /bin/true'
+    done
+    step node1 'pcs host auth node3 -u hacluster && pcs cluster node add node3 --start --wait'
+    makes_token --add
+    for name in node1 node2 node3; do step $name "$tool join $token --algorithm lms"; done
+    step node1 'pcs quorum device update model tie_breaker=2'
+    tries=120 soon "three nodes have the vote" votes 3
+    check "with that tie-breaker" on server 'corosync-qnetd-tool -l | grep "Tie-breaker:.*Node with node ID 2"'
+    lan_down
+}
+
+guide_debian_13() {
+    local name server_root=$work/ssh-root node_root=$work/ssh-root
+    say "The upgrade to Debian 13"
+    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 || return
+    installed_machines "$node_root" || return
+    all_join
+    for name in node2 server; do
+        all_are_back
+        "$dist/sources" trixie | on $name 'cat >/etc/apt/sources.list'
+        check "$name: apt full-upgrade" online $name 'apt-get update && DEBIAN_FRONTEND=noninteractive apt-get -y full-upgrade &&
+            apt-get -y autoremove && grep "^13" /etc/debian_version'
+        reboots $name
+        documented $name "dpkg-query -W 'corosync-q*'" docs/guide/patching.md
+        says "$(printf '\t4.')"
+    done
+    all_are_back
+    splits Yes No
+    lan_down
+}
