@@ -4,26 +4,11 @@
 //! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
 
 use super::{Guard, Lease, Local, Permit, Quorum};
-use crate::base::{
-    Millis, RingId, ServerIdentity, StoredFault, Time, Vote, parse_stored, vote_times,
-};
+use crate::base::{ServerIdentity, Time, Vote, vote_times};
 use crate::client::event::Action;
+use crate::client::left_vote::LeftVote;
 use crate::wire::is_same_host;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Vote that a daemon has left in votequorum for the next one.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LeftVote {
-    ring: RingId,
-    /// Time of the last poll.
-    cast_at: Time,
-    /// Arguments of [`Lease::new`], by the host name of the server.
-    leases: BTreeMap<String, (Millis, Time)>,
-    /// The server that has given each lease. Earlier releases have not stored that.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    identities: BTreeMap<String, ServerIdentity>,
-}
 
 /// In these calls, `hosts` has the name of each server.
 impl Guard {
@@ -112,15 +97,5 @@ impl LeftVote {
         let is_same_ring = local.membership.ring == Some(self.ring);
         let identity = self.identities.get(name).copied().unwrap_or_default();
         (has_same_timeout && is_same_ring && lease.end() > now).then_some((lease, identity))
-    }
-
-    /// Parses the text that the last daemon has stored.
-    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
-        parse_stored(text, &[1])
-    }
-
-    /// Returns the text to store.
-    pub fn to_text(&self) -> String {
-        serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
     }
 }

@@ -30,13 +30,13 @@ mod tests;
 
 pub use grant::{Grant, Greeting};
 pub use lease::Lease;
-pub use left_vote::LeftVote;
 pub use messages::Report;
 pub use permit::Permit;
 pub use polls::Polls;
 pub use proof::Proof;
 pub use quorum::Quorum;
 
+pub use super::left_vote::LeftVote;
 pub use super::local::{Agreed, Local};
 
 use super::event::Action;

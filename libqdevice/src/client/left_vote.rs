@@ -1,0 +1,30 @@
+//! The record that carries a vote across a restart of the daemon. Only the guard fills and reads its fields.
+
+use crate::base::{Millis, RingId, ServerIdentity, StoredFault, Time, parse_stored};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Vote that a daemon has left in votequorum for the next one.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LeftVote {
+    pub(super) ring: RingId,
+    /// Time of the last poll.
+    pub(super) cast_at: Time,
+    /// Heartbeat and time of renewal of each lease, by the host name of the server.
+    pub(super) leases: BTreeMap<String, (Millis, Time)>,
+    /// The server that has given each lease. Earlier releases have not stored that.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) identities: BTreeMap<String, ServerIdentity>,
+}
+
+impl LeftVote {
+    /// Parses the text that the last daemon has stored.
+    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
+        parse_stored(text, &[1])
+    }
+
+    /// Returns the text to store.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
+    }
+}
