@@ -25,7 +25,7 @@ pub const LONGEST: Millis = Millis(120_000);
 
 /// Returns how long a node may keep its vote after it has sent the last answered message.
 ///
-/// Usually 1.4 heartbeats, but at least [`MARGIN`] less than [`silent`]. It is never shorter than the timeout of votequorum.
+/// Usually 1.4 heartbeats, but at least `MARGIN` less than [`silent`]. It is never shorter than the timeout of votequorum.
 pub fn lease(heartbeat: Millis) -> Millis {
     let early = (times(heartbeat, 15) / 10).saturating_sub(MARGIN);
     let length = (times(heartbeat, 14) / 10).min(early);

@@ -50,7 +50,7 @@ pub(super) use numbered;
 numbered! {
     /// Statement of a client about its vote.
     ///
-    /// Sent only if client and server both list [`OptType::Lease`] as supported.
+    /// Sent only if client and server both list [`OptType::Lease`](super::OptType::Lease) as supported.
     ///
     /// A client that supports leases withdraws its vote if the server stops replying or the
     /// connection is lost. It does so at most 1.4 heartbeat intervals after it sent the last

@@ -3,7 +3,7 @@
 //! [`server`](crate::server) and [`client`](crate::client) define what the messages mean.
 //!
 //! A message has a header (type u16, body length u32) and a body of options (number u16, length u16,
-//! value). All numbers are big endian. [`option`] lists the options, [`message`] those of each message.
+//! value). All numbers are big endian. `option.rs` lists the options, `message.rs` those of each message.
 //!
 //! Decoding does not check for required options. The receiver handles a missing one.
 

@@ -1,6 +1,6 @@
 //! Model checker that visits every state that small clusters can reach.
 //!
-//! [`small`] checks the real cores of client and server, which implement `Clone` and `Hash` for
+//! The module `small` checks the real cores of client and server, which implement `Clone` and `Hash` for
 //! this purpose. Clock drift, slow messages and the C programs are tested only in the simulator.
 
 mod checker;
