@@ -15,7 +15,7 @@ pub(crate) enum Bound {
     Correction,
     /// `quorum.device.timeout`.
     Timeout,
-    /// The lease of a node.
+    /// The time for which a server waits for the lease of a node. The lease itself is a little shorter.
     Lease,
     /// The time for which a C node without an answer keeps its vote.
     CVote,
@@ -34,10 +34,10 @@ impl Bound {
         match self {
             Self::Correction => "22 ms",
             Self::Timeout => "`timeout`",
-            Self::Lease => "a lease (12 s)",
+            Self::Lease => "1.5 heartbeats (12 s)",
             Self::CVote => "3.3 heartbeats (26 s)",
             Self::Decision => {
-                "`sync_timeout` (30 s), or a lease (12 s) if only its arbiter is missing"
+                "`sync_timeout` (30 s), or 1.5 heartbeats (12 s) if only its arbiter is missing"
             }
             Self::SyncTimeout => "`sync_timeout` (30 s)",
             Self::Unbounded => "unbounded",
