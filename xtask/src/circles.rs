@@ -3,12 +3,13 @@
 //! One exception: a `mod.rs` may use the files of its folder, and these may use what `mod.rs`
 //! defines.
 
-use crate::run::Outcome;
-use crate::sizes::rust_files;
+use crate::files;
+use crate::run::{Outcome, fail_if_any};
+use crate::source::{Source, module_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-const CRATES: [&str; 7] = [
+pub(crate) const CRATES: [&str; 7] = [
     "libqdevice",
     "qnetd",
     "qdevice",
@@ -22,46 +23,30 @@ const CRATES: [&str; 7] = [
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
     for name in CRATES {
-        let source = root.join(name).join("src");
+        let folder = root.join(name).join("src");
         let mut modules = Modules::new();
-        for file in rust_files(&source)? {
-            let text =
-                std::fs::read_to_string(&file).map_err(|e| format!("{}: {e}", file.display()))?;
-            let module = module_of(name, file.strip_prefix(&source).unwrap_or(&file));
-            let paths = used_paths(&module, &text);
-            modules.entry(module).or_insert(paths);
+        for file in files::rust_below(&folder)? {
+            let module = module_of(name, &file);
+            let source = Source::read(&folder.join(file), &module)?;
+            modules.entry(module).or_insert(source);
         }
         for circle in circles(&modules) {
             wrong.push(format!("use one another: {}", circle.join(", ")));
         }
     }
-    if wrong.is_empty() {
-        Ok(())
-    } else {
-        Err(wrong.join("\n"))
-    }
+    fail_if_any(&wrong)
 }
 
-/// The paths that each module uses. The key is a module such as `qnetd::dbus::node`.
-///
-/// A path without `crate` or `super` is taken as relative to the module. So `std::fmt` becomes
-/// `qnetd::dbus::node::std::fmt`.
-type Modules = BTreeMap<String, Vec<String>>;
-
-/// Returns the module in a file below `src`.
-fn module_of(name: &str, file: &Path) -> String {
-    let file = file.with_extension("");
-    file.iter()
-        .map(|name| name.to_string_lossy())
-        .filter(|name| !["lib", "main", "mod"].contains(&name.as_ref()))
-        .fold(name.to_owned(), |above, name| format!("{above}::{name}"))
-}
+/// The files of a crate. The key is a module such as `qnetd::dbus::node`.
+type Modules = BTreeMap<String, Source>;
 
 /// Returns the circular dependencies, each as a list of modules. A module is in at most one list.
 fn circles(modules: &Modules) -> Vec<Vec<&str>> {
     let mut uses: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (module, paths) in modules {
-        let others = paths.iter().map(|path| definer(modules, path));
+    for (module, source) in modules {
+        let others = source
+            .uses_without_tests()
+            .filter_map(|used| definer(modules, &used.path));
         let is_other = |used: &&str| !format!("{used}::").starts_with(&format!("{module}::"));
         uses.insert(module, others.filter(is_other).collect());
     }
@@ -91,83 +76,29 @@ fn circles(modules: &Modules) -> Vec<Vec<&str>> {
     circles
 }
 
-/// Returns the module that defines an item. Follows re-exports.
-fn definer<'a>(modules: &'a Modules, mut path: &'a str) -> &'a str {
-    let mut module = path;
+/// Returns the module that defines an item. Follows imports and re-exports.
+fn definer<'a>(modules: &'a Modules, path: &str) -> Option<&'a str> {
+    let mut path = path.to_owned();
+    let mut definer = None;
     // Chains of re-exports are short. The limit ends loops between different items with the same name.
-    for _ in 0..5 {
-        module = path;
-        while !modules.contains_key(module) {
-            module = module.rsplit_once("::").expect("the crate is a module").0;
+    for _ in 0..8 {
+        let mut above = path.as_str();
+        while !modules.contains_key(above) {
+            above = above.rsplit_once("::")?.0;
         }
-        let name = path[module.len()..].split("::").nth(1);
-        let imports = |import: &&String| import.rsplit("::").next() == name;
-        match modules[module].iter().find(imports) {
-            Some(import) => path = import,
-            None => break,
-        }
+        let (module, source) = modules.get_key_value(above)?;
+        definer = Some(module.as_str());
+        let mut names = path[module.len()..].split("::").skip(1);
+        let Some(name) = names.next() else { break };
+        let mut uses = source.uses_without_tests();
+        let Some(import) = uses.find(|used| used.imported_as.as_deref() == Some(name)) else {
+            break;
+        };
+        path = names.fold(import.path.clone(), |above, name| {
+            format!("{above}::{name}")
+        });
     }
-    module
-}
-
-/// Returns all paths that the code uses, except in tests.
-fn used_paths(module: &str, text: &str) -> Vec<String> {
-    let without_tests = text
-        .split_once("\n#[cfg(test)]\nmod tests")
-        .map_or(text, |(code, _)| code);
-    let lines: Vec<&str> = without_tests
-        .lines()
-        .filter_map(|line| line.split("//").next())
-        .collect();
-    let code = lines.join("\n");
-    let mut paths = Vec::new();
-    for start in ["use ", "crate::", "super::"] {
-        for (at, _) in code.match_indices(start) {
-            if !code[..at].ends_with(|before| is_of_name(before) || before == ':') {
-                read_paths(code[at..].trim_start_matches("use "), module, &mut paths);
-            }
-        }
-    }
-    paths
-}
-
-/// Parses the path or tree at the start of `text`, such as `a::{b, c::d}`.
-///
-/// Adds each path to `paths`. Returns the remaining text.
-fn read_paths<'a>(text: &'a str, above: &str, paths: &mut Vec<String>) -> &'a str {
-    let text = text.trim_start();
-    if let Some(mut rest) = text.strip_prefix('{') {
-        loop {
-            rest = read_paths(rest, above, paths);
-            let end = rest.find([',', '}']).unwrap_or(rest.len());
-            match rest[end..].strip_prefix(',') {
-                Some(next) => rest = next,
-                None => return rest.get(end + 1..).unwrap_or_default(),
-            }
-        }
-    }
-    let end = text.find(|c| !is_of_name(c)).unwrap_or(text.len());
-    let (name, rest) = text.split_at(end);
-    let path = match name {
-        "crate" => above
-            .split_once("::")
-            .map_or(above, |(top, _)| top)
-            .to_owned(),
-        "super" => above.rsplit_once("::").unwrap_or((above, "")).0.to_owned(),
-        "self" | "" => above.to_owned(),
-        _ => format!("{above}::{name}"),
-    };
-    if let Some(rest) = rest.strip_prefix("::") {
-        return read_paths(rest, &path, paths);
-    }
-    if !text.starts_with('}') {
-        paths.push(path);
-    }
-    rest
-}
-
-fn is_of_name(letter: char) -> bool {
-    letter.is_alphanumeric() || letter == '_'
+    definer
 }
 
 #[cfg(test)]
@@ -178,8 +109,8 @@ mod tests {
         let mut modules = Modules::new();
         for (file, text) in files {
             let module = module_of("top", Path::new(file));
-            let paths = used_paths(&module, text);
-            modules.insert(module, paths);
+            let source = Source::parse(text, &module).unwrap();
+            modules.insert(module, source);
         }
         let circles = circles(&modules);
         circles.iter().map(|circle| circle.join(" ")).collect()
@@ -204,6 +135,17 @@ mod tests {
         let up = ("a/c.rs", "use crate::a::D;");
         let circle = found(&[("lib.rs", ""), top, down, up]);
         assert_eq!(circle, ["top::a::b top::a::c"]);
+    }
+
+    #[test]
+    fn follows_renamed_and_imported_modules() {
+        let files = [
+            ("lib.rs", ""),
+            ("a/mod.rs", "pub use b::B as Other;"),
+            ("a/b.rs", "use crate::c::C;"),
+            ("c.rs", "use crate::a;\nstruct C(a::Other);"),
+        ];
+        assert_eq!(found(&files), ["top::a::b top::c"]);
     }
 
     #[test]

@@ -1,12 +1,56 @@
 //! The static checks.
 
+#[cfg(test)]
+mod tests;
+
 use crate::results::Results;
 use crate::run::{self, Outcome};
 use crate::{
-    circles, contents, dependencies, layers, licences, packaging, sizes, skips, take_back, version,
+    circles, contents, dependencies, layers, licences, packaging, scripts, sizes, skips, take_back,
+    version,
 };
 use std::path::Path;
 use std::process::Command;
+
+struct Gate {
+    name: &'static str,
+    /// The program without which the gate is skipped, with its subcommand. Empty if it needs none.
+    tool: &'static [&'static str],
+    check: fn(&Path) -> Outcome,
+}
+
+const fn gate(
+    name: &'static str,
+    tool: &'static [&'static str],
+    check: fn(&Path) -> Outcome,
+) -> Gate {
+    Gate { name, tool, check }
+}
+
+/// The gates that compile nothing. Each gate that is our own code has a planted fault in `gates/tests.rs`.
+const OF_SOURCES: &[Gate] = &[
+    gate("formatting", &[env!("CARGO"), "fmt"], formatting),
+    gate("units", &["systemd-analyze"], packaging::check_units),
+    gate("types of the Cockpit pages", &["tsc"], cockpit_types),
+    gate("take-back patches", &["patch"], take_back::check),
+    gate("layers", &[], layers::check),
+    gate("files in circles", &[], circles::check),
+    gate("file sizes", &[], sizes::check),
+    gate("single version number", &[], version::check),
+    gate("one way to skip", &[], skips::check),
+    gate("syntax of scripts", &[], scripts::check_syntax),
+    gate("lints of scripts", &["shellcheck"], scripts::lint),
+    gate("contents of packages", &[], contents::check),
+    gate("licences and sources of crates", &[], licences::check),
+    gate("reasons of dependencies", &[], dependencies::check),
+];
+
+/// The gates that compile the workspace.
+const OF_BUILDS: &[Gate] = &[
+    gate("core builds without features", &[], pure_core),
+    gate("lints", &[env!("CARGO"), "clippy"], clippy),
+    gate("documentation", &[], documentation),
+];
 
 /// Runs all static checks.
 pub(crate) fn run(root: &Path) -> Results {
@@ -18,42 +62,49 @@ pub(crate) fn run(root: &Path) -> Results {
 
 /// Runs the static checks that compile nothing.
 pub(crate) fn check_sources(root: &Path, results: &mut Results) {
-    results.check_with(&[env!("CARGO"), "fmt"], "formatting", || {
-        run::cargo_tool(root, "fmt", &["--all", "--check"])
-    });
-    results.check_with(&["systemd-analyze"], "units", || {
-        packaging::check_units(root)
-    });
-    results.check_with(&["tsc"], "types of the Cockpit pages", || {
-        let mut tsc = Command::new("tsc");
-        tsc.current_dir(root).args(["-p", "cockpit/jsconfig.json"]);
-        run::status_of(tsc, "tsc")
-    });
-    results.check_with(&["patch"], "take-back patches", || take_back::check(root));
-    let mut gate = |name: &str, check: &dyn Fn() -> Outcome| results.check(name, check);
-    gate("layers", &|| layers::check(root));
-    gate("files in circles", &|| circles::check(root));
-    gate("file sizes", &|| sizes::check(root));
-    gate("single version number", &|| version::check(root));
-    gate("one way to skip", &|| skips::check(root));
-    gate("package scripts", &|| packaging::check_scripts(root));
-    gate("contents of packages", &|| contents::check(root));
-    gate("licences and sources of crates", &|| licences::check(root));
-    gate("reasons of dependencies", &|| dependencies::check(root));
+    check_all(OF_SOURCES, root, results);
 }
 
 /// Runs the static checks that compile the workspace.
 pub(crate) fn lint(root: &Path, results: &mut Results) {
-    results.check("core builds without features", || {
-        let package = ["-p", "libqdevice", "--no-default-features"];
-        run::cargo_tool(root, "check", &[&["-q", "--locked"], &package[..]].concat())
-    });
-    results.check_with(&[env!("CARGO"), "clippy"], "lints", || {
-        let all = ["-q", "--workspace", "--all-targets", "--all-features"];
-        run::cargo_tool(
-            root,
-            "clippy",
-            &[&all[..], &["--", "-D", "warnings"]].concat(),
-        )
-    });
+    check_all(OF_BUILDS, root, results);
+}
+
+fn check_all(gates: &[Gate], root: &Path, results: &mut Results) {
+    for Gate { name, tool, check } in gates {
+        if tool.is_empty() {
+            results.check(name, || check(root));
+        } else {
+            results.check_with(tool, name, || check(root));
+        }
+    }
+}
+
+fn formatting(root: &Path) -> Outcome {
+    run::cargo_tool(root, "fmt", &["--all", "--check"])
+}
+
+fn cockpit_types(root: &Path) -> Outcome {
+    let mut tsc = Command::new("tsc");
+    tsc.current_dir(root).args(["-p", "cockpit/jsconfig.json"]);
+    run::status_of(tsc, "tsc")
+}
+
+fn pure_core(root: &Path) -> Outcome {
+    let package = ["-p", "libqdevice", "--no-default-features"];
+    run::cargo_tool(root, "check", &[&["-q", "--locked"], &package[..]].concat())
+}
+
+fn clippy(root: &Path) -> Outcome {
+    let all = ["-q", "--workspace", "--all-targets", "--all-features"];
+    let strict = ["--", "-D", "warnings"];
+    run::cargo_tool(root, "clippy", &[&all[..], &strict].concat())
+}
+
+fn documentation(root: &Path) -> Outcome {
+    let mut doc = run::nice_cargo(root);
+    doc.args(["doc", "-q", "--locked", "--keep-going"]);
+    doc.args(["--workspace", "--no-deps", "--all-features"]);
+    doc.env("RUSTDOCFLAGS", "-D warnings");
+    run::status_of(doc, "cargo doc")
 }

@@ -1,10 +1,13 @@
 //! Checks which modules of libqdevice use each other. ARCHITECTURE.md has the diagram.
 
-use crate::run::Outcome;
-use crate::sizes::rust_files;
+use crate::files;
+use crate::run::{Outcome, fail_if_any};
+use crate::source::{Source, module_of};
 use std::path::Path;
 
-/// Each module and the modules it may use through `crate::`.
+const FOLDER: &str = "libqdevice/src";
+
+/// Each module and the modules it may use, also in its tests.
 const LAYERS: [(&str, &[&str]); 15] = [
     ("base", &[]),
     ("wire", &["base"]),
@@ -45,51 +48,36 @@ const LAYERS: [(&str, &[&str]); 15] = [
 /// Fails if a module uses another module that `LAYERS` does not allow. The error lists each use.
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
-    let source = root.join("libqdevice/src");
-    for (module, allowed) in LAYERS {
-        for file in rust_files(&source.join(module))? {
-            let text =
-                std::fs::read_to_string(&file).map_err(|e| format!("{}: {e}", file.display()))?;
-            for (number, named) in named_modules(&text) {
-                if named != module && !allowed.contains(&named) {
-                    let shown = file.strip_prefix(root).unwrap_or(&file).display();
-                    wrong.push(format!("{shown}:{number}: {module} must not use {named}"));
-                }
+    let folder = root.join(FOLDER);
+    for file in files::rust_below(&folder)? {
+        let module = module_of("libqdevice", &file);
+        let Some(layer) = layer_of(&module) else {
+            continue;
+        };
+        let shown = format!("{FOLDER}/{}", file.display());
+        let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == layer) else {
+            wrong.push(format!(
+                "{shown}: {layer} is in no layer. Fix: add it to xtask/src/layers.rs and ARCHITECTURE.md"
+            ));
+            continue;
+        };
+        for used in Source::read(&folder.join(&file), &module)?.uses() {
+            // `use crate::*` would hide which modules a file uses.
+            let named = layer_of(&used.path).unwrap_or("the whole crate");
+            if named != layer && !allowed.contains(&named) {
+                let line = used.line;
+                wrong.push(format!("{shown}:{line}: {layer} must not use {named}"));
             }
         }
     }
-    if wrong.is_empty() {
-        Ok(())
-    } else {
-        Err(wrong.join("\n"))
-    }
+    fail_if_any(&wrong)
 }
 
-/// Finds every `crate::NAME` outside comments, with its line number.
-fn named_modules(text: &str) -> Vec<(usize, &str)> {
-    let mut found = Vec::new();
-    for (number, line) in text.lines().enumerate() {
-        let code = line.split_once("//").map_or(line, |(code, _)| code);
-        for (at, prefix) in code.match_indices("crate::") {
-            let rest = &code[at + prefix.len()..];
-            let end = rest
-                .find(|c: char| !c.is_alphanumeric() && c != '_')
-                .unwrap_or(rest.len());
-            if !rest[..end].is_empty() && !rest[end..].starts_with('!') {
-                found.push((number + 1, &rest[..end]));
-            }
-        }
-    }
-    found
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn finds_modules_outside_comments_and_macros() {
-        let text = "use crate::wire::Message;\n// crate::io\nfn f(t: crate::base::Time) { crate::settings!{} }";
-        assert_eq!(named_modules(text), [(1, "wire"), (3, "base")]);
+/// Returns `wire` for `libqdevice::wire::Message`. `None` for the crate itself.
+fn layer_of(path: &str) -> Option<&str> {
+    match path.split("::").nth(1)? {
+        // `#[macro_export]` puts this macro at the top of the crate.
+        "tell" => Some("io"),
+        layer => Some(layer),
     }
 }

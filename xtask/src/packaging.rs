@@ -1,22 +1,11 @@
-//! Checks systemd units and package scripts without building a package.
+//! Checks systemd units without building a package.
 
 use crate::run::{Outcome, status_of};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Highest allowed result of `systemd-analyze security` for the server's unit, in tenths.
 const EXPOSURE: &str = "41";
-
-/// Checks the syntax of scripts.
-pub(crate) fn check_scripts(root: &Path) -> Outcome {
-    for script in scripts(root)? {
-        let mut shell = Command::new("sh");
-        shell.arg("-n").arg(&script);
-        status_of(shell, &format!("sh -n {}", script.display()))?;
-    }
-    Ok(())
-}
 
 /// Checks the syntax of units, and the sandbox of the server's unit.
 pub(crate) fn check_units(root: &Path) -> Outcome {
@@ -56,23 +45,4 @@ fn verify(units: &[PathBuf]) -> Outcome {
     } else {
         Err(problems.join("\n"))
     }
-}
-
-fn scripts(root: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut found = Vec::new();
-    for folder in ["debian", "dist", "dist/container", "fuzz", "tests/packages"] {
-        let entries = fs::read_dir(root.join(folder)).map_err(|e| format!("{folder}: {e}"))?;
-        for entry in entries {
-            let path = entry.map_err(|e| format!("{folder}: {e}"))?.path();
-            if path.is_dir() {
-                continue;
-            }
-            let content = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
-            if content.starts_with(b"#!/bin/sh") {
-                found.push(path);
-            }
-        }
-    }
-    found.sort();
-    Ok(found)
 }

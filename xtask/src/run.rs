@@ -9,6 +9,15 @@ use std::time::Duration;
 /// Success, or a message for the user.
 pub(crate) type Outcome = Result<(), String>;
 
+/// Fails with one line for each problem, if there is any.
+pub(crate) fn fail_if_any(problems: &[String]) -> Outcome {
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems.join("\n"))
+    }
+}
+
 /// Runs cargo in the workspace, with the committed lock file.
 pub(crate) fn cargo(root: &Path, args: &[&str]) -> Outcome {
     status_of(

@@ -82,6 +82,7 @@ const QUICK_TESTS: &[Need] = &[
 /// Further packages that the gates and the other tests need.
 const OTHER_TESTS: &[Need] = &[
     program("patch", "patch"),
+    program("shellcheck", "shellcheck"),
     program("tsc", "node-typescript"),
     program("dbus-daemon", "dbus-daemon"),
     SYSTEM_BUS,

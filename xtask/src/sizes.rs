@@ -1,51 +1,47 @@
 //! Limits the length of source files, tests not counted.
 
-use crate::run::Outcome;
-use std::path::{Path, PathBuf};
+use crate::files;
+use crate::run::{Outcome, fail_if_any};
+use crate::source::Source;
+use std::path::Path;
 
-/// Maximum number of lines before `#[cfg(test)]`.
+/// Maximum number of lines outside the items with `#[cfg(test)]`.
 const LIMIT: usize = 500;
 
-/// Fails if a file has more than `LIMIT` lines. The error lists each such file.
+/// Files with a limit of their own.
+const ALLOWANCES: [(&str, usize); 1] = [
+    // A reviewer must see together all rules by which a node casts, withdraws and releases the vote.
+    ("libqdevice/src/client/guard/mod.rs", 560),
+];
+
+/// Fails if a file has more lines than its limit. The error lists each such file.
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
-    for folder in [
-        "libqdevice",
-        "qnetd",
-        "qdevice",
-        "qnetd-tool",
-        "qdevice-tool",
-        "tool-common",
-        "net-certutil",
-        "tests",
-        "bench",
-        "man",
-        "xtask",
-    ] {
-        for file in rust_files(&root.join(folder))? {
-            let shown = file.strip_prefix(root).unwrap_or(&file);
-            if is_test(shown) {
-                continue;
-            }
-            let text =
-                std::fs::read_to_string(&file).map_err(|e| format!("{}: {e}", file.display()))?;
-            let lines = text
-                .lines()
-                .take_while(|line| !line.starts_with("#[cfg(test)]"))
-                .count();
-            if lines > LIMIT {
-                wrong.push(format!(
-                    "{}: {lines} lines without its tests, the limit is {LIMIT}",
-                    shown.display()
-                ));
-            }
+    for file in files::rust_below(root)? {
+        if is_test(&file) {
+            continue;
+        }
+        let (path, limit) = (root.join(&file), limit_of(&file));
+        // Parsing takes most of the time, and a short file cannot be too long.
+        if files::read(&path)?.lines().count() <= limit {
+            continue;
+        }
+        let lines = Source::read(&path, "crate")?.lines_without_tests();
+        if lines > limit {
+            wrong.push(format!(
+                "{}: {lines} lines without its tests, the limit is {limit}",
+                file.display()
+            ));
         }
     }
-    if wrong.is_empty() {
-        Ok(())
-    } else {
-        Err(wrong.join("\n"))
-    }
+    fail_if_any(&wrong)
+}
+
+fn limit_of(file: &Path) -> usize {
+    ALLOWANCES
+        .iter()
+        .find(|(name, _)| file == Path::new(name))
+        .map_or(LIMIT, |(_, limit)| *limit)
 }
 
 /// Returns whether a path relative to the workspace is in the `tests` directory of a package.
@@ -53,31 +49,6 @@ fn is_test(file: &Path) -> bool {
     file.components()
         .skip(1)
         .any(|part| part.as_os_str() == "tests")
-}
-
-/// Returns all `.rs` files below a directory, sorted; none if it does not exist.
-pub(crate) fn rust_files(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut files = Vec::new();
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(folder) = folders.pop() {
-        if !folder.is_dir() || folder.ends_with("target") {
-            continue;
-        }
-        let entries =
-            std::fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
-        for entry in entries {
-            let path = entry
-                .map_err(|e| format!("{}: {e}", folder.display()))?
-                .path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                files.push(path);
-            }
-        }
-    }
-    files.sort();
-    Ok(files)
 }
 
 #[cfg(test)]

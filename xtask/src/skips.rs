@@ -36,16 +36,3 @@ pub(crate) fn check(root: &Path) -> Outcome {
         Err(error) => Err(error),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn finds_skip_that_is_only_printed() {
-        let root = tempfile::tempdir().unwrap();
-        assert_eq!(check(root.path()), Ok(()));
-        std::fs::write(root.path().join("a.rs"), "eprintln!(\"skipped: x\");").unwrap();
-        assert!(check(root.path()).unwrap_err().starts_with("a.rs:1:"));
-    }
-}

@@ -33,24 +33,3 @@ pub(crate) fn check(root: &Path) -> Outcome {
         Err(outdated.join("\n"))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejects_patch_that_needs_fuzz() {
-        if test_support::skip::without(&["patch"]) {
-            return;
-        }
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path();
-        fs::create_dir_all(root.join(FOLDER)).unwrap();
-        let patch = "--- a/code\n+++ b/code\n@@ -1,3 +1,3 @@\n before\n-right\n+wrong\n after\n";
-        fs::write(root.join(FOLDER).join("fault.patch"), patch).unwrap();
-        fs::write(root.join("code"), "new\nbefore\nright\nafter\n").unwrap();
-        assert_eq!(check(root), Ok(()));
-        fs::write(root.join("code"), "changed\nright\nafter\n").unwrap();
-        assert!(check(root).unwrap_err().contains("fault.patch does not"));
-    }
-}

@@ -1,0 +1,232 @@
+//! Plants a fault for each gate that is our own code. The gate must pass without the fault, and name it afterwards.
+
+use super::{OF_BUILDS, OF_SOURCES};
+use crate::run::Outcome;
+use crate::{circles, files, scripts, version};
+use std::fs;
+use std::path::Path;
+use tempfile::TempDir;
+use test_support::skip;
+
+/// A small repository and the gate that checks it.
+struct Trial {
+    root: TempDir,
+    check: fn(&Path) -> Outcome,
+}
+
+impl Trial {
+    fn of(name: &str) -> Self {
+        let mut gates = OF_SOURCES.iter().chain(OF_BUILDS);
+        Self {
+            root: tempfile::tempdir().unwrap(),
+            check: gates.find(|gate| gate.name == name).unwrap().check,
+        }
+    }
+
+    fn write(&self, file: impl AsRef<Path>, text: &str) {
+        let path = self.root.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.root.path().join(file)).unwrap()
+    }
+
+    /// Copies all files of this repository.
+    fn with_repository(self) -> Self {
+        let top = crate::workspace_root();
+        for file in files::below(&top).unwrap() {
+            let copy = self.root.path().join(&file);
+            fs::create_dir_all(copy.parent().unwrap()).unwrap();
+            fs::copy(top.join(file), copy).unwrap();
+        }
+        self
+    }
+
+    /// Adds a package without dependencies.
+    fn with_package(self) -> Self {
+        let package = "name = \"a\"\nversion = \"1.0.0\"\n";
+        let manifest = format!("[workspace]\n[package]\n{package}edition = \"2024\"\n");
+        self.write("Cargo.toml", &format!("{manifest}license = \"MIT\"\n"));
+        let lock = format!("version = 4\n\n[[package]]\n{package}");
+        self.write("Cargo.lock", &lock);
+        self.write("src/lib.rs", "");
+        self
+    }
+
+    /// Asserts that the gate passes with the text `good` in a file, and names the fault in `bad`.
+    #[track_caller]
+    fn finds(&self, file: &str, good: &str, bad: &str, message: &str) {
+        self.write(file, good);
+        assert_eq!((self.check)(self.root.path()), Ok(()));
+        self.write(file, bad);
+        let error = (self.check)(self.root.path()).expect_err(bad);
+        assert!(error.contains(message), "{error}");
+        self.write(file, good);
+    }
+
+    /// Like [`finds`](Self::finds), for a line that is added to an existing file.
+    #[track_caller]
+    fn finds_added(&self, file: &str, line: &str, message: &str) {
+        let good = self.read(file);
+        self.finds(file, &good, &format!("{good}{line}\n"), message);
+    }
+}
+
+const TESTS_ELSEWHERE: &str = "#[cfg(test)]\nmod tests;\n";
+
+#[test]
+fn sizes_count_code_after_the_tests() {
+    let trial = Trial::of("file sizes");
+    let code = |lines| TESTS_ELSEWHERE.to_owned() + &"const _: () = ();\n".repeat(lines);
+    trial.finds("qnetd/src/a.rs", &code(500), &code(501), "a.rs: 501 lines");
+    let guard = "libqdevice/src/client/guard/mod.rs";
+    trial.finds(guard, &code(560), &code(561), "mod.rs: 561 lines");
+}
+
+#[test]
+fn circles_include_code_after_the_tests() {
+    let trial = Trial::of("files in circles");
+    for name in circles::CRATES {
+        trial.write(format!("{name}/src/lib.rs"), "");
+    }
+    let exports = format!("{TESTS_ELSEWHERE}pub use a::A;\n");
+    trial.write("qnetd/src/lib.rs", &exports);
+    trial.write("qnetd/src/a.rs", "use crate::b::B;\n");
+    let bad = format!("{TESTS_ELSEWHERE}use super::A;\n");
+    trial.finds("qnetd/src/b.rs", "", &bad, "qnetd::a, qnetd::b");
+}
+
+#[test]
+fn layers_reject_each_form_of_a_use() {
+    let trial = Trial::of("layers");
+    let good = "use crate::{base::Time, wire::Message};";
+    for file in ["libqdevice/src/wire/mod.rs", "libqdevice/src/wire.rs"] {
+        for (bad, message) in [
+            (
+                "use crate::{base::Time,\nio::Clock};",
+                ":2: wire must not use io",
+            ),
+            ("use super::io::Clock;", "wire must not use io"),
+            ("fn f() { dbg!(crate::io::now()); }", "wire must not use io"),
+            ("crate::tell!(Info, \"text\");", "wire must not use io"),
+            ("use crate::*;", "wire must not use the whole crate"),
+        ] {
+            trial.finds(file, good, bad, message);
+        }
+    }
+}
+
+#[test]
+fn layers_reject_unlisted_module() {
+    let trial = Trial::of("layers");
+    trial.write("libqdevice/src/new/mod.rs", "");
+    let error = (trial.check)(trial.root.path()).unwrap_err();
+    assert!(error.contains("new is in no layer"), "{error}");
+}
+
+#[test]
+fn syntax_error_fails_in_each_kind_of_script() {
+    let trial = Trial::of("syntax of scripts");
+    for (file, good, fault) in [
+        ("tests/packages/deb.sh", "#!/bin/bash\na=(1)\n", "if true"),
+        ("tests/packages/lib.sh", "a=(1)\n", "if true"),
+        (".ci/run", "#!/usr/bin/env bash\n", "fi"),
+        ("new/folder/hook", "#!/bin/sh\n", "fi"),
+        ("new/sourced.sh", "", "fi"),
+    ] {
+        trial.finds(file, good, &format!("{good}{fault}\n"), file);
+    }
+}
+
+#[test]
+fn shellcheck_spares_only_the_old_scripts() {
+    if skip::without(&["shellcheck"]) {
+        return;
+    }
+    let trial = Trial::of("lints of scripts");
+    let (good, bad) = ("#!/bin/sh\nrm \"$1\"\n", "#!/bin/sh\nrm $1\n");
+    for old in scripts::OLD_TEST_SCRIPTS {
+        trial.write(old, bad);
+    }
+    trial.finds("dist/new", good, bad, "SC2086");
+    trial.finds("tests/packages/new.sh", good, bad, "SC2086");
+    let old = scripts::OLD_TEST_SCRIPTS[0];
+    fs::remove_file(trial.root.path().join(old)).unwrap();
+    let error = (trial.check)(trial.root.path()).unwrap_err();
+    assert!(error.contains("remove it from the list"), "{error}");
+}
+
+#[test]
+fn units_need_known_keys_and_a_sandbox() {
+    if skip::without(&["systemd-analyze"]) {
+        return;
+    }
+    let trial = Trial::of("units").with_repository();
+    let node = "dist/corosync-qdevice.service";
+    trial.finds_added(node, "[Service]\nRestard=always", "Restard");
+    let server = "dist/corosync-qnetd.service";
+    let open = "[Service]\nExecStart=/bin/true\n";
+    trial.finds(server, &trial.read(server), open, "exposure above");
+}
+
+#[test]
+fn take_back_rejects_patch_that_needs_fuzz() {
+    if skip::without(&["patch"]) {
+        return;
+    }
+    let trial = Trial::of("take-back patches");
+    let patch = "--- a/code\n+++ b/code\n@@ -1,3 +1,3 @@\n before\n-right\n+wrong\n after\n";
+    trial.write("tests/sim/take-back/fault.patch", patch);
+    let (moved, changed) = ("new\nbefore\nright\nafter\n", "changed\nright\nafter\n");
+    trial.finds("code", moved, changed, "fault.patch does not apply");
+}
+
+#[test]
+fn version_must_not_be_repeated() {
+    let trial = Trial::of("single version number").with_repository();
+    let number = version::package_version(env!("CARGO_PKG_VERSION"));
+    trial.finds_added("debian/control", &number, "debian/control");
+    let good = trial.read("qnetd/Cargo.toml");
+    let bad = good.replace("version.workspace = true", "version = \"1.0.0\"");
+    trial.finds("qnetd/Cargo.toml", &good, &bad, "qnetd/Cargo.toml");
+}
+
+#[test]
+fn skip_must_not_only_be_printed() {
+    let bad = "eprintln!(\"skipped: x\");";
+    Trial::of("one way to skip").finds("a.rs", "", bad, "a.rs:1:");
+}
+
+#[test]
+fn contents_must_match_the_installed_files() {
+    let trial = Trial::of("contents of packages").with_repository();
+    let list = "dist/contents";
+    trial.finds_added(list, "qnetd 644 /usr/share/planted", "/usr/share/planted");
+    let good = trial.read(list);
+    let page = good.lines().find(|line| line.contains("/man8/")).unwrap();
+    trial.finds(list, &good, &good.replacen(page, "", 1), page);
+}
+
+#[test]
+fn licence_must_be_allowed() {
+    let trial = Trial::of("licences and sources of crates").with_package();
+    let good = trial.read("Cargo.toml");
+    let bad = good.replace("MIT", "GPL-3.0");
+    trial.finds("Cargo.toml", &good, &bad, "\"GPL-3.0\" is not allowed");
+}
+
+#[test]
+fn table_of_dependencies_must_match() {
+    let trial = Trial::of("reasons of dependencies").with_package();
+    let table = "docs/design/dependencies.md";
+    trial.finds(table, "", "| `unused` | nothing |\n", "remove unused");
+}
+
+#[test]
+fn documentation_must_have_no_broken_link() {
+    let trial = Trial::of("documentation").with_package();
+    let (good, bad) = ("//! [`Vec`]\n", "//! [`Planted`]\n");
+    trial.finds("src/lib.rs", good, bad, "cargo doc: exit status");
+}
