@@ -41,12 +41,4 @@ jobs:
           # Earlier releases are built from their commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - if: matrix.part == 'advisories'
-        run: cargo install --locked cargo-deny
-      - if: matrix.part == 'library'
-        run: cargo install --locked cargo-semver-checks
-      - if: startsWith(matrix.part, 'mutants-')
-        run: cargo install --locked cargo-mutants@27.1.0
-      - if: matrix.part == 'fuzz'
-        run: rustup toolchain install nightly --profile minimal && cargo install --locked cargo-fuzz
       - run: cargo xtask nightly ${{ matrix.part }}

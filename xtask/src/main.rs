@@ -46,14 +46,7 @@ enum Task {
     /// Set up and run the quick tests; with a NAME or options of cargo test, those among all tests
     Test(testing::Options),
     /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
-    Nightly {
-        /// Run only these parts or groups of parts
-        #[arg(value_name = "NAME")]
-        names: Vec<String>,
-        /// Only show the parts
-        #[arg(long)]
-        list: bool,
-    },
+    Nightly(nightly::Options),
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
     /// Compare the public items of libqdevice with a release (needs cargo-semver-checks)
@@ -118,8 +111,7 @@ fn main() -> ExitCode {
             Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
-        Task::Nightly { names, list: true } => nightly::list(&root, &names),
-        Task::Nightly { names, list: false } => match nightly::run(&root, &names) {
+        Task::Nightly(options) => match nightly::run(&root, &options) {
             Ok(code) => return code,
             Err(why) => Err(why),
         },
@@ -269,6 +261,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
         let text = "commit the public names of this release, then run this again";
         return Err(format!("release: {text}:\n{changed}"));
     }
+    nightly::name_unproven(root)?;
     setup::install_or_name(&[setup::DEB])?;
     let tarball = dist::make(root)?;
     // This check is offline, so it needs the crates that the tarball has downloaded.
@@ -324,6 +317,7 @@ mod tests {
             "test --all --rest",
             "packages",
             "nightly --lists",
+            "nightly --status --again",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }

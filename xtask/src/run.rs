@@ -191,22 +191,24 @@ fn timed(name: &str, part: impl FnOnce() -> Outcome) -> Outcome {
     let clock = Clock::start();
     let outcome = part();
     let result = if outcome.is_ok() { "done" } else { "FAILED" };
-    println!("<== {name}: {result} in {:.1} s", clock.seconds());
+    let seconds = clock.elapsed().as_secs_f64();
+    println!("<== {name}: {result} in {seconds:.1} s");
     outcome
 }
 
-struct Clock(std::time::Instant);
+/// Measures the duration of a step.
+pub(crate) struct Clock(std::time::Instant);
 
 impl Clock {
     #[expect(
         clippy::disallowed_methods,
         reason = "reports how long a step took, decides nothing"
     )]
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self(std::time::Instant::now())
     }
 
-    fn seconds(&self) -> f64 {
-        Duration::as_secs_f64(&self.0.elapsed())
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.0.elapsed()
     }
 }

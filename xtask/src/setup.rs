@@ -81,6 +81,7 @@ const QUICK_TESTS: &[Need] = &[
 
 /// Further packages that the gates and the other tests need.
 const OTHER_TESTS: &[Need] = &[
+    program("git", "git"),
     program("patch", "patch"),
     program("shellcheck", "shellcheck"),
     program("tsc", "node-typescript"),
@@ -111,6 +112,9 @@ pub(crate) const QUICK: [&[Need]; 3] = [BUILD, CLUSTER, QUICK_TESTS];
 
 /// Everything that `cargo xtask test --all` installs.
 pub(crate) const ALL: [&[Need]; 4] = [BUILD, CLUSTER, QUICK_TESTS, OTHER_TESTS];
+
+/// Packages that only the fuzzer needs. libFuzzer is written in C++.
+pub(crate) const FUZZER: &[Need] = &[program("c++", "g++")];
 
 /// Packages that only `cargo xtask callers` needs.
 pub(crate) const CALLERS: &[Need] = &[program("pcs", "pcs")];

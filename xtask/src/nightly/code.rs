@@ -1,0 +1,57 @@
+//! Decides whether two states of the repository are the same code for a part.
+//!
+//! The code is every file that git does not ignore, except the documents that the part does not read. If git fails, as for a
+//! commit that no longer exists, the code counts as different.
+
+use super::parts::Part;
+use crate::run::output;
+use std::path::Path;
+
+/// Documents that no part reads, as patterns of git.
+const UNREAD: [&str; 2] = [":!ARCHITECTURE.md", ":!CONTRIBUTING.md"];
+
+/// All documents.
+const DOCUMENTS: [&str; 2] = [":!*.md", ":!docs"];
+
+/// Groups of parts that read no document. The others run commands of the guides, or compare the manual with the programs.
+pub(super) const WITHOUT_DOCUMENTS: [&str; 12] = [
+    "sim",
+    "model",
+    "server-guard",
+    "votequorum",
+    "replay",
+    "differential",
+    "planner",
+    "advice",
+    "cost",
+    "certutil",
+    "fuzz",
+    "advisories",
+];
+
+/// Returns the last commit.
+pub(super) fn head(root: &Path) -> Result<String, String> {
+    output(root, "git", &["rev-parse", "HEAD"])
+}
+
+/// Returns whether the last commit has the code of `commit`.
+pub(super) fn is_head(root: &Path, part: &Part<'_>, commit: &str) -> bool {
+    lists_nothing(root, part, &["diff", "--name-only", commit, "HEAD"])
+}
+
+/// Returns whether the working tree has the code of `commit`.
+pub(super) fn is_checked_out(root: &Path, part: &Part<'_>, commit: &str) -> bool {
+    lists_nothing(root, part, &["diff", "--name-only", commit])
+        && lists_nothing(root, part, &["ls-files", "--others", "--exclude-standard"])
+}
+
+/// Returns whether a command of git lists no file of the code.
+fn lists_nothing(root: &Path, part: &Part<'_>, command: &[&str]) -> bool {
+    let ignored = if WITHOUT_DOCUMENTS.iter().any(|name| part.is_named(name)) {
+        DOCUMENTS
+    } else {
+        UNREAD
+    };
+    let words = [command, &["--", "."], &ignored].concat();
+    output(root, "git", &words).is_ok_and(|files| files.is_empty())
+}

@@ -1,0 +1,158 @@
+//! `cargo xtask nightly`: runs the long campaigns, records them, and gives one verdict.
+
+mod code;
+mod parts;
+mod records;
+#[cfg(test)]
+mod tests;
+mod tools;
+
+use crate::results::{self, Results};
+use crate::run::{Clock, Outcome, lines_of, step};
+use crate::{machine, setup};
+use clap::Args;
+use parts::Part;
+use records::{Record, Records, Verdict};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct Options {
+    /// Take only these parts or groups of parts
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Also run the parts that have passed with this code
+    #[arg(long, group = "mode")]
+    again: bool,
+    /// Only show the parts and their commands
+    #[arg(long, group = "mode")]
+    list: bool,
+    /// Only show the result, commit and duration of each part
+    #[arg(long, group = "mode")]
+    status: bool,
+}
+
+/// Runs or shows the selected parts.
+pub(crate) fn run(root: &Path, options: &Options) -> Result<ExitCode, String> {
+    let text = parts::read_table(root)?;
+    let parts = parts::select(&parts::parse(&text)?, &options.names)?;
+    if options.list {
+        for Part { name, command } in parts {
+            println!("{name:<20} {command}");
+        }
+    } else if options.status {
+        println!("{}", Records::read(root)?.table(&parts));
+    } else {
+        let results = run_parts(root, &parts, options, install_for)?;
+        println!("\n{}", Records::read(root)?.table(&parts));
+        return Ok(results.conclude_strictly());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the parts that have not passed with the code of the last commit.
+pub(crate) fn name_unproven(root: &Path) -> Outcome {
+    let names = unproven(root)?;
+    if names.is_empty() {
+        println!("All parts of cargo xtask nightly have passed with this code.");
+    } else {
+        let names = names.join(" ");
+        println!("Some campaigns have not passed with this code. Fix: cargo xtask nightly {names}");
+    }
+    Ok(())
+}
+
+fn unproven(root: &Path) -> Result<Vec<String>, String> {
+    let (text, records) = (parts::read_table(root)?, Records::read(root)?);
+    let mut parts = parts::parse(&text)?;
+    parts.retain(|part| !records.has_passed(part));
+    Ok(parts.iter().map(|part| part.name.to_owned()).collect())
+}
+
+fn install_for(part: &Part<'_>) -> Outcome {
+    setup::install_or_name(&setup::ALL)?;
+    if part.is_named("fuzz") {
+        setup::install_or_name(&[setup::FUZZER])?;
+    }
+    tools::install(&tools::ALL, part)
+}
+
+/// Runs and records one part after the other. Each counts as one check.
+fn run_parts(
+    root: &Path,
+    parts: &[Part<'_>],
+    options: &Options,
+    install: impl Fn(&Part<'_>) -> Outcome,
+) -> Result<Results, String> {
+    let mut results = Results::default();
+    let mut records = Records::read(root)?;
+    for part in parts {
+        let commit = code::head(root)?;
+        let was_committed = code::is_checked_out(root, part, &commit);
+        if !was_committed {
+            println!(
+                "Note: {} will not count, because of uncommitted changes.",
+                part.name
+            );
+        } else if !options.again && records.has_passed(part) {
+            println!(
+                "==> {}: has passed with this code; --again repeats it",
+                part.name
+            );
+            results.record(part.name, Ok(()));
+            continue;
+        }
+        let installed = install(part);
+        let clock = Clock::start();
+        let verdict = match installed {
+            Ok(()) => run_part(root, part, &mut results),
+            Err(why) => {
+                results.skip(part.name, 1, [why]);
+                Verdict::Skipped
+            }
+        };
+        records.add(Record {
+            part: part.name.to_owned(),
+            command: part.command.to_owned(),
+            // The files may have changed while the part ran.
+            is_committed: was_committed && code::is_checked_out(root, part, &commit),
+            commit,
+            verdict,
+            seconds: clock.elapsed().as_secs(),
+        })?;
+    }
+    Ok(results)
+}
+
+fn run_part(root: &Path, part: &Part<'_>, results: &mut Results) -> Verdict {
+    let mut shell = Command::new("sh");
+    shell.current_dir(root).args(["-ec", part.command]);
+    shell.env("PATH", machine::path());
+    // The results are read from plain text.
+    shell.env("CARGO_TERM_COLOR", "never");
+    let mut skips = BTreeSet::new();
+    let outcome = step(part.name, || {
+        let mut passed_tests = None;
+        lines_of(shell, part.command, |line| {
+            if let Some((_, reason)) = results::skipped(line) {
+                skips.insert(reason.to_owned());
+            } else if let Some(count) = results::passed(line) {
+                *passed_tests.get_or_insert(0) += count;
+            }
+        })?;
+        // cargo succeeds if its filter matches nothing, for example after a test was renamed.
+        if passed_tests == Some(0) {
+            return Err(format!("{}: no test has run", part.command));
+        }
+        Ok(())
+    });
+    if outcome.is_ok() && !skips.is_empty() {
+        results.skip(part.name, 1, skips);
+        Verdict::Skipped
+    } else if results.record(part.name, outcome) {
+        Verdict::Passed
+    } else {
+        Verdict::Failed
+    }
+}
