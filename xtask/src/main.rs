@@ -8,6 +8,7 @@ mod crates;
 mod demo;
 mod dependencies;
 mod dist;
+mod files;
 mod gates;
 mod layers;
 mod library;
@@ -19,10 +20,12 @@ mod packaging;
 mod results;
 mod run;
 mod sbom;
+mod scripts;
 mod selection;
 mod setup;
 mod sizes;
 mod skips;
+mod source;
 mod take_back;
 mod testing;
 mod version;
@@ -42,14 +45,7 @@ enum Task {
     /// Set up and run the quick tests; with a NAME or options of cargo test, those among all tests
     Test(testing::Options),
     /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
-    Nightly {
-        /// Run only these parts or groups of parts
-        #[arg(value_name = "NAME")]
-        names: Vec<String>,
-        /// Only show the parts
-        #[arg(long)]
-        list: bool,
-    },
+    Nightly(nightly::Options),
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
     /// Compare the public items of libqdevice with a release (needs cargo-semver-checks)
@@ -114,8 +110,7 @@ fn main() -> ExitCode {
             Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
-        Task::Nightly { names, list: true } => nightly::list(&root, &names),
-        Task::Nightly { names, list: false } => match nightly::run(&root, &names) {
+        Task::Nightly(options) => match nightly::run(&root, &options) {
             Ok(code) => return code,
             Err(why) => Err(why),
         },
@@ -265,6 +260,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
         let text = "commit the public names of this release, then run this again";
         return Err(format!("release: {text}:\n{changed}"));
     }
+    nightly::name_unproven(root)?;
     setup::install_or_name(&[setup::DEB])?;
     let tarball = dist::make(root)?;
     // This check is offline, so it needs the crates that the tarball has downloaded.
@@ -319,6 +315,7 @@ mod tests {
             "test --all --rest",
             "packages",
             "nightly --lists",
+            "nightly --status --again",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }
