@@ -62,7 +62,7 @@ imports() { # FOLDER NAME OPTION...
 }
 # contained COMMAND: runs it in the container "qnetd".
 contained() { on server "$engine exec qnetd $1"; }
-container_serves() { tries=120 soon "${1:-the container serves}" contained 'corosync-qnetd-tool -s'; }
+container_serves() { tries=120 soon "the container serves" contained 'corosync-qnetd-tool -s'; }
 container_votes() { test "$(contained 'corosync-qnetd-tool -l -v' | grep -c -e 'Vote:.*(ACK)' -e 'TLS active:.*Yes')" = 4; }
 has_clean_doctor() { contained 'corosync-qnetd-tool doctor' | tee /dev/stderr | grep '^Summary: no errors, no warnings'; }
 removes_container() { on server "$engine rm -f qnetd" >/dev/null 2>&1; }

@@ -6,10 +6,10 @@ starts_emulator() { # ROOT
     local map
     unshare --user --mount sleep infinity &
     holder=$!
-    while [ "$(readlink /proc/$holder/ns/user)" = "$(readlink /proc/self/ns/user)" ]; do sleep 0.1; done
-    for map in uid_map gid_map; do echo '0 0 65536' >/proc/$holder/$map; done
+    while [ "$(readlink "/proc/$holder/ns/user")" = "$(readlink /proc/self/ns/user)" ]; do sleep 0.1; done
+    for map in uid_map gid_map; do echo '0 0 65536' >"/proc/$holder/$map"; done
     # shellcheck disable=SC2016
-    nsenter -t $holder -U -m sh -ec 'mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+    nsenter -t "$holder" -U -m sh -ec 'mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
         for name in arm aarch64; do cat /usr/lib/binfmt.d/qemu-$name.conf >/proc/sys/fs/binfmt_misc/register; done
         for folder in dev proc; do mount --rbind /$folder "$0/$folder"; done' "$1"
 }

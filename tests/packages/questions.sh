@@ -46,9 +46,9 @@ guide_daily_questions() {
     on node1 "sed -i 's/^\s*net {/&\n            tie_breaker: 2/' $conf"
     copy_conf node2
     step node1 'corosync-cfgtool -R'
-    for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' $tasks; done
+    for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' "$tasks"; done
     all_are_back
-    documented node1 "$tool forecast" $tasks
+    documented node1 "$tool forecast" "$tasks"
     says 'If the nodes lose sight  node2 goes on'
     splits No Yes
 
@@ -82,12 +82,12 @@ guide_pcs_new_node() {
     fresh_machines || return
     pcs_cluster
     on server 'systemctl stop pcsd'
-    leads_to_vote $tools 'With a token'
+    leads_to_vote "$tools" 'With a token'
     step node1 'pcs quorum device update model tie_breaker=2 heuristics mode=sync exec_own=/bin/true'
     all_are_back
     step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
     for name in node1 node2; do
-        documented $name "$tool remove" $tasks
+        documented $name "$tool remove" "$tasks"
         says 'quorum.device.net.tie_breaker: 2'
         says 'quorum.device.heuristics.exec_own: /bin/true'
     done

@@ -32,7 +32,6 @@ pub(crate) const OLD_TEST_SCRIPTS: &[&str] = &[
     "tests/packages/repository.sh",
     "tests/packages/rpm.sh",
     "tests/packages/signatures.sh",
-    "tests/packages/sources",
     "tests/packages/sysboot.sh",
     "tests/released/compare.sh",
     "tests/released/files/make.sh",
