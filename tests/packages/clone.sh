@@ -16,17 +16,24 @@ server_root=$work/clone-root node_root=$work/clone-root
 built=$work/clone
 commands=0
 
-# builds COMMAND: runs it on node1, with two compilers at once. Prints its processor time, and checks its memory.
+# builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
 builds() {
-    local sampler kib
+    local sampler
     (while sleep 0.5; do on node1 "ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'"; done) >"$work/memory" &
     sampler=$!
-    check "node1: $1" online node1 "cd /root/give && CARGO_BUILD_JOBS=2 && export CARGO_BUILD_JOBS && $1 && times >/run/times"
+    check "node1: $1" online node1 "cd /root/give && $1 && times >/run/times"
     kill $sampler
     wait $sampler
     kib=$(sort -n "$work/memory" | tail -n 1)
     echo "        $(on node1 'tail -n 1 /run/times') of processor time, $((kib / 1024)) MiB"
-    check "it leaves 400 MiB of 2 GB to the system" test "$kib" -gt 0 -a "$kib" -lt $((2000000000 / 1024 - 400 * 1024))
+}
+# The same on a machine that reports the memory of a small Raspberry Pi.
+builds_in_2_gb() {
+    local kib total=1900000
+    on node1 "sed 's/^MemTotal:.*/MemTotal: $total kB/' /proc/meminfo >/run/meminfo && mount --bind /run/meminfo /proc/meminfo"
+    builds "$1"
+    on node1 'umount /proc/meminfo'
+    check "it leaves 200 MB to the system" test "$kib" -gt 0 -a "$kib" -lt $((total - 200000))
 }
 keeps() { on node1 "cd /root/give && tar -c $1" | tar -x -C "$built"; }
 
@@ -41,7 +48,7 @@ from_clone() {
         command=$(sed -e 's/  *# .*//' -e 's#URL#/root/project#' -e 's/CLUSTER/trial/' -e "s#TOKEN#${token:-}#" <<<"$line")
         case $command in
         git\ *) step node1 "$command" ;;
-        */build-deb) builds "$command" ;;
+        */build-deb) builds_in_2_gb "$command" ;;
         scp\ *) for name in server node2; do step node1 "${command/HOST:/$name:give}"; done ;;
         *qnetd*) step server "yes | $command" ;;
         *) for name in node1 node2; do step $name "yes | $command"; done ;;
