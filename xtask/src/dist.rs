@@ -4,8 +4,10 @@
 //! the same bytes.
 
 use crate::crates::{self, Crate};
+use crate::files;
 use crate::run::{Outcome, output, status_of};
 use crate::version::{package_version, version};
+use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -77,10 +79,35 @@ fn vendor(tree: &Path) -> Outcome {
             .is_some_and(|name| name.to_string_lossy().starts_with("windows"));
         if is_for_windows {
             strip_crate(&folder)?;
+        } else {
+            remove_binaries(&folder)?;
         }
     }
     Ok(())
 }
+
+/// Removes the compiled files of a crate. They serve its tests or other systems, and a source package must not have any.
+fn remove_binaries(folder: &Path) -> Outcome {
+    let list = folder.join(".cargo-checksum.json");
+    let mut checksums: Value = serde_json::from_str(&files::read(&list)?)
+        .map_err(|error| format!("{}: {error}", list.display()))?;
+    let Some(Value::Object(names)) = checksums.get_mut("files") else {
+        return Err(format!("{}: no list of files", list.display()));
+    };
+    for name in names.clone().keys() {
+        let path = folder.join(name);
+        let failed = |error| format!("{}: {error}", path.display());
+        let content = fs::read(&path).map_err(failed)?;
+        if COMPILED.iter().any(|start| content.starts_with(start)) {
+            fs::remove_file(&path).map_err(failed)?;
+            names.remove(name);
+        }
+    }
+    write(&list, &checksums.to_string())
+}
+
+/// The first bytes of ELF files, static libraries, WebAssembly, and programs for Windows.
+const COMPILED: [&[u8]; 4] = [b"\x7fELF", b"!<arch>\n", b"\0asm", b"MZ\x90\0"];
 
 /// Removes the code of a crate that is needed only on other operating systems.
 ///
@@ -165,4 +192,27 @@ fn shell(folder: &Path, script: &str) -> Outcome {
         .current_dir(folder)
         .args(["-c", &format!("set -o pipefail; {script}")]);
     status_of(command, script)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compiled_files_leave_the_crate_and_its_checksums() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name| folder.path().join(name);
+        fs::write(path("lib.rs"), "// MZ").unwrap();
+        fs::write(path("test.dll"), b"MZ\x90\0\x03").unwrap();
+        let list = path(".cargo-checksum.json");
+        fs::write(
+            &list,
+            r#"{"files":{"lib.rs":"1","test.dll":"2"},"package":"3"}"#,
+        )
+        .unwrap();
+        remove_binaries(folder.path()).unwrap();
+        assert!(path("lib.rs").exists() && !path("test.dll").exists());
+        let expected = r#"{"files":{"lib.rs":"1"},"package":"3"}"#;
+        assert_eq!(fs::read_to_string(&list).unwrap(), expected);
+    }
 }
