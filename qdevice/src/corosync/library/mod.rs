@@ -226,3 +226,23 @@ async fn retry<T, E>(
 fn is_busy(fault: &ConnectFault) -> bool {
     *fault == ConnectFault::Refused(CsError::TRY_AGAIN)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn retries_only_while_corosync_is_busy() {
+        let (busy, gone) = (Err(CsError::TRY_AGAIN), Err(CsError::INVALID_PARAM));
+        for (replies, expected) in [
+            ([busy, Ok(()), gone], Ok(())),
+            ([gone, Ok(()), Ok(())], gone),
+            ([busy, busy, Ok(())], busy),
+        ] {
+            let mut replies = replies.into_iter();
+            let call = async || replies.next().unwrap();
+            let result = retry(1, call, |error| *error == CsError::TRY_AGAIN).await;
+            assert_eq!(result, expected);
+        }
+    }
+}
