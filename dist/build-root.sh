@@ -37,7 +37,7 @@ build_root() {
         list+=,gcc-aarch64-linux-gnu,gcc-arm-linux-gnueabihf
         for arm in $arms; do
             architectures+=,$arm
-            list+=,libc6-dev:$arm,libssl-dev:$arm,libstd-rust-web-dev:$arm,libnss3:$arm,libcap-ng0:$arm
+            list+=,libc6-dev:$arm,libssl-dev:$arm,libstd-rust-web-dev:$arm,libnss3:$arm,libselinux1:$arm,libcap-ng0:$arm
         done
     fi
     [ "$(cat "$work/build-root.made" 2>/dev/null)" = "$list" ] && return

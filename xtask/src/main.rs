@@ -90,6 +90,8 @@ enum PackageKind {
     Deb,
     Rpm,
     Container,
+    /// The packages that dist/build-deb builds in a clone
+    Clone,
 }
 
 #[derive(Debug, PartialEq, Eq, Args)]
@@ -185,9 +187,17 @@ fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
         PackageKind::Deb => ("deb", &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING]),
         PackageKind::Rpm => ("rpm", &[setup::BUILD, setup::RUNNING, setup::RPM]),
         PackageKind::Container => ("container", &[setup::BUILD, setup::RUNNING]),
+        PackageKind::Clone => ("clone", &[setup::BUILD, setup::DEB, setup::RELEASE_TRIALS]),
     };
     require_namespaces("packages")?;
     setup::install_or_name(needs)?;
+    if kind == PackageKind::Clone {
+        let mut trial = package_script(root, name)?;
+        if build_only {
+            trial.env("TRIALS", "from_clone");
+        }
+        return run::status_of(trial, name);
+    }
     let subject = if kind == PackageKind::Container {
         let mut build = vec!["build", "--release"];
         build.extend(["-p", "corosync-qnetd", "-p", "corosync-qnetd-tool"]);
