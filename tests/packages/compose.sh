@@ -45,7 +45,9 @@ base_image() {
     fi
     rm -f "$root/root/.cargo/config.toml"
     CARGO_HOME=$root/root/.cargo cargo fetch -q --locked --target host-tuple --manifest-path "$here/../../Cargo.toml" &&
-        printf '[net]\noffline = true\n' >"$root/root/.cargo/config.toml"
+        printf '[net]\noffline = true\n' >"$root/root/.cargo/config.toml" || return
+    # As for the packages, this shortens a trial.
+    [ "${DEB_BUILD_OPTIONS:-}" != noopt ] || printf '[build]\nrustflags = ["-Copt-level=0"]\n' >>"$root/root/.cargo/config.toml"
 }
 
 # Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is a bridge of this machine.
@@ -104,6 +106,8 @@ with_pvecm() {
 for n in $(seq 50); do ssh 10.0.0.1 true && break; sleep 0.2; done
 ssh -o PubkeyAuthentication=no -o BatchMode=yes 10.0.0.1 true 2>&1 | grep 'Permission denied (publickey)' && exec real-pvecm "$@"
 SCRIPT
+    documented server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup' $container_guide
+    check "that has compiled nothing again" fails grep Compiling "$work/output"
     follow $container_guide 'With pvecm'
     soon "both nodes have the vote" container_votes
     check "the doctor finds nothing" has_clean_doctor

@@ -12,7 +12,6 @@ pub(crate) struct Crate {
     pub(crate) licence: String,
     /// SHA-256 of the package on crates.io.
     pub(crate) checksum: String,
-    pub(crate) folder: PathBuf,
 }
 
 /// Returns the crates that the programs contain. `vendor` also has those for tests and other systems.
@@ -24,7 +23,7 @@ pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, Stri
     let used = output(root, env!("CARGO"), &words)?;
     let mut crates = Vec::new();
     for folder in folders(vendor)? {
-        let found = read(folder)?;
+        let found = read(&folder)?;
         let name = format!("{} v{}", found.name, found.version);
         // A procedural macro has a remark behind its version.
         let mut lines = used.lines();
@@ -35,7 +34,7 @@ pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, Stri
     Ok(crates)
 }
 
-fn read(folder: PathBuf) -> Result<Crate, String> {
+fn read(folder: &Path) -> Result<Crate, String> {
     let text = |file: &str| {
         let path = folder.join(file);
         fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))
@@ -51,7 +50,6 @@ fn read(folder: PathBuf) -> Result<Crate, String> {
         checksum: checksum
             .map_or("?", |(_, text)| text.trim_end_matches(['"', '}']))
             .to_owned(),
-        folder,
     })
 }
 
