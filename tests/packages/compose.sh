@@ -223,9 +223,10 @@ odd_starts() {
     removes_container
 }
 
-# The container lacks the system calls that Linux has got since 3.10.
+# The container lacks the system calls that Linux has got since 3.10. It keeps getrandom, because OpenSSL does without that only if
+# uname shows an old kernel.
 old_kernel() {
-    local calls='renameat2 getrandom memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
+    local calls='renameat2 memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
         pidfd_send_signal clone3 close_range openat2 faccessat2 epoll_pwait2 fchmodat2 sched_getattr'
     say "The system calls of Linux 3.10"
     on server "jq -n '{defaultAction: \"SCMP_ACT_ALLOW\", syscalls: [{action: \"SCMP_ACT_ERRNO\", errnoRet: 38, names: \$ARGS.positional}]}' \
