@@ -32,10 +32,11 @@ pub use shared::options::{node_command, server_command};
 
 use chrono::Utc;
 use libqdevice::certs::Side;
-use server::long_options;
-use shared::command_line::{
-    Format, Invocation, NodeCall, NodeOperation, ServerCall, ServerOperation, cluster_name,
-};
+use node::operation::NodeOperation;
+use node::{database, lockout};
+use server::long_options::{self, Purpose};
+use server::operation::ServerOperation;
+use shared::command_line::{self, Format, Invocation};
 use shared::failure::Failure;
 use shared::findings::Findings;
 use shared::{listing, usage};
@@ -50,84 +51,108 @@ pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
             return server::answer_join::run(database);
         }
     }
-    let outcome = match ServerCall::parse(usage::server(&env.program), args) {
-        Ok(Invocation::Show(text)) => {
-            env.print(text);
-            Ok(())
-        }
-        Ok(Invocation::Run(call)) => {
-            env.database = call.database.clone().map(|dir| (Side::Server, dir));
-            warn_of_ignored(env, call.ignored.as_deref());
-            if let Err(failure) = server::daemon::check_database(env, call.operation) {
-                return exit(env, Side::Server, Err(failure));
-            }
-            match call.operation {
-                ServerOperation::Bundle => server::bundle::print(env, &call),
-                ServerOperation::Backup => long_options::backup(env, &call),
-                ServerOperation::Restore => long_options::restore(env, &call),
-                ServerOperation::Move => long_options::relocate(env, &call),
-                ServerOperation::Token => long_options::token(env, &call),
-                ServerOperation::RevokeTokens => long_options::revoke_tokens(env, &call),
-                ServerOperation::Init => server::ca::init(env, &call),
-                ServerOperation::Sign => server::ca::sign(env, &call),
-                ServerOperation::List => listing::list(env, Side::Server, call.format),
-                ServerOperation::Check => return check(env, Side::Server, call.format),
-                ServerOperation::Renew => server::renewal::run(env, &call),
-                ServerOperation::Revoke => long_options::revoke(env, &call),
-            }
-        }
-        Err(error) => Err(with_check_status(error, args)),
-    };
-    exit(env, Side::Server, outcome)
+    let usage = usage::server(&env.program);
+    let read = command_line::read(&server_command(), usage, args, ServerOperation::of);
+    run(env, Side::Server, args, read, on_server)
 }
 
 /// Runs `corosync-qdevice-net-certutil`. `args` excludes the program name. Returns the exit status.
 pub fn qdevice_net_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
-    let outcome = match NodeCall::parse(usage::node(env), args) {
+    let read = command_line::read(&node_command(), usage::node(env), args, NodeOperation::of);
+    run(env, Side::Node, args, read, on_node)
+}
+
+/// Performs an operation of the server. Returns the exit status.
+fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failure> {
+    server::daemon::check_database(env, &operation)?;
+    match operation {
+        ServerOperation::Init(options) => server::ca::init(env, options),
+        ServerOperation::Sign {
+            request,
+            cluster,
+            days,
+        } => server::ca::sign(env, &request, cluster, days),
+        ServerOperation::List(format) => listing::list(env, Side::Server, format),
+        ServerOperation::Check(format) => return check(env, Side::Server, format),
+        ServerOperation::RenewServer(days) => server::renewal::server(env, days),
+        ServerOperation::RenewCluster {
+            token,
+            certificate,
+            days,
+        } => server::renewal::cluster(env, token, certificate.as_deref(), days),
+        ServerOperation::Revoke(selection) => long_options::revoke(env, selection),
+        ServerOperation::Bundle(cluster) => server::bundle::print(env, cluster?),
+        ServerOperation::Token(request, format) => {
+            long_options::token(env, &request?, Purpose::Join(format))
+        }
+        ServerOperation::RevokeTokens(cluster) => long_options::revoke_tokens(env, &cluster?),
+        ServerOperation::Backup(file) => long_options::backup(env, &file),
+        ServerOperation::Restore(file) => long_options::restore(env, &file),
+        ServerOperation::Move(file) => long_options::relocate(env, &file),
+    }?;
+    Ok(0)
+}
+
+/// Performs an operation of a node. Returns the exit status.
+fn on_node(env: &mut Env<'_>, operation: NodeOperation) -> Result<u8, Failure> {
+    match operation {
+        NodeOperation::Init(file, existing) => {
+            lockout::watch(env, |env| database::init(env, &file, existing))
+        }
+        NodeOperation::Request(cluster, kind) => database::request(env, &cluster?, kind),
+        NodeOperation::ImportSigned(file) => {
+            lockout::watch(env, |env| database::import_signed(env, &file))
+        }
+        NodeOperation::ImportBundle(file) => {
+            lockout::watch(env, |env| database::import_bundle(env, &file))
+        }
+        NodeOperation::QuickStart(options) => node::quick_start::run(env, options),
+        NodeOperation::List(format) => listing::list(env, Side::Node, format),
+        NodeOperation::Check(format) => return check(env, Side::Node, format),
+        NodeOperation::Renew(cluster, kind) => node::renewal::run(env, cluster, kind),
+        NodeOperation::Join(options) => node::join::run(env, &options),
+        NodeOperation::Configure { hosts } => node::configure::run(env, &hosts),
+    }?;
+    Ok(0)
+}
+
+/// Does what a command line asks for, and prints the error. Returns the exit status.
+fn run<Operation>(
+    env: &mut Env<'_>,
+    side: Side,
+    args: &[OsString],
+    read: Result<Invocation<Operation>, Failure>,
+    perform: fn(&mut Env<'_>, Operation) -> Result<u8, Failure>,
+) -> u8 {
+    let outcome = match read {
         Ok(Invocation::Show(text)) => {
             env.print(text);
-            Ok(())
+            Ok(0)
         }
-        Ok(Invocation::Run(call)) => {
-            env.database = call.database.clone().map(|dir| (Side::Node, dir));
-            warn_of_ignored(env, call.ignored.as_deref());
-            match call.operation {
-                NodeOperation::Join => node::join::run(env, &call),
-                NodeOperation::Configure | NodeOperation::Renew if !call.token.is_empty() => {
-                    node::join::run(env, &call)
-                }
-                NodeOperation::Configure => node::configure::run(env, &call),
-                NodeOperation::Init => {
-                    node::lockout::watch(env, |env| node::database::init(env, &call))
-                }
-                NodeOperation::Request => cluster_name(&call.name).and_then(|name| {
-                    node::database::request(env, &name, call.key_kind.unwrap_or_default())
-                }),
-                NodeOperation::ImportSigned => {
-                    node::lockout::watch(env, |env| node::database::import_signed(env, &call.file))
-                }
-                NodeOperation::ImportBundle => {
-                    node::lockout::watch(env, |env| node::database::import_bundle(env, &call.file))
-                }
-                NodeOperation::QuickStart => node::quick_start::run(env, call),
-                NodeOperation::List => listing::list(env, Side::Node, call.format),
-                NodeOperation::Check => return check(env, Side::Node, call.format),
-                NodeOperation::Renew => node::renewal::run(env, &call),
+        Ok(Invocation::Run {
+            operation,
+            database,
+            ignored,
+        }) => {
+            env.database = database.map(|dir| (side, dir));
+            if let Some(argument) = ignored {
+                env.print_error(format_args!("Warning: {argument}. It is ignored"));
             }
+            perform(env, operation)
         }
         Err(error) => Err(with_check_status(error, args)),
     };
-    exit(env, Side::Node, outcome)
-}
-
-fn warn_of_ignored(env: &mut Env<'_>, argument: Option<&str>) {
-    if let Some(argument) = argument {
-        env.print_error(format_args!("Warning: {argument}. It is ignored"));
-    }
+    let outcome = outcome.and_then(|exit| complete_output(env).map(|()| exit));
+    outcome.unwrap_or_else(|failure| {
+        for line in failure.lines(side) {
+            env.print_error(env.with_database(&line));
+        }
+        failure.exit()
+    })
 }
 
 /// Runs `--check`. Returns the exit status.
-fn check(env: &mut Env<'_>, side: Side, format: Format) -> u8 {
+fn check(env: &mut Env<'_>, side: Side, format: Format) -> Result<u8, Failure> {
     let mut findings = Findings::of(side);
     let now = Utc::now();
     match side {
@@ -136,10 +161,8 @@ fn check(env: &mut Env<'_>, side: Side, format: Format) -> u8 {
     }
     let result = findings.show(env, format);
     // The results use 1 and 2.
-    complete_output(env).map_or_else(
-        |failure| exit(env, side, Err(failure.exiting_with(3))),
-        |()| result,
-    )
+    complete_output(env).map_err(|failure| failure.exiting_with(3))?;
+    Ok(result)
 }
 
 /// Changes the exit status of an invalid command line with `--check` to 3. The results of `--check`
@@ -156,18 +179,6 @@ fn complete_output(env: &mut Env<'_>) -> Result<(), Failure> {
             Err(Failure::failed(format!("Cannot write the output: {error}")))
         }
         Ok(()) | Err(_) => Ok(()),
-    }
-}
-
-fn exit(env: &mut Env<'_>, side: Side, outcome: Result<(), Failure>) -> u8 {
-    match outcome.and_then(|()| complete_output(env)) {
-        Ok(()) => 0,
-        Err(failure) => {
-            for line in failure.lines(side) {
-                env.print_error(env.with_database(&line));
-            }
-            failure.exit()
-        }
     }
 }
 

@@ -5,7 +5,6 @@
 use crate::node::check::NodeConf;
 use crate::node::daemon::{danger_of_other_database, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
-use crate::shared::command_line::NodeCall;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values;
@@ -20,15 +19,16 @@ use libqdevice::report::phrases::{set_arbiters, with_port};
 use libqdevice::tls::Connector;
 use serde::Deserialize;
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 /// Runs `--configure HOST...` on a node that is enrolled. Each host is an arbiter of the cluster.
-pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
+pub(crate) fn run(env: &mut Env<'_>, addresses: &[OsString]) -> Result<(), Failure> {
     let mut hosts = Vec::new();
     let mut ports = BTreeSet::new();
-    for address in &call.hosts {
+    for address in addresses {
         let (host, port) = option_values::address(address)?;
         hosts.push(host);
         ports.extend(port);

@@ -1,8 +1,8 @@
-use crate::shared::command_line::{Existing, NodeCall};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
 use crate::shared::new_database::NewDatabase;
+use crate::shared::option_values::Existing;
 use crate::shared::other_files::other_file;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, Database,
@@ -14,16 +14,16 @@ use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
 
 /// Creates a database that trusts the server's CA.
-pub(crate) fn init(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    must_exist(&call.file)?;
+pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result<(), Failure> {
+    must_exist(file)?;
     let dir = env.database(Side::Node);
-    let replaces = call.existing == Existing::Replace && Database::files(&dir).is_some();
+    let replaces = existing == Existing::Replace && Database::files(&dir).is_some();
     if !replaces {
-        return create(env, &dir, &call.file);
+        return create(env, &dir, file);
     }
     check_replaceable(&dir)?;
     let old = set_aside(&dir)?;
-    let created = create(env, &dir, &call.file);
+    let created = create(env, &dir, file);
     if created.is_ok() {
         env.print(format_args!("The old database is now {}", old.display()));
     } else {

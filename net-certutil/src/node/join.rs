@@ -9,20 +9,32 @@ use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, target};
 use crate::node::probe::{Outcome, probe};
 use crate::node::token_input::token_of;
-use crate::shared::command_line::{Existing, NodeCall};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
+use crate::shared::option_values::Existing;
 use chrono::Utc;
 use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, certified_names, host_text};
 use libqdevice::report::phrases::set_arbiters;
 use libqdevice::tls::Connector;
+use std::ffi::OsString;
 use std::path::Path;
 
+/// Options of `--join`.
+#[derive(Debug)]
+pub(crate) struct JoinOptions {
+    /// The token, or `-` for standard input.
+    pub(crate) token: OsString,
+    /// Use of a certificate that the server still accepts.
+    pub(crate) certificate: Existing,
+    /// Whether `corosync.conf` gets the device.
+    pub(crate) configures: bool,
+}
+
 /// Enrols this node with the token from the command line.
-pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
-    let token = token_of(&call.token)?;
+pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failure> {
+    let token = token_of(&options.token)?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).unwrap_or_default();
-    let is_in_cluster = call.configures || !conf.is_alone;
+    let is_in_cluster = options.configures || !conf.is_alone;
     let configured = if is_in_cluster {
         conf.cluster_text()
     } else {
@@ -35,16 +47,16 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         check_keeps_arbiters(&env.database(Side::Node), &loaded, &token)?;
     }
     // First, so that a faulty file prevents the enrolment.
-    let change = prepare_change(env, call, &conf, &token)?;
+    let change = prepare_change(env, options, &conf, &token)?;
     let server = host_text(&token.host, token.port);
-    let renews = call.certificate == Existing::Replace;
+    let renews = options.certificate == Existing::Replace;
     let accepted = accepted_cluster(&env.database(Side::Node), &token, configured.as_deref());
-    if let (Some(cluster), Existing::Keep) = (accepted, call.certificate) {
+    if let (Some(cluster), Existing::Keep) = (accepted, options.certificate) {
         env.print(format_args!(
             "This node is already enrolled in cluster \"{cluster}\", and {server} accepts it. The token was not used.\n\
              For a new certificate and key, add --renew."
         ));
-        return configure_after_join(env, call, change);
+        return configure_after_join(env, options, change);
     }
     let joining = Joining::new(
         token,
@@ -73,7 +85,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     });
     let is_configured =
         conf.has_several_servers() || conf.host.as_ref() == Some(&joining.token().host);
-    if !call.configures && !renews && !is_configured {
+    if !options.configures && !renews && !is_configured {
         if let Some(host) = &conf.host {
             env.print(format_args!(
                 "corosync.conf names the server {host}. To use this one instead, run on every node:\n  {}",
@@ -86,7 +98,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
             );
         }
     }
-    configure_after_join(env, call, change)
+    configure_after_join(env, options, change)
 }
 
 /// Fails if the running cluster still needs a certificate with another name than the file has.
@@ -147,11 +159,11 @@ fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Resul
 /// Keeps a list of several servers: the token names only one, possibly by another name.
 fn prepare_change(
     env: &mut Env<'_>,
-    call: &NodeCall,
+    options: &JoinOptions,
     conf: &NodeConf,
     token: &JoinToken,
 ) -> Result<Option<Change>, Failure> {
-    if call.configures && !conf.has_several_servers() {
+    if options.configures && !conf.has_several_servers() {
         return Change::prepare(env, &token.host, token.port, Some(token)).map(Some);
     }
     if let Some(fault) = &conf.fault {
@@ -163,7 +175,7 @@ fn prepare_change(
 /// Adds the device to `corosync.conf` if the caller wants it.
 fn configure_after_join(
     env: &mut Env<'_>,
-    call: &NodeCall,
+    options: &JoinOptions,
     change: Option<Change>,
 ) -> Result<(), Failure> {
     if let Some(change) = change {
@@ -172,7 +184,7 @@ fn configure_after_join(
     if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
         env.print_error(warning);
     }
-    if call.configures {
+    if options.configures {
         env.print("corosync.conf names several servers and stays as it is.");
         env.print(next_steps(&[]));
     }

@@ -10,6 +10,7 @@ mod enrolment;
 mod identity;
 pub(crate) mod join;
 pub(crate) mod lockout;
+pub(crate) mod operation;
 mod probe;
 pub(crate) mod quick_start;
 pub(crate) mod renewal;

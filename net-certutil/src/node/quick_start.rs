@@ -6,9 +6,10 @@
 //! Copied files have unique names and are in directories that only root can write to. All names are
 //! quoted for the shell.
 
-use crate::shared::command_line::{Existing, NodeCall, cluster_name};
+use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
+use crate::shared::option_values::Existing;
 use libqdevice::certs::{CertifiedName, Side, random, shell_word};
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -19,10 +20,23 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use tempfile::TempDir;
 
+/// Options of `-Q`.
+#[derive(Debug)]
+pub(crate) struct QuickStartOptions {
+    pub(crate) cluster: Deferred<CertifiedName>,
+    /// The server, and then the nodes.
+    pub(crate) hosts: Vec<OsString>,
+    /// Remote shell command.
+    pub(crate) shell: OsString,
+    /// Remote copy command.
+    pub(crate) copy: OsString,
+    pub(crate) existing: Existing,
+}
+
 /// Runs the quick start.
-pub(crate) fn run(env: &mut Env<'_>, call: NodeCall) -> Result<(), Failure> {
-    let name = cluster_name(&call.name)?;
-    let mut hosts = call.hosts.into_iter().filter(|host| !host.is_empty());
+pub(crate) fn run(env: &mut Env<'_>, options: QuickStartOptions) -> Result<(), Failure> {
+    let name = options.cluster?;
+    let mut hosts = options.hosts.into_iter().filter(|host| !host.is_empty());
     let server = hosts
         .next()
         .ok_or_else(|| Failure::usage("No QNetd server address provided."))?;
@@ -30,19 +44,19 @@ pub(crate) fn run(env: &mut Env<'_>, call: NodeCall) -> Result<(), Failure> {
     let Some((first, others)) = nodes.split_first() else {
         return Err(Failure::usage("No nodes provided."));
     };
-    let database_option = match &call.database {
-        Some(dir) => format!(" --database {}", path(dir)),
+    let database_option = match &env.database {
+        Some((_, dir)) => format!(" --database {}", path(dir)),
         None => String::new(),
     };
     let program = std::path::absolute(&env.program).map_err(|error| {
         Failure::failed(format!("Cannot find the path of this program: {error}"))
     })?;
     let start = QuickStart {
-        remote: Remote::new(&call.shell, &call.copy)?,
+        remote: Remote::new(&options.shell, &options.copy)?,
         program: path(&program) + &database_option,
         server_db: env.database(Side::Server),
         node_db: env.database(Side::Node),
-        existing: call.existing,
+        existing: options.existing,
         token: random::<4>()?.map(|byte| format!("{byte:02x}")).concat(),
         server,
     };

@@ -1,17 +1,22 @@
 //! `--renew`: replaces the key. The old one is used until the new certificate is imported.
 
 use crate::node::database;
-use crate::shared::command_line::{NodeCall, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::newest;
+use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Identity, Side, certified_names, fingerprint, shell_word,
+    CLUSTER_NICKNAME, CertError, Identity, KeyKind, Side, certified_names, fingerprint, shell_word,
 };
+use std::ffi::OsString;
 
 /// Creates a new key and a request with the same cluster name.
-pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
+pub(crate) fn run(
+    env: &mut Env<'_>,
+    cluster: Option<OsString>,
+    kind: KeyKind,
+) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Node)?;
     let old = newest(&dir, CLUSTER_NICKNAME).or_else(|missing| {
         // A bundle of another program may have another nickname.
@@ -22,7 +27,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
     let name = cluster_name(std::os::unix::ffi::OsStrExt::from_bytes(
         certified.unwrap_or_default().as_slice(),
     ))?;
-    if !call.name.is_empty() && call.name.as_encoded_bytes() != name.as_str().as_bytes() {
+    if cluster.is_some_and(|cluster| cluster != name.as_str()) {
         return Err(CertError::NicknameTaken {
             dir,
             nickname: CLUSTER_NICKNAME.to_owned(),
@@ -30,7 +35,7 @@ pub(crate) fn run(env: &mut Env<'_>, call: &NodeCall) -> Result<(), Failure> {
         }
         .into());
     }
-    database::request(env, &name, call.key_kind.unwrap_or_default())?;
+    database::request(env, &name, kind)?;
     let fingerprint = fingerprint(&old)?;
     let (program, word) = (&env.program, shell_word(name.as_str()));
     let file = shell_word(&format!("cluster-{name}.crt"));

@@ -4,7 +4,6 @@
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
-use crate::shared::command_line::{ServerCall, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
@@ -17,8 +16,7 @@ use openssl::base64::encode_block;
 use openssl::x509::X509Ref;
 
 /// Creates a key and a certificate for a cluster. Prints a script that installs both on a node.
-pub(crate) fn print(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    let name = cluster_name(&call.name)?;
+pub(crate) fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
     // Much shorter than an RSA key. All versions of the C programs accept it.
     let key = generate_key(KeyKind::P256)?;

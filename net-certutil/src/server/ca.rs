@@ -1,10 +1,10 @@
-use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
 use crate::shared::inventory::{REPLACED, from_files, must_not_be_revoked};
 use crate::shared::new_database::{NewDatabase, StagedFile};
-use chrono::Utc;
+use chrono::{Days, Utc};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, FileOwner, KeyKind,
     LockedDir, Request, SERVER_NICKNAME, Side, Staging, certificate_der, fingerprint, generate_key,
@@ -13,11 +13,19 @@ use libqdevice::certs::{
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
 
+/// Options of `-i`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct InitOptions {
+    pub(crate) key_kind: KeyKind,
+    /// Whether the group can write to new files.
+    pub(crate) group_writes: bool,
+}
+
 /// Creates a CA and the server's certificate.
-pub(crate) fn init(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+pub(crate) fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
     let parent = env.server_dir();
-    let (dir_mode, mode) = if call.group_writes {
+    let (dir_mode, mode) = if options.group_writes {
         (0o770, 0o660)
     } else {
         (0o750, 0o640)
@@ -34,7 +42,7 @@ pub(crate) fn init(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
     };
     new.create(env, |env, database, staging, owner| {
         env.print("Creating new CA");
-        create_authority(database, staging, call.key_kind.unwrap_or_default())?;
+        create_authority(database, staging, options.key_kind)?;
         let mut staged_files = vec![StagedFile {
             name: AUTHORITY_FILE,
             file_owner: owner.with_mode(apply_umask(0o666)),
@@ -75,9 +83,14 @@ fn create_authority(
 }
 
 /// Issues the certificate for a cluster's request.
-pub(crate) fn sign(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    must_exist(&call.file)?;
-    let name = &cluster_name(&call.name)?;
+pub(crate) fn sign(
+    env: &mut Env<'_>,
+    request: &Path,
+    cluster: Deferred<CertifiedName>,
+    days: Option<Days>,
+) -> Result<(), Failure> {
+    must_exist(request)?;
+    let name = &cluster?;
     let dir = env.database(Side::Server);
     if Database::files(&dir).is_none() {
         let program = &env.program;
@@ -86,7 +99,7 @@ pub(crate) fn sign(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
         )));
     }
     env.print("Signing cluster certificate");
-    let request = read_as(&call.file, Request::parse)?;
+    let request = read_as(request, Request::parse)?;
     if request.name() != name {
         env.print_error(format_args!(
             "Warning: the request is for cluster \"{}\", not for \"{name}\": only {0} can use the certificate",
@@ -96,7 +109,7 @@ pub(crate) fn sign(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> 
     let locked = lock(&dir)?;
     must_not_be_revoked(&dir, &*request.key()?, Utc::now())?;
     let file = SignedFile::of(&locked, name, Owner::of(&env.server_dir()));
-    let authority = existing_authority(&dir)?.valid_for(call.days);
+    let authority = existing_authority(&dir)?.valid_for(days);
     let authority = after_certificates_of(request.name(), &dir, authority)?;
     let certificate = authority.certify_cluster(&request, Utc::now())?;
     file.write(&certificate)?;

@@ -8,15 +8,15 @@ use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::tokens::{self, Issued, TokenRequest};
 use crate::server::{bundle, ca, check, renewal};
-use crate::shared::command_line::{ServerCall, ServerOperation, cluster_name};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};
 use crate::shared::findings::Findings;
 use crate::shared::inventory::{from_files, from_nodes};
 use crate::shared::listing::Listing;
+use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{Database, Side};
+use libqdevice::certs::{Database, KeyKind, Side};
 use libqdevice::report::checks::Finding;
 use std::collections::BTreeMap;
 use std::io;
@@ -47,9 +47,12 @@ impl ServerCertificates {
 
     /// Creates the CA and the certificate of the server.
     pub fn create(&self) -> Result<(), CommandError> {
-        let call = ServerCall::new(ServerOperation::Init);
+        let options = ca::InitOptions {
+            key_kind: KeyKind::default(),
+            group_writes: true,
+        };
         // The lines are those of the C script, and only show its progress.
-        let (result, _) = Env::capture(Side::Server, &self.dir, |env| ca::init(env, &call));
+        let (result, _) = Env::capture(Side::Server, &self.dir, |env| ca::init(env, options));
         result.map_err(error)
     }
 

@@ -1,6 +1,6 @@
 //! Compares the database of a command with that of corosync-qnetd on this machine.
 
-use crate::shared::command_line::ServerOperation;
+use crate::server::operation::ServerOperation;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use libqdevice::base::Protection;
@@ -51,33 +51,35 @@ pub(super) fn control(action: &str) -> String {
 }
 
 /// Fails if an operation would report success, although it has missed the database of the daemon or locks its nodes out.
-pub(crate) fn check_database(env: &Env<'_>, operation: ServerOperation) -> Result<(), Failure> {
-    if operation == ServerOperation::Init {
+pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Result<(), Failure> {
+    if matches!(operation, ServerOperation::Init(_)) {
         let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
         if daemon.uses(&dir) && Database::files(&dir).is_none() {
             check_no_certified_nodes(daemon.source())?;
         }
     }
     let concerns_daemon = match operation {
-        ServerOperation::Move
-        | ServerOperation::Backup
-        | ServerOperation::Restore
-        | ServerOperation::Revoke
-        | ServerOperation::RevokeTokens => true,
+        ServerOperation::Move(_)
+        | ServerOperation::Backup(_)
+        | ServerOperation::Restore(_)
+        | ServerOperation::Revoke(_)
+        | ServerOperation::RevokeTokens(_) => true,
         // Their output shows the database, or a node fails with their result.
-        ServerOperation::Init
-        | ServerOperation::Sign
-        | ServerOperation::Bundle
-        | ServerOperation::Token
-        | ServerOperation::List
-        | ServerOperation::Check
-        | ServerOperation::Renew => false,
+        ServerOperation::Init(_)
+        | ServerOperation::Sign { .. }
+        | ServerOperation::Bundle(_)
+        | ServerOperation::Token(..)
+        | ServerOperation::List(_)
+        | ServerOperation::Check(_)
+        | ServerOperation::RenewServer(_)
+        | ServerOperation::RenewCluster { .. } => false,
     };
     if !concerns_daemon {
         return Ok(());
     }
     let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
-    let stops_daemon = operation == ServerOperation::Move && daemon.source().process().is_some();
+    let stops_daemon =
+        matches!(operation, ServerOperation::Move(_)) && daemon.source().process().is_some();
     if daemon.uses(&dir) || env.database.is_some() && !stops_daemon {
         return Ok(());
     }

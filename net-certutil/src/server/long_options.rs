@@ -5,53 +5,49 @@ use crate::server::backup::{self, secrecy_warning};
 use crate::server::daemon::{Daemon, control};
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, fault_of_list};
-use crate::server::tokens::{self, Issued, TokenRequest, Uniqueness, ended_text};
-use crate::shared::command_line::{Format, ServerCall, ServerOperation, cluster_name};
+use crate::server::tokens::{self, Issued, TokenRequest, ended_text};
+use crate::shared::command_line::{Deferred, Format};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::listing::SCHEMA;
-use libqdevice::certs::{DenyList, Side, shell_word};
+use libqdevice::certs::{CertifiedName, DenyList, Side, shell_word};
 use serde::Serialize;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
-use std::time::Duration;
+
+/// Use of a new token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Join(Format),
+    Renew,
+}
 
 /// Creates a token and prints the command for the nodes: to join, or with `--renew`, to get new certificates.
-pub(crate) fn token(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    let renews = call.operation == ServerOperation::Renew;
-    let request = TokenRequest {
-        cluster: cluster_name(&call.name)?.as_str().to_owned(),
-        uniqueness: if call.adds || renews {
-            Uniqueness::MayBeEnrolled
-        } else {
-            let add_command = "corosync-qnetd-certutil --token --add -n";
-            Uniqueness::MustBeNew { add_command }
-        },
-        address: call.host.clone(),
-        own_port: 5403,
-        lifetime: Duration::from_secs(call.ttl.num_seconds().unsigned_abs()),
-        uses: call.uses,
-    };
+pub(crate) fn token(
+    env: &mut Env<'_>,
+    request: &TokenRequest,
+    purpose: Purpose,
+) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
     let print = |issued: &Issued| {
-        print_token(env, call, &request, issued);
+        print_token(env, purpose, request, issued);
         env.written().map_err(|error| {
             Failure::failed(format!(
                 "Cannot write the output: {error}. No token was created"
             ))
         })
     };
-    tokens::issue(&dir, &request, print).map(drop)
+    tokens::issue(&dir, request, print).map(drop)
 }
 
-fn print_token(env: &mut Env<'_>, call: &ServerCall, request: &TokenRequest, issued: &Issued) {
+fn print_token(env: &mut Env<'_>, purpose: Purpose, request: &TokenRequest, issued: &Issued) {
     let (cluster, uses) = (request.cluster.as_str(), request.uses);
     let Issued {
         token,
         address,
         expires,
     } = issued;
-    if call.format == Format::Json {
+    if purpose == Purpose::Join(Format::Json) {
         return env.print_json(&Created {
             schema: SCHEMA,
             cluster,
@@ -60,7 +56,7 @@ fn print_token(env: &mut Env<'_>, call: &ServerCall, request: &TokenRequest, iss
             uses,
         });
     }
-    let (purpose, option) = if call.operation == ServerOperation::Renew {
+    let (purpose, option) = if purpose == Purpose::Renew {
         (", to get a new certificate and key", " --renew")
     } else {
         ("", "")
@@ -83,17 +79,16 @@ struct Created<'a> {
     uses: u32,
 }
 
-pub(crate) fn revoke_tokens(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    let name = cluster_name(&call.name)?;
-    let ended = tokens::revoke(&env.database(Side::Server), &name)?;
+pub(crate) fn revoke_tokens(env: &mut Env<'_>, name: &CertifiedName) -> Result<(), Failure> {
+    let ended = tokens::revoke(&env.database(Side::Server), name)?;
     env.print(ended_text(name.as_str(), ended));
     Ok(())
 }
 
 /// Revokes certificates, and explains the consequences.
-pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+pub(crate) fn revoke(env: &mut Env<'_>, selection: Deferred<Revocation>) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
-    let selection = selection(call)?;
+    let selection = selection?;
     let daemon = Daemon::find();
     // No refusal, because the thief of a key could then prevent its revocation.
     if daemon.uses(&dir) {
@@ -116,11 +111,10 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     if let Some(limit) = selection.limit() {
         env.print(limit);
     }
-    if !call.node.is_empty() {
+    if let Revocation::Node { cluster, node } = &selection {
         env.print(format_args!(
-            "If {} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
-            call.node,
-            shell_word(&call.name.to_string_lossy())
+            "If {node} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
+            shell_word(cluster)
         ));
     }
     env.print(format_args!(
@@ -132,40 +126,18 @@ pub(crate) fn revoke(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure
     Ok(())
 }
 
-/// Returns the certificates that the options select.
-fn selection(call: &ServerCall) -> Result<Revocation, Failure> {
-    let (has_name, has_file) = (!call.name.is_empty(), !call.file.as_os_str().is_empty());
-    match (has_name, has_file, call.fingerprint) {
-        (true, false, None) => {
-            let cluster = cluster_name(&call.name)?.as_str().to_owned();
-            Ok(if call.node.is_empty() {
-                Revocation::Cluster(cluster)
-            } else {
-                let node = call.node.clone();
-                Revocation::Node { cluster, node }
-            })
-        }
-        (false, true, None) => Ok(Revocation::File(call.file.clone())),
-        (false, false, Some(fingerprint)) => Ok(Revocation::Fingerprint(fingerprint)),
-        _ => Err(Failure::usage(
-            "You have to specify what to revoke: all certificates of a cluster (-n), those of one node (-n and \
-             --node), one in a file (-c) or one by its fingerprint (--fingerprint)",
-        )),
-    }
-}
-
-pub(crate) fn backup(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    check_output(&call.file)?;
-    backup::backup(&env.database(Side::Server), &call.file, env.out)?;
+pub(crate) fn backup(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+    check_output(file)?;
+    backup::backup(&env.database(Side::Server), file, env.out)?;
     warn_of_invalid_list(env);
-    env.print_error(secrecy_warning(&call.file));
+    env.print_error(secrecy_warning(file));
     Ok(())
 }
 
-pub(crate) fn relocate(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    check_output(&call.file)?;
-    let moved = backup::relocate(&env.database(Side::Server), &call.file, env.out)?;
-    env.print_error(moved.next_steps(&call.file, "corosync-qnetd-certutil --restore"));
+pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+    check_output(file)?;
+    let moved = backup::relocate(&env.database(Side::Server), file, env.out)?;
+    env.print_error(moved.next_steps(file, "corosync-qnetd-certutil --restore"));
     Ok(())
 }
 
@@ -180,8 +152,8 @@ fn check_output(file: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(crate) fn restore(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
-    let restored = restore::restore(&env.database(Side::Server), &Backup::read(&call.file)?)?;
+pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+    let restored = restore::restore(&env.database(Side::Server), &Backup::read(file)?)?;
     warn_of_invalid_list(env);
     match restored {
         Restored::Merged(merged) => {

@@ -12,6 +12,7 @@ mod database_dir;
 mod joined;
 pub(crate) mod long_options;
 pub(crate) mod merge;
+pub(crate) mod operation;
 mod own_address;
 pub(crate) mod renewal;
 pub(crate) mod restore;

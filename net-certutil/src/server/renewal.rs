@@ -1,12 +1,14 @@
 //! `--renew`: replaces a certificate. The old one is used until the new one is imported.
 
 use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
-use crate::server::long_options;
-use crate::shared::command_line::{ServerCall, cluster_name};
+use crate::server::long_options::{self, Purpose};
+use crate::server::tokens::TokenRequest;
+use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, must_exist, read_as};
 use crate::shared::inventory::{Status, certificates, date, must_not_be_revoked, names, newest};
+use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
 use libqdevice::certs::{
     CertError, CertifiedName, Database, Description, Profile, SERVER_NICKNAME, Side,
@@ -16,39 +18,39 @@ use openssl::x509::X509;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Renews the certificate of the given cluster, or that of the server if no cluster is given. The
-/// key stays the same.
+/// Renews the certificate of a cluster. The key stays the same.
 ///
 /// If each node has its own certificate, prints a command with which the nodes get new ones.
-pub(crate) fn run(env: &mut Env<'_>, call: &ServerCall) -> Result<(), Failure> {
+pub(crate) fn cluster(
+    env: &mut Env<'_>,
+    token: Deferred<TokenRequest>,
+    given: Option<&Path>,
+    days: Option<Days>,
+) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
-    if call.name.is_empty() {
-        return server(env, &dir, call);
-    }
-    let name = cluster_name(&call.name)?;
-    if !call.file.as_os_str().is_empty() {
-        must_exist(&call.file)?;
-    }
+    let token = token?;
+    let name = cluster_name(token.cluster.as_ref())?;
+    given.map_or(Ok(()), must_exist)?;
     let locked = lock(&dir)?;
     let file = SignedFile::of(&locked, &name, Owner::of(&env.server_dir()));
     let nodes = nodes_with_own(&dir, &name)?;
-    let is_shared = !call.file.as_os_str().is_empty() || file.path().exists();
+    let is_shared = given.is_some() || file.path().exists();
     if !is_shared && !nodes.is_empty() {
-        if call.days.is_some() {
+        if days.is_some() {
             return Err(Failure::usage(format!(
                 "Each node of cluster \"{name}\" has its own certificate. Their lifetime cannot be changed (--days)"
             )));
         }
         drop(locked);
-        return long_options::token(env, call);
+        return long_options::token(env, &token, Purpose::Renew);
     }
-    let old = certificate_to_renew(&file, call, &name)?;
+    let old = certificate_to_renew(&file, given, &name)?;
     env.print("Renewing cluster certificate");
     let public = old
         .public_key()
         .map_err(|_| CertError::Unsupported("the key of the certificate"))?;
     must_not_be_revoked(&dir, &public, Utc::now())?;
-    let authority = existing_authority(&dir)?.valid_for(call.days);
+    let authority = existing_authority(&dir)?.valid_for(days);
     let authority = after_certificates_of(&name, &dir, authority)?;
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
@@ -87,10 +89,12 @@ fn nodes_with_own(dir: &Path, name: &CertifiedName) -> Result<BTreeSet<String>, 
 /// Returns the certificate to renew.
 fn certificate_to_renew(
     file: &SignedFile<'_>,
-    call: &ServerCall,
+    given: Option<&Path>,
     name: &CertifiedName,
 ) -> Result<X509, Failure> {
-    let certificate = if call.file.as_os_str().is_empty() {
+    let certificate = if let Some(given) = given {
+        read_as(given, parse_certificate)?
+    } else {
         let no_certificate = |_| {
             Failure::failed(format!(
                 "There is no certificate of cluster \"{name}\" in {}. Specify one with -c, or create a new \
@@ -99,8 +103,6 @@ fn certificate_to_renew(
             ))
         };
         file.read().map_err(no_certificate)?
-    } else {
-        read_as(&call.file, parse_certificate)?
     };
     let certified = certified_names(&certificate);
     if certified.iter().any(|own| own == name.as_str().as_bytes()) {
@@ -113,12 +115,10 @@ fn certificate_to_renew(
 }
 
 /// Renews the server's certificate.
-fn server(env: &mut Env<'_>, dir: &Path, call: &ServerCall) -> Result<(), Failure> {
-    if !call.file.as_os_str().is_empty() {
-        return Err(Failure::usage("You have to specify cluster name"));
-    }
+pub(crate) fn server(env: &mut Env<'_>, days: Option<Days>) -> Result<(), Failure> {
+    let dir = env.existing_database(Side::Server)?;
     env.print("Renewing server certificate");
-    let end = renew_server(dir, call.days)?;
+    let end = renew_server(&dir, days)?;
     env.print(format_args!(
         "The new certificate is valid until {end}. A running corosync-qnetd uses it for new\n\
          connections. The corosync-qnetd of the C package must be restarted."

@@ -1,10 +1,10 @@
 //! Adds certificates to the list that the server rejects.
 
 use crate::server::tokens::{end_tokens, ended_text};
-use crate::shared::command_line::cluster_name;
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, must_exist, read_as};
 use crate::shared::inventory::{self, Entry, Location, Status, date};
+use crate::shared::option_values::cluster_name;
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{

@@ -4,10 +4,10 @@ use crate::server::ca::existing_authority;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
 use crate::server::own_address::own_host;
-use crate::shared::command_line::cluster_name;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use crate::shared::inventory::{date, from_files};
+use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens, host_text, shell_word,

@@ -1,221 +1,82 @@
+//! Reads a command line of either program. `operation.rs` of each program knows its operations.
+
 use crate::shared::failure::Failure;
-use crate::shared::option_values::{
-    DEFAULT_TTL, DEFAULT_USES, days, directory, fingerprint, host, key_kind, only_with, ttl, uses,
-};
-pub(crate) use crate::shared::option_values::{Existing, cluster_name};
-use crate::shared::options::{node_command, server_command};
+use crate::shared::option_values::{check_value, cluster_name, directory};
+use crate::shared::options::is_operation;
 use crate::shared::slips::check_slips;
-use chrono::{Days, TimeDelta};
 use clap::Command;
-use libqdevice::base::Fingerprint;
-use libqdevice::certs::{JoinToken, KeyKind};
+use libqdevice::certs::{CertifiedName, JoinToken};
 use libqdevice::io::options::{BadOption, Given, parse_with_operands, unexpected};
 use libqdevice::io::{help, version};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::mem::take;
 use std::path::PathBuf;
 
 /// Parsed command line.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Invocation<Call> {
+#[derive(Debug)]
+pub(crate) enum Invocation<Operation> {
     /// Print the usage text or the help.
     Show(String),
-    /// Run the program.
-    Run(Call),
+    Run {
+        operation: Operation,
+        /// Directory of the database, if it is not the default.
+        database: Option<PathBuf>,
+        /// Description of an argument that is ignored, as in the original scripts.
+        ignored: Option<String>,
+    },
 }
 
-/// Operation of `corosync-qnetd-certutil`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ServerOperation {
-    Init,
-    Sign,
-    List,
-    Check,
-    Renew,
-    Revoke,
-    Bundle,
-    Token,
-    RevokeTokens,
-    Backup,
-    Restore,
-    Move,
-}
+/// A value whose error the operation reports, because other errors take precedence.
+pub(crate) type Deferred<T> = Result<T, Failure>;
 
-/// Operation of `corosync-qdevice-net-certutil`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NodeOperation {
-    Init,
-    Request,
-    ImportSigned,
-    ImportBundle,
-    QuickStart,
-    List,
-    Check,
-    Renew,
-    Join,
-    Configure,
-}
-
-/// Operation and options of either program.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Call<Operation> {
-    pub(crate) operation: Operation,
-    /// File to import, sign or revoke; empty if not given.
-    pub(crate) file: PathBuf,
-    /// Cluster name; empty if not given.
-    pub(crate) name: OsString,
-    /// Whether the group can write to new files.
-    pub(crate) group_writes: bool,
-    /// Remote shell command, `ssh` by default.
-    pub(crate) shell: OsString,
-    /// Remote copy command, `scp` by default.
-    pub(crate) copy: OsString,
-    /// Server and nodes of a quick start, or servers of `--configure`.
-    pub(crate) hosts: Vec<OsString>,
-    /// Description of an argument that is ignored, as in the original scripts.
-    pub(crate) ignored: Option<String>,
-    /// Output format of `--list` and `--check`.
-    pub(crate) format: Format,
-    /// Type of new keys.
-    pub(crate) key_kind: Option<KeyKind>,
-    /// Lifetime of new certificates.
-    pub(crate) days: Option<Days>,
-    /// Fingerprint of the certificate to revoke.
-    pub(crate) fingerprint: Option<Fingerprint>,
-    /// Node whose certificates are revoked; empty for all nodes of the cluster.
-    pub(crate) node: String,
-    /// Use of a certificate that the server still accepts, with `--join`.
-    pub(crate) certificate: Existing,
-    /// Token of `--join`, or `-` for standard input.
-    pub(crate) token: OsString,
-    /// Whether `--join` changes `corosync.conf`.
-    pub(crate) configures: bool,
-    /// Address of the server in a new token.
-    pub(crate) host: Option<(String, u16)>,
-    /// Lifetime of a new token.
-    pub(crate) ttl: TimeDelta,
-    /// Maximum number of nodes that can use a new token.
-    pub(crate) uses: u32,
-    /// Whether `--token` accepts a cluster that already has certificates.
-    pub(crate) adds: bool,
-    /// Whether an existing database is replaced.
-    pub(crate) existing: Existing,
-    /// Directory of the database, if it is not the default.
-    pub(crate) database: Option<PathBuf>,
-}
-
-pub(crate) type ServerCall = Call<ServerOperation>;
-pub(crate) type NodeCall = Call<NodeOperation>;
-
-/// Output format.
+/// Output format of `--list`, `--check` and `--token`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     Text,
     Json,
 }
 
-impl ServerCall {
-    pub(crate) fn parse(usage: String, args: &[OsString]) -> Result<Invocation<Self>, Failure> {
-        let operation_of = |given: &Given| {
-            use ServerOperation::{
-                Backup, Bundle, Check, Init, List, Move, Renew, Restore, Revoke, RevokeTokens,
-                Sign, Token,
-            };
-            Some(match (given.letter, given.long.as_deref()) {
-                ('i', _) => Init,
-                ('s', _) => Sign,
-                (_, Some("list")) => List,
-                (_, Some("check")) => Check,
-                (_, Some("renew")) => Renew,
-                (_, Some("revoke")) => Revoke,
-                (_, Some("bundle")) => Bundle,
-                (_, Some("token")) => Token,
-                (_, Some("backup")) => Backup,
-                (_, Some("restore")) => Restore,
-                (_, Some("move")) => Move,
-                (_, Some("revoke-tokens")) => RevokeTokens,
-                _ => return None,
-            })
-        };
-        read(&server_command(), usage, args, operation_of, Self::check)
-    }
-
-    /// Rejects options that have no effect on this operation.
-    fn check(&self) -> Result<(), Failure> {
-        use ServerOperation::{Check, Init, List, Renew, Revoke, Sign, Token};
-        let operation = self.operation;
-        if self.format == Format::Json && !matches!(operation, List | Check | Token) {
-            return Err(only_with("json", "--list, --check and --token"));
-        }
-        if self.adds && operation != Token {
-            return Err(only_with("add", "--token"));
-        }
-        let makes_token = operation == Token || operation == Renew && !self.name.is_empty();
-        let token_options = [
-            ("host", self.host.is_some()),
-            ("ttl", self.ttl != DEFAULT_TTL),
-            ("uses", self.uses != DEFAULT_USES),
-        ];
-        for (option, is_given) in token_options {
-            if is_given && !makes_token {
-                return Err(only_with(option, "--token and --renew -n"));
-            }
-        }
-        if self.key_kind.is_some() && operation != Init {
-            return Err(only_with("key-type", "-i"));
-        }
-        if self.days.is_some() && !matches!(operation, Sign | Renew) {
-            return Err(only_with("days", "-s and --renew"));
-        }
-        if self.fingerprint.is_some() && operation != Revoke {
-            return Err(only_with("fingerprint", "--revoke"));
-        }
-        let revokes_by_name = operation == Revoke && !self.name.is_empty();
-        if !self.node.is_empty() && !revokes_by_name {
-            return Err(only_with("node", "--revoke -n"));
-        }
-        Ok(())
-    }
+/// The options of a command line. Of several with one name, the last one counts.
+pub(crate) struct Options {
+    given: Vec<Given>,
+    /// Server and nodes of a quick start, or servers of `--configure`.
+    pub(crate) hosts: Vec<OsString>,
 }
 
-impl NodeCall {
-    pub(crate) fn parse(usage: String, args: &[OsString]) -> Result<Invocation<Self>, Failure> {
-        let operation_of = |given: &Given| {
-            use NodeOperation::{
-                Check, Configure, ImportBundle, ImportSigned, Init, Join, List, QuickStart, Renew,
-                Request,
-            };
-            Some(match (given.letter, given.long.as_deref()) {
-                ('i', _) => Init,
-                ('r', _) => Request,
-                ('M', _) => ImportSigned,
-                ('m', _) => ImportBundle,
-                ('Q', _) => QuickStart,
-                (_, Some("join")) => Join,
-                (_, Some("configure")) => Configure,
-                (_, Some("list")) => List,
-                (_, Some("check")) => Check,
-                (_, Some("renew")) => Renew,
-                _ => return None,
-            })
-        };
-        read(&node_command(), usage, args, operation_of, Self::check)
+impl Options {
+    /// Returns the value of the last option that has one of these names.
+    pub(crate) fn value(&self, names: &[&str]) -> Option<&OsStr> {
+        let is_it = |given: &&Given| names.contains(&given.name().as_str());
+        self.given.iter().rfind(is_it).map(|given| &*given.value)
     }
 
-    fn check(&self) -> Result<(), Failure> {
-        use NodeOperation::{Check, Init, List, QuickStart, Renew, Request};
-        let operation = self.operation;
-        if self.existing == Existing::Replace && !matches!(operation, Init | QuickStart) {
-            return Err(only_with("replace", "-i and -Q"));
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.value(&[name]).is_some()
+    }
+
+    pub(crate) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: fn(&OsStr) -> Result<T, Failure>,
+    ) -> Result<Option<T>, Failure> {
+        self.value(&[name]).map(parse).transpose()
+    }
+
+    /// Returns the file of `-c`. As in the original scripts, a missing one has an empty name and cannot be opened.
+    pub(crate) fn file(&self) -> PathBuf {
+        self.value(&["-c"]).unwrap_or_default().into()
+    }
+
+    pub(crate) fn cluster(&self) -> Deferred<CertifiedName> {
+        cluster_name(self.value(&["-n"]).unwrap_or_default())
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        if self.has("--json") {
+            Format::Json
+        } else {
+            Format::Text
         }
-        if self.format == Format::Json && !matches!(operation, List | Check) {
-            return Err(only_with("json", "--list and --check"));
-        }
-        let makes_key = matches!(operation, Request | Renew) && self.token.is_empty();
-        if self.key_kind.is_some() && !makes_key {
-            return Err(only_with("key-type", "-r, and with --renew without --join"));
-        }
-        Ok(())
     }
 }
 
@@ -223,13 +84,14 @@ impl NodeCall {
 ///
 /// As in the original scripts, the first `-h` or invalid option decides the result. If several
 /// operations are given, the last one wins.
-fn read<Operation>(
+///
+/// `operation_of` gets the name of that operation, such as `-i` or `--list`.
+pub(crate) fn read<Operation>(
     program: &Command,
     usage: String,
     args: &[OsString],
-    operation_of: impl Fn(&Given) -> Option<Operation>,
-    check: impl Fn(&Call<Operation>) -> Result<(), Failure>,
-) -> Result<Invocation<Call<Operation>>, Failure> {
+    operation_of: fn(&str, Options) -> Result<Operation, Failure>,
+) -> Result<Invocation<Operation>, Failure> {
     let program_name = [OsString::new()];
     let (options, mut operands) =
         parse_with_operands(program, program_name.iter().chain(args).cloned());
@@ -248,15 +110,16 @@ fn read<Operation>(
             Err(bad) => return Err(Failure::failed(error_text(program, &bad))),
         }
     }
-    let mut operations = given
+    let operations: Vec<&Given> = given
         .iter()
         .rev()
-        .filter_map(|given| Some((operation_of(given)?, given)));
-    let Some((operation, last)) = operations.next() else {
+        .filter(|given| is_operation(program, given))
+        .collect();
+    let Some((&last, others)) = operations.split_first() else {
         return Ok(Invocation::Show(usage));
     };
-    let others: Vec<&Given> = operations.map(|(_, given)| given).collect();
-    check_single(last, &others)?;
+    check_single(last, others)?;
+    let name = last.name();
     let is_of_scripts = last.long.is_none();
     if !is_of_scripts && !is(last, "list") && !is(last, "check") {
         check_slips(program, last, &given)?;
@@ -275,16 +138,16 @@ fn read<Operation>(
         }
         ignored = Some(text);
     }
-    let mut call = Call {
+    given.iter().try_for_each(check_value)?;
+    let options = Options {
+        given,
         hosts: operands,
-        ignored,
-        ..Call::new(operation)
     };
-    for option in given {
-        call.store(option)?;
-    }
-    check(&call)?;
-    Ok(Invocation::Run(call))
+    Ok(Invocation::Run {
+        database: options.parsed("--database", directory)?,
+        operation: operation_of(&name, options)?,
+        ignored,
+    })
 }
 
 /// Returns whether this is the long option `name`.
@@ -316,70 +179,6 @@ fn complete_token(given: &mut Given) {
     }
 }
 
-impl<Operation> Call<Operation> {
-    /// Creates a call without options.
-    pub(crate) fn new(operation: Operation) -> Self {
-        Self {
-            operation,
-            file: PathBuf::new(),
-            name: OsString::new(),
-            group_writes: true,
-            shell: "ssh".into(),
-            copy: "scp".into(),
-            hosts: Vec::new(),
-            ignored: None,
-            format: Format::Text,
-            key_kind: None,
-            days: None,
-            fingerprint: None,
-            node: String::new(),
-            certificate: Existing::Keep,
-            existing: Existing::Keep,
-            database: None,
-            token: OsString::new(),
-            configures: false,
-            host: None,
-            ttl: DEFAULT_TTL,
-            uses: DEFAULT_USES,
-            adds: false,
-        }
-    }
-
-    /// Stores an option.
-    fn store(&mut self, given: Given) -> Result<(), Failure> {
-        let Given {
-            letter,
-            long,
-            value,
-            ..
-        } = given;
-        match (letter, long.as_deref()) {
-            ('G', _) => self.group_writes = false,
-            ('c', _) => self.file = value.into(),
-            ('n', _) => self.name = value,
-            ('S', _) => self.shell = value,
-            ('C', _) => self.copy = value,
-            (_, Some("json")) => self.format = Format::Json,
-            (_, Some("key-type")) => self.key_kind = Some(key_kind(&value)?),
-            (_, Some("days")) => self.days = Some(days(&value)?),
-            (_, Some("backup" | "restore" | "move")) => self.file = value.into(),
-            (_, Some("join")) => self.token = value,
-            (_, Some("configure")) => self.configures = true,
-            (_, Some("add")) => self.adds = true,
-            (_, Some("host")) => self.host = Some(host(&value)?),
-            (_, Some("ttl")) => self.ttl = ttl(&value)?,
-            (_, Some("uses")) => self.uses = uses(&value)?,
-            (_, Some("fingerprint")) => self.fingerprint = Some(fingerprint(&value)?),
-            (_, Some("node")) => self.node = value.to_string_lossy().trim().into(),
-            (_, Some("renew")) => self.certificate = Existing::Replace,
-            (_, Some("replace")) => self.existing = Existing::Replace,
-            (_, Some("database")) => self.database = Some(directory(&value)?),
-            _ => {}
-        }
-        Ok(())
-    }
-}
-
 /// Formats an error. The text is that of the original scripts, if they report this error.
 fn error_text(program: &Command, bad: &BadOption) -> String {
     match bad {
@@ -398,29 +197,41 @@ fn error_text(program: &Command, bad: &BadOption) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::operation::NodeOperation;
+    use crate::node::quick_start::QuickStartOptions;
+    use crate::server::operation::ServerOperation;
+    use crate::{Revocation, node_command, server_command};
+    use libqdevice::certs::Side;
 
-    fn server(args: &[&str]) -> Result<Invocation<ServerCall>, Failure> {
-        ServerCall::parse(
-            String::new(),
-            &args.iter().map(OsString::from).collect::<Vec<_>>(),
-        )
+    fn parse<Operation>(
+        program: &Command,
+        args: &[&str],
+        operation_of: fn(&str, Options) -> Result<Operation, Failure>,
+    ) -> Result<Invocation<Operation>, Failure> {
+        let args: Vec<_> = args.iter().map(OsString::from).collect();
+        read(program, String::new(), &args, operation_of)
+    }
+
+    fn server(args: &[&str]) -> Result<Invocation<ServerOperation>, Failure> {
+        parse(&server_command(), args, ServerOperation::of)
+    }
+
+    fn node(args: &[&str]) -> Result<Invocation<NodeOperation>, Failure> {
+        parse(&node_command(), args, NodeOperation::of)
     }
 
     #[test]
     fn parses_fingerprint_with_capitals_and_colons() {
         let written = "AB:".repeat(31) + "AB";
-        let call = server(&["--revoke", "--fingerprint", &written]).unwrap();
-        let Invocation::Run(call) = call else {
-            panic!("{call:?}");
+        let Ok(Invocation::Run { operation, .. }) =
+            server(&["--revoke", "--fingerprint", &written])
+        else {
+            panic!();
         };
-        assert_eq!(call.fingerprint, Some(Fingerprint([0xab; 32])));
-    }
-
-    fn node(args: &[&str]) -> Result<Invocation<NodeCall>, Failure> {
-        NodeCall::parse(
-            String::new(),
-            &args.iter().map(OsString::from).collect::<Vec<_>>(),
-        )
+        let ServerOperation::Revoke(Ok(Revocation::Fingerprint(parsed))) = operation else {
+            panic!("{operation:?}");
+        };
+        assert_eq!(parsed.0, [0xab; 32]);
     }
 
     #[test]
@@ -432,7 +243,7 @@ mod tests {
         ] {
             let text = "Invalid command line: the argument 'cluster' belongs to no option. If it is part of the \
                         value of -n, use quotes: -n 'my cluster'";
-            assert_eq!(server(args), Err(Failure::usage(text)), "{args:?}");
+            assert_eq!(server(args).unwrap_err(), Failure::usage(text), "{args:?}");
         }
         assert!(server(&["--list", "c"]).is_err());
         assert!(server(&["--list", ""]).is_ok());
@@ -442,12 +253,16 @@ mod tests {
     #[test]
     fn operations_of_scripts_ignore_words() {
         for args in [&["-i", "x"][..], &["-s", "-n", "my", "x", "--days", "5"]] {
-            let Ok(Invocation::Run(call)) = server(args) else {
+            let Ok(Invocation::Run {
+                operation, ignored, ..
+            }) = server(args)
+            else {
                 panic!("{args:?}");
             };
-            let ignored = call.ignored.unwrap();
+            let ignored = ignored.unwrap();
             assert!(ignored.starts_with("the argument 'x'"), "{ignored}");
-            assert_eq!(call.days.is_some(), args.contains(&"--days"));
+            let has_days = matches!(operation, ServerOperation::Sign { days: Some(_), .. });
+            assert_eq!(has_days, args.contains(&"--days"));
         }
     }
 
@@ -457,11 +272,21 @@ mod tests {
             &["-Q", "-n", "c", "a", "b", "--database", "/x"][..],
             &["--configure", "a", "b", "--database", "/x"],
         ] {
-            let Ok(Invocation::Run(call)) = node(args) else {
+            let Ok(Invocation::Run {
+                operation,
+                database,
+                ..
+            }) = node(args)
+            else {
                 panic!("{args:?}");
             };
-            assert_eq!(call.hosts, ["a", "b"]);
-            assert_eq!(call.database, Some("/x".into()));
+            let (NodeOperation::QuickStart(QuickStartOptions { hosts, .. })
+            | NodeOperation::Configure { hosts }) = operation
+            else {
+                panic!("{operation:?}");
+            };
+            assert_eq!(hosts, ["a", "b"]);
+            assert_eq!(database, Some("/x".into()));
         }
     }
 
@@ -472,9 +297,7 @@ mod tests {
             &["-i", "--token", "-n", "c"],
             &["--renew", "-s"],
         ] {
-            let text = server(args)
-                .unwrap_err()
-                .lines(libqdevice::certs::Side::Server);
+            let text = server(args).unwrap_err().lines(Side::Server);
             assert!(text[0].contains("are two operations"), "{text:?}");
         }
         for args in [
@@ -508,9 +331,7 @@ mod tests {
             (&["--move", "-h"], "needs a file"),
             (&["--move", "file", "-n", "c"], "whole server"),
         ] {
-            let text = server(args)
-                .unwrap_err()
-                .lines(libqdevice::certs::Side::Server);
+            let text = server(args).unwrap_err().lines(Side::Server);
             assert!(text[0].contains(words), "{text:?}");
         }
         for args in [&["--move", "-"][..], &["--move", "./-h"], &["-i", "-n", ""]] {
@@ -520,10 +341,11 @@ mod tests {
 
     #[test]
     fn token_can_have_blanks() {
-        let Ok(Invocation::Run(call)) = node(&["--join", "h/ab", "cd", "--configure"]) else {
+        let Ok(Invocation::Run { operation, .. }) = node(&["--join", "h/ab", "cd", "--configure"])
+        else {
             panic!();
         };
-        assert_eq!(call.token, "h/ab cd");
+        assert!(matches!(operation, NodeOperation::Join(join) if join.token == "h/ab cd"));
     }
 
     #[test]
@@ -558,7 +380,11 @@ mod tests {
                 "The number of days must be from 1 to 36525",
             ),
         ] {
-            assert_eq!(server(args), Err(Failure::usage(expected)), "{args:?}");
+            assert_eq!(
+                server(args).unwrap_err(),
+                Failure::usage(expected),
+                "{args:?}"
+            );
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Parsers for the values of command line options.
 
 use crate::shared::failure::Failure;
-use chrono::{Days, TimeDelta};
+use chrono::Days;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_address};
+use libqdevice::io::options::Given;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Handling of a database or certificate that already exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,9 +19,33 @@ pub(crate) enum Existing {
     Replace,
 }
 
-/// Returns the failure for an option that is given without an operation that uses it.
-pub(crate) fn only_with(option: &str, operations: &str) -> Failure {
-    Failure::usage(format!("Option --{option} is only valid with {operations}"))
+impl Existing {
+    pub(crate) const fn replace_if(replaces: bool) -> Self {
+        if replaces { Self::Replace } else { Self::Keep }
+    }
+}
+
+/// Fails if the value of an option is invalid, even if a later option replaces it or the operation does not use it.
+pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failure> {
+    match long.as_deref() {
+        Some("key-type") => key_kind(value).map(drop),
+        Some("days") => days(value).map(drop),
+        Some("host") => host(value).map(drop),
+        Some("ttl") => ttl(value).map(drop),
+        Some("uses") => uses(value).map(drop),
+        Some("fingerprint") => fingerprint(value).map(drop),
+        Some("database") => directory(value).map(drop),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Fails if an option is misplaced: it is given without one of the operations that use it.
+pub(crate) fn only_with(option: &str, operations: &str, is_misplaced: bool) -> Result<(), Failure> {
+    if is_misplaced {
+        let text = format!("Option {option} is only valid with {operations}");
+        return Err(Failure::usage(text));
+    }
+    Ok(())
 }
 
 /// Checks the cluster name of option `-n`.
@@ -76,7 +102,7 @@ pub(crate) fn address(value: &OsStr) -> Result<(String, Option<u16>), Failure> {
 }
 
 /// Parses a duration: a number of seconds, or a number with the unit `s`, `m`, `h` or `d`.
-pub(crate) fn ttl(value: &OsStr) -> Result<TimeDelta, Failure> {
+pub(crate) fn ttl(value: &OsStr) -> Result<Duration, Failure> {
     let text = text(value).unwrap_or_default();
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
@@ -88,9 +114,9 @@ pub(crate) fn ttl(value: &OsStr) -> Result<TimeDelta, Failure> {
     };
     let number: Option<u32> = digits.trim_end().parse().ok();
     if let (Some(number), Some(unit)) = (number, unit) {
-        let seconds = i64::from(number) * unit;
+        let seconds = u64::from(number) * unit;
         if (1..=MOST_TTL_SECONDS).contains(&seconds) {
-            return Ok(TimeDelta::seconds(seconds));
+            return Ok(Duration::from_secs(seconds));
         }
     }
     Err(Failure::usage(
@@ -106,10 +132,10 @@ pub(crate) fn uses(value: &OsStr) -> Result<u32, Failure> {
 }
 
 /// Default lifetime of a token.
-pub(crate) const DEFAULT_TTL: TimeDelta = TimeDelta::hours(1);
+pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(60 * 60);
 
 /// Longest lifetime of a token.
-const MOST_TTL_SECONDS: i64 = 30 * 24 * 60 * 60;
+const MOST_TTL_SECONDS: u64 = 30 * 24 * 60 * 60;
 
 /// Default number of nodes that can use a token.
 pub(crate) const DEFAULT_USES: u32 = 16;
@@ -136,8 +162,7 @@ pub mod token_values {
     }
 
     pub fn lifetime(text: &str) -> Result<Duration, CommandError> {
-        let lifetime = super::ttl(text.as_ref()).map_err(error)?;
-        Ok(Duration::from_secs(lifetime.num_seconds().unsigned_abs()))
+        super::ttl(text.as_ref()).map_err(error)
     }
 
     pub fn uses(text: &str) -> Result<u32, CommandError> {

@@ -1,8 +1,8 @@
 //! Options of both programs, for the parser, `--help`, completions and manual pages.
 
-use clap::Command;
+use clap::{Arg, Command};
 use libqdevice::io::help_options;
-use libqdevice::io::options::{flag, script, valued, valued_word, word};
+use libqdevice::io::options::{Given, flag, script, valued, valued_word, word};
 
 /// Returns the options of `corosync-qnetd-certutil`.
 #[must_use]
@@ -10,7 +10,7 @@ pub fn server_command() -> Command {
     let about = "Creates, renews and revokes the certificates of corosync-qnetd and its clusters.";
     script("corosync-qnetd-certutil", about)
         .after_help(SERVER_EXAMPLES)
-        .next_help_heading("Operations")
+        .next_help_heading(OPERATIONS)
         .arg(flag("i", "Create the CA and the server's certificate"))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
@@ -109,7 +109,7 @@ pub fn node_command() -> Command {
     let about = "Creates, installs and renews the certificate of a cluster on its nodes.";
     script("corosync-qdevice-net-certutil", about)
         .after_help(NODE_EXAMPLES)
-        .next_help_heading("Operations")
+        .next_help_heading(OPERATIONS)
         .arg(valued_word(
             "join",
             "token",
@@ -162,6 +162,20 @@ pub fn node_command() -> Command {
         .next_help_heading("Help")
         .args(help_options())
 }
+
+/// Returns the declaration of an option.
+pub(super) fn declared<'a>(program: &'a Command, option: &Given) -> Option<&'a Arg> {
+    program.get_arguments().find(|known| match &option.long {
+        Some(long) => known.get_long() == Some(long),
+        None => known.get_short() == Some(option.letter),
+    })
+}
+
+pub(super) fn is_operation(program: &Command, option: &Given) -> bool {
+    declared(program, option).and_then(Arg::get_help_heading) == Some(OPERATIONS)
+}
+
+const OPERATIONS: &str = "Operations";
 
 const DATABASE: &str = "Use the database in this directory";
 

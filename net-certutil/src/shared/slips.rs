@@ -1,6 +1,7 @@
 //! Refuses command lines that would change more, or something else, than the administrator can have meant.
 
 use crate::shared::failure::Failure;
+use crate::shared::options::declared;
 use clap::Command;
 use libqdevice::io::options::Given;
 
@@ -42,12 +43,7 @@ pub(super) fn check_slips(
 const FILE_OPTIONS: [&str; 4] = ["--backup", "--restore", "--move", "--database"];
 
 fn takes_value(program: &Command, option: &Given) -> bool {
-    let is_it = |known: &&clap::Arg| match &option.long {
-        Some(long) => known.get_long() == Some(long),
-        None => known.get_short() == Some(option.letter),
-    };
-    let known = program.get_arguments().find(is_it);
-    known
+    declared(program, option)
         .and_then(clap::Arg::get_num_args)
         .is_some_and(|count| count.takes_values())
 }
