@@ -14,7 +14,6 @@ mod shared;
 
 pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token, terms_of};
 pub use node::check::Demand;
-pub use node::conf_file::{NewFile, keep_copy};
 pub use server::archive::Backup;
 pub use server::backup::{Moved, secrecy_warning};
 pub use server::certificates::ServerCertificates;

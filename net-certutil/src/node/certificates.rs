@@ -3,8 +3,7 @@
 use crate::node::check::{Demand, check_with};
 use crate::node::daemon::server_name;
 use crate::node::database::check_replaceable;
-use crate::node::enrolment::Joining;
-use crate::node::join::{accepted_cluster, has_other_ca};
+use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
 use crate::shared::env::Env;
 use crate::shared::failure::{CommandError, Failure};

@@ -1,15 +1,17 @@
 //! The exchange in which a node gets a certificate from the server for a token.
 
+use crate::node::daemon::server_name;
 use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome};
+use chrono::Utc;
 use libqdevice::base::{ClusterName, Millis, unhex};
 use libqdevice::certs::{
-    CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME, Side,
-    TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text, parse_certificate,
-    shell_word,
+    CLUSTER_NICKNAME, CertError, CertifiedName, Credential, Identity, JoinToken, Key, KeyKind,
+    Request, SERVER_NAME, Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key,
+    host_text, parse_certificate, shell_word,
 };
 use libqdevice::io::clock;
 use libqdevice::io::host_name;
@@ -18,6 +20,7 @@ use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
 use std::io;
+use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,7 +29,33 @@ use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_openssl::SslStream;
 
-pub(super) fn target(token: &JoinToken, cluster: &str) -> Target {
+pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
+    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now());
+    identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
+}
+
+/// Returns the cluster name of this node if the server of the token already accepts the node's
+/// certificate.
+pub(super) fn accepted_cluster(
+    dir: &Path,
+    token: &JoinToken,
+    configured: Option<&str>,
+) -> Option<String> {
+    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
+    let own = identity.own.ok()?;
+    let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
+    let certified = certified_names(&own.certificate).into_iter().next()?;
+    let name = String::from_utf8(certified).ok()?;
+    if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(&name)) {
+        return None;
+    }
+    let connector =
+        Connector::new(Some(&own), std::slice::from_ref(authority), &server_name()).ok()?;
+    let accepted = probe(&target(token, &name), &connector);
+    matches!(accepted, Ok(Outcome::Accepted { .. })).then_some(name)
+}
+
+fn target(token: &JoinToken, cluster: &str) -> Target {
     Target {
         host: token.host.clone(),
         port: token.port,

@@ -4,18 +4,16 @@
 
 use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, next_steps};
-use crate::node::daemon::{danger_of_other_database, has_kept_vote, server_name};
+use crate::node::daemon::{danger_of_other_database, has_kept_vote};
 use crate::node::database::check_replaceable;
-use crate::node::enrolment::{Joining, target};
-use crate::node::probe::{Outcome, probe};
+use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
 use crate::node::token_input::token_of;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values::Existing;
 use chrono::Utc;
-use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, certified_names, host_text};
+use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, host_text};
 use libqdevice::report::phrases::set_arbiters;
-use libqdevice::tls::Connector;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -124,11 +122,6 @@ fn check_no_kept_vote() -> Result<(), Failure> {
     ))
 }
 
-pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
-    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now());
-    identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
-}
-
 /// Fails if the node would give up the CA of a working arbiter for that of the token.
 fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Result<(), Failure> {
     let Ok(identity) = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()) else {
@@ -189,25 +182,4 @@ fn configure_after_join(
         env.print(next_steps(&[]));
     }
     Ok(())
-}
-
-/// Returns the cluster name of this node if the server of the token already accepts the node's
-/// certificate.
-pub(crate) fn accepted_cluster(
-    dir: &Path,
-    token: &JoinToken,
-    configured: Option<&str>,
-) -> Option<String> {
-    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
-    let own = identity.own.ok()?;
-    let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
-    let certified = certified_names(&own.certificate).into_iter().next()?;
-    let name = String::from_utf8(certified).ok()?;
-    if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(&name)) {
-        return None;
-    }
-    let connector =
-        Connector::new(Some(&own), std::slice::from_ref(authority), &server_name()).ok()?;
-    let accepted = probe(&target(token, &name), &connector);
-    matches!(accepted, Ok(Outcome::Accepted { .. })).then_some(name)
 }

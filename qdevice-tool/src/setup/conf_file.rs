@@ -1,11 +1,11 @@
 //! Writes corosync.conf: the file of this node, and on Proxmox VE the file that all nodes share.
 
+use super::own_file::{keep_copy, replace};
 use super::pmxcfs::Lock;
 use super::retry::retry;
 use super::step::Edits;
 use crate::site::{CONF, ConfFile, SHARED_CONF};
 use anyhow::{Context as _, Result, bail, ensure};
-use corosync_net_certutil::{NewFile, keep_copy};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, ChangeTest};
 use std::path::Path;
@@ -79,7 +79,7 @@ fn edited(file: ConfFile, old: &CorosyncConf, edits: &Edits) -> Result<CorosyncC
 
 /// Replaces the file of this node. Returns the path of a copy of the old one.
 fn replace_own(old: &CorosyncConf, new: &CorosyncConf) -> Result<String> {
-    let kept = NewFile::write(Path::new(CONF), &old.bytes(), &new.bytes())?.replace()?;
+    let kept = replace(Path::new(CONF), &old.bytes(), &new.bytes())?;
     Ok(kept.display().to_string())
 }
 

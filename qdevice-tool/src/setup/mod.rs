@@ -15,7 +15,8 @@
 //! wait                 waits for the vote, or finds out which nodes are missing
 //! apply                performs a step
 //! load                 brings a changed corosync.conf into the running corosync
-//! conf_file, pmxcfs    write corosync.conf, also that of Proxmox VE
+//! conf_file            edits corosync.conf
+//! own_file, pmxcfs     replace the file of this node, and that of Proxmox VE
 //! answers              asks the arbiters
 //! earlier              asks the earlier arbiters whether they are lost
 //! ───────────────────── pure from here down
@@ -34,6 +35,7 @@ mod conf_file;
 mod earlier;
 mod judge;
 mod load;
+mod own_file;
 mod plan;
 mod pmxcfs;
 mod procedure;

@@ -1,4 +1,4 @@
-//! Replaces `corosync.conf`.
+//! Replaces the corosync.conf of this node, and keeps a copy of the old file.
 
 use chrono::Utc;
 use libqdevice::certs::FileOwner;
@@ -9,63 +9,37 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// A new `corosync.conf` that is written, but does not yet replace the old one.
+/// Replaces a file, atomically if it is not a mount point, and keeps its owner and mode. Returns the path of a copy of `old`.
 ///
-/// Removes its files if it is dropped before.
-#[derive(Debug)]
-pub struct NewFile {
-    /// The file itself, not a link to it.
-    target: PathBuf,
-    old: Vec<u8>,
-    kept: TempFile,
-    new: TempFile,
-}
-
-impl NewFile {
-    /// Writes a copy of the old file and the new file beside the old one, with its owner and mode.
-    pub fn write(file: &Path, old: &[u8], new: &[u8]) -> io::Result<Self> {
-        let target = fs::canonicalize(file)?;
-        let owner = FileOwner::of(&target).map_err(io::Error::other)?;
-        let kept = TempFile::copy(&target, owner, old)?;
-        let new_path = with_suffix(&kept.0, "new");
-        let new = TempFile::write(new_path, owner, new)?;
-        Ok(Self {
-            target,
-            old: old.to_owned(),
-            kept,
-            new,
-        })
+/// Fails if another program has changed the file since `old` was read.
+pub(super) fn replace(file: &Path, old: &[u8], new: &[u8]) -> io::Result<PathBuf> {
+    // The file itself, not a link to it.
+    let target = fs::canonicalize(file)?;
+    let owner = FileOwner::of(&target).map_err(io::Error::other)?;
+    let kept = TempFile::copy(&target, owner, old)?;
+    let written = TempFile::write(with_suffix(&kept.0, "new"), owner, new)?;
+    if read(&target)? != old {
+        let changed = "another program has just changed it. Try again";
+        return Err(io::Error::other(changed));
     }
-
-    /// Replaces the old file, atomically if it is not a mount point. Returns the path of its copy.
-    ///
-    /// Fails if another program has changed the file since it was read.
-    pub fn replace(self) -> io::Result<PathBuf> {
-        if read(&self.target)? != self.old {
-            return Err(io::Error::other(
-                "another program has just changed it. Try again",
-            ));
-        }
-        match durable::rename(&self.new.0, &self.target) {
-            // The file itself is mounted, as in a container.
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => {
-                let written = fs::read(&self.new.0).and_then(|new| overwrite(&self.target, &new));
-                if let Err(error) = written {
-                    if overwrite(&self.target, &self.old).is_err() {
-                        self.kept.keep();
-                    }
-                    return Err(error);
+    match durable::rename(&written.0, &target) {
+        // The file itself is mounted, as in a container.
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => {
+            if let Err(error) = overwrite(&target, new) {
+                if overwrite(&target, old).is_err() {
+                    kept.keep();
                 }
-                durable::sync_name(&self.kept.0)?;
+                return Err(error);
             }
-            renamed => renamed?,
+            durable::sync_name(&kept.0)?;
         }
-        Ok(self.kept.keep())
+        renamed => renamed?,
     }
+    Ok(kept.keep())
 }
 
 /// Writes a copy of a file beside it, with the current time in its name. Returns the path of the copy.
-pub fn keep_copy(file: &Path) -> io::Result<PathBuf> {
+pub(super) fn keep_copy(file: &Path) -> io::Result<PathBuf> {
     let owner = FileOwner::of(file).map_err(io::Error::other)?;
     Ok(TempFile::copy(file, owner, &read(file)?)?.keep())
 }
@@ -177,8 +151,7 @@ mod tests {
         .unwrap();
         // Both in the same second.
         for (old, new) in [("old", "new"), ("new", "newer")] {
-            let change = NewFile::write(&link, old.as_bytes(), new.as_bytes()).unwrap();
-            let kept = change.replace().unwrap();
+            let kept = replace(&link, old.as_bytes(), new.as_bytes()).unwrap();
             assert_eq!(fs::read_to_string(kept).unwrap(), old);
             assert_eq!(fs::read_to_string(&target).unwrap(), new);
         }
@@ -193,12 +166,8 @@ mod tests {
     fn unfinished_change_leaves_nothing() {
         let dir = Dir::new();
         let file = dir.0.path().join("corosync.conf");
-        fs::write(&file, "old").unwrap();
-        drop(NewFile::write(&file, b"old", b"new").unwrap());
-        assert_eq!(dir.names(), ["corosync.conf"]);
-        let change = NewFile::write(&file, b"old", b"new").unwrap();
         fs::write(&file, "edited").unwrap();
-        assert!(change.replace().is_err());
+        assert!(replace(&file, b"old", b"new").is_err());
         assert_eq!(dir.names(), ["corosync.conf"]);
         assert_eq!(fs::read_to_string(&file).unwrap(), "edited");
     }
