@@ -23,7 +23,6 @@ pub use server::restore::Restored;
 pub use server::revocation::{Revocation, Revoked};
 pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
 pub use shared::env::Env;
-pub use shared::failure::CommandError;
 pub use shared::join_link::{Rules, Terms};
 pub use shared::listing::Listing;
 pub use shared::option_values::token_values;

@@ -3,6 +3,7 @@
 use libqdevice::base::Vote;
 use libqdevice::report::phrases::with_port;
 use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange, judge};
+use tool_common::problem::fix_sentence;
 use tool_common::words;
 
 /// Explains what vote a node casts and why.
@@ -37,7 +38,7 @@ pub(super) fn device(report: &DeviceReport) -> String {
         .as_ref()
         .map(|failure| words::failure(failure, report.heading.at_ms) + ".\n");
     let health = judge(report, None).finding;
-    let fix = health.remedy.map(|remedy| format!("Fix: {remedy}\n"));
+    let fix = health.remedy.map(|remedy| fix_sentence(remedy) + "\n");
     let mut text = format!(
         "{}.\n{}\n{} of cluster \"{}\" {link}; {ring}.\n{}{cast}{}.\n",
         health.text,

@@ -10,6 +10,7 @@ use libqdevice::report::DeviceReport;
 use tool_common::answer::TextRequest;
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
+use tool_common::problem::Problem;
 use tool_common::tool::Exit;
 use tool_common::words;
 
@@ -64,10 +65,10 @@ fn report_result(status: &DeviceReport, change: &mut Change) -> anyhow::Result<(
             "This node is quorate. The forced vote ends by itself when a node joins, leaves or stalls, when \
              corosync-qdevice stops, or when an arbiter decides.",
         ),
-        (Some(_), false) => bail!(
-            "The device casts its vote, but votequorum reports no quorum. Fix: run corosync-quorumtool -s, and compare \
-             the votes with corosync.conf"
-        ),
+        (Some(_), false) => bail!(Problem::by_hand(
+            "The device casts its vote, but votequorum reports no quorum",
+            "run corosync-quorumtool -s, and compare the votes with corosync.conf"
+        )),
         (None, true) => change.note("This node is quorate, and no longer needs the forced vote."),
         (None, false) => bail!(
             "The vote is not forced, because the membership has changed or an arbiter answers again. {}",

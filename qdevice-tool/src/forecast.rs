@@ -9,6 +9,7 @@ use libqdevice::report::{Forecast, HeuristicsRun, Prediction, SingleFailure};
 use tool_common::answer::{Failed, Source};
 use tool_common::cli::{Context, Format};
 use tool_common::deadline;
+use tool_common::problem::{FIX_LABEL, Problem, fix_sentence};
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
@@ -44,9 +45,9 @@ fn show(context: &Context, votequorum: Votequorum) -> Exit {
 fn fault(daemon: Source<'_>, votequorum: Votequorum) -> Failed {
     let reply: Result<HeuristicsRun, Failed> = daemon.read(&QdeviceJson::Heuristics.line());
     reply.err().unwrap_or_else(|| {
-        let late =
-            "corosync or corosync-qdevice did not answer in time. Fix: run this command again";
-        Failed::Quorum(votequorum.view().err().unwrap_or_else(|| late.to_owned()))
+        let reason = "corosync or corosync-qdevice did not answer in time";
+        let late = Problem::by_hand(reason, "run this command again");
+        Failed::Quorum(votequorum.view().err().unwrap_or_else(|| late.to_string()))
     })
 }
 
@@ -69,7 +70,7 @@ fn text(names: &NodeNames, forecast: &Forecast, risks: &[String]) -> String {
         })
         .collect();
     let rows = rows.concat();
-    let findings = checks::text(&forecast.findings, "Fix");
+    let findings = checks::text(&forecast.findings, FIX_LABEL);
     let lines =
         |lines: &[String]| -> String { lines.iter().flat_map(|line| [line, "\n"]).collect() };
     lines(now(names, forecast).as_slice())
@@ -124,7 +125,8 @@ fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
             format!(" If {} or {last} fails, everything stops.", some.join(", "))
         }
     };
-    Some(format!("Now: {}.{fatal} Fix: {remedy}", health.text))
+    let fix = fix_sentence(remedy);
+    Some(format!("Now: {}.{fatal} {fix}", health.text))
 }
 
 /// Describes a failure, such as `If node 1 fails`.

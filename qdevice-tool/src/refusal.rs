@@ -3,33 +3,27 @@
 use libqdevice::certs::host_text;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::fix::{Fix, Place, Step};
+use tool_common::problem::Problem;
 
-/// An error whose fix the doctor can propose in place of the command.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{reason}. Fix: {fix}")]
-pub(crate) struct Refusal {
-    pub(crate) reason: String,
-    pub(crate) fix: Fix,
+/// Returns a problem whose fix the doctor can propose in place of the command. It ends with a repetition of the command.
+pub(crate) fn refusal(reason: impl Into<String>, fix: impl Into<Fix>) -> Problem {
+    let (reason, mut fix) = (reason.into(), fix.into());
+    if !fix.steps().contains(&Step::AgainOnEveryNode) {
+        fix = fix.then([Step::Again]);
+    }
+    Problem { reason, fix }
 }
 
-impl Refusal {
-    /// The fix ends with a repetition of the command.
-    pub(crate) fn new(reason: impl Into<String>, fix: impl Into<Fix>) -> Self {
-        let (reason, mut fix) = (reason.into(), fix.into());
-        if !fix.steps().contains(&Step::AgainOnEveryNode) {
-            fix = fix.then([Step::Again]);
-        }
-        Self { reason, fix }
+/// Returns the [`refusal`] in an error. Any other error becomes the reason of a new one, also with a fix of its own.
+pub(crate) fn refusal_of(error: anyhow::Error) -> Problem {
+    let repeats = |step: &Step| matches!(step, Step::Again | Step::AgainOnEveryNode);
+    match error.downcast_ref::<Problem>() {
+        Some(problem) if problem.fix.steps().iter().any(repeats) => problem.clone(),
+        Some(_) | None => refusal(format!("{error:#}"), "correct that"),
     }
 }
 
-impl From<anyhow::Error> for Refusal {
-    fn from(error: anyhow::Error) -> Self {
-        error
-            .downcast()
-            .unwrap_or_else(|other| Self::new(format!("{other:#}"), "correct that"))
-    }
-}
+pub(crate) const DOCTOR: Step = Step::Run("corosync-qdevice-tool doctor", Place::Here);
 
 pub(crate) const START_COROSYNC: Step = Step::Run("systemctl start corosync", Place::Here);
 
@@ -50,7 +44,7 @@ pub(crate) fn token_words(config: &ClientConfig) -> [String; 3] {
     [cluster, "--host".to_owned(), host_text(host, config.port)]
 }
 
-/// Returns a [`Refusal`] as the error of a command.
+/// Returns a [`refusal`] as the error of a command.
 pub(crate) fn refuse<T>(reason: impl Into<String>, fix: impl Into<Fix>) -> anyhow::Result<T> {
-    Err(Refusal::new(reason, fix).into())
+    Err(refusal(reason, fix).into())
 }

@@ -1,7 +1,7 @@
 //! The commands `backup` and `restore`: the keys and certificates of this server in one file.
 
 use crate::installed::{Installed, QNETD};
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use clap::{Args, ValueHint};
 use corosync_net_certutil::{Restored, secrecy_warning};
 use libqdevice::base::Protection;
@@ -10,6 +10,7 @@ use libqdevice::report::ClusterList;
 use std::path::{Path, PathBuf};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
+use tool_common::problem::Problem;
 use tool_common::tool::Exit;
 
 #[derive(Debug, Args)]
@@ -36,10 +37,11 @@ pub(crate) struct RestoreOptions {
 pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
     change::run(context, "backup", options.change, |change| {
         let (server, file) = (Installed::find(context)?, &options.file);
-        ensure!(
-            file != Path::new("-"),
-            "The output of this command is its report. Fix: for a pipe, run corosync-qnetd-certutil --backup -"
-        );
+        if file == Path::new("-") {
+            let reason = "The output of this command is its report";
+            let fix = "for a pipe, run corosync-qnetd-certutil --backup -";
+            bail!(Problem::by_hand(reason, fix));
+        }
         if options.relocate {
             return relocate(&server, change, file);
         }
@@ -51,16 +53,16 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
                 "This replaces the earlier backup in {}.",
                 file.display()
             ))?;
-            change.step(&action, || Ok(certificates.replace_backup(file)?))?
-        } else {
-            ensure!(
-                !file.exists(),
-                "{} already exists. It is no backup of this server, or has certificates or revocations that the server lacks. \
-                 Fix: name another file",
+            change.step(&action, || certificates.replace_backup(file))?
+        } else if file.exists() {
+            let reason = format!(
+                "{} already exists. It is no backup of this server, or has certificates or revocations that the server lacks",
                 file.display()
             );
+            bail!(Problem::by_hand(reason, "name another file"));
+        } else {
             certificates.check_backup(file)?;
-            change.step(&action, || Ok(certificates.backup(file)?))?
+            change.step(&action, || certificates.backup(file))?
         };
         if written.is_some() {
             server.check_revocations(change);
@@ -77,7 +79,7 @@ fn relocate(server: &Installed, change: &mut Change, file: &Path) -> Result<()> 
         "Stop the server and move its identity to {}",
         file.display()
     );
-    if let Some(moved) = change.step(&action, || Ok(server.certificates.relocate(file)?))? {
+    if let Some(moved) = change.step(&action, || server.certificates.relocate(file))? {
         change.note(&moved.next_steps(file, "corosync-qnetd-tool restore"));
     }
     Ok(())
@@ -107,7 +109,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         QNETD.stop(change)?;
     }
     let action = format!("Restore the identity in {}", file.display());
-    let restored = change.step(&action, || Ok(server.certificates.restore(&backup)?));
+    let restored = change.step(&action, || server.certificates.restore(&backup));
     // A server that has run also runs after a failure.
     if was_running || restored.is_ok() && QNETD.is_enabled()? {
         server.start(change)?;
@@ -134,10 +136,11 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
 fn has_plain_nodes(server: &Installed) -> Result<bool> {
     let list: ClusterList = server.daemon().ask(&QnetdJson::List(None))?;
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
-    ensure!(
-        nodes.all(|node| node.protection == Protection::Plain),
-        "This server already serves clusters, so it stays as it is. Fix: run corosync-qnetd-tool status to see them. If they \
-         wait for this backup, stop corosync-qnetd, and run this command again"
-    );
+    if nodes.any(|node| node.protection != Protection::Plain) {
+        bail!(Problem::by_hand(
+            "This server already serves clusters, so it stays as it is",
+            "run corosync-qnetd-tool status to see them. If they wait for this backup, stop corosync-qnetd, and run this command again"
+        ));
+    }
     Ok(!list.clusters.is_empty())
 }

@@ -11,6 +11,7 @@ use libqdevice::ipc::QnetdJson;
 use libqdevice::report::{ClusterList, ServerReport};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::{Context, Format};
+use tool_common::problem::Problem;
 use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, Args)]
@@ -96,7 +97,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         if !server.certificates.exist() {
             ServerCertificates::check_create(server.daemon())?;
             server.create_dir(change)?;
-            let create = || Ok(server.certificates.create()?);
+            let create = || server.certificates.create();
             change.step("Create the CA and the certificate of this server", create)?;
         }
         if !server.is_running() {
@@ -158,8 +159,7 @@ fn issue(
         "Create a token for cluster \"{}\"",
         request.cluster.escape_debug()
     );
-    let Some(issued) = change.step(&action, || Ok(server.certificates.create_token(request)?))?
-    else {
+    let Some(issued) = change.step(&action, || server.certificates.create_token(request))? else {
         return Ok(());
     };
     change.detail("token", issued.token.as_str());
@@ -222,7 +222,7 @@ fn renew(
 ) -> Result<()> {
     let Some(cluster) = cluster else {
         server.certificates.check_usable()?;
-        let renew = || Ok(server.certificates.renew()?);
+        let renew = || server.certificates.renew();
         if let Some(end) = change.step("Renew the certificate of this server", renew)? {
             change.note(&format!(
                 "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections. That of the C \
@@ -232,10 +232,9 @@ fn renew(
         return Ok(());
     };
     if !server.certificates.is_enrolled(cluster)? {
-        bail!(
-            "This server has signed no certificate for cluster \"{cluster}\". Fix: run corosync-qnetd-tool certs list for the \
-             names of the clusters"
-        );
+        let reason = format!("This server has signed no certificate for cluster \"{cluster}\"");
+        let fix = "run corosync-qnetd-tool certs list for the names of the clusters";
+        bail!(Problem::by_hand(reason, fix));
     }
     let request = options.request(server, cluster, Uniqueness::MayBeEnrolled)?;
     issue(server, change, &request, " --renew")
@@ -274,7 +273,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         );
     }
     change.confirm(&danger.join("\n"))?;
-    let revoke = || Ok(certificates.revoke(&revocation)?);
+    let revoke = || certificates.revoke(&revocation);
     if let Some(revoked) = change.step("Revoke the certificates", revoke)? {
         let warnings = revoked.warnings("corosync-qnetd-tool certs revoke");
         for line in revoked.lines().iter().chain(&warnings) {
@@ -304,9 +303,7 @@ fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Resu
         "Revoke the tokens of cluster \"{}\"",
         cluster.escape_debug()
     );
-    if let Some(ended) = change.step(&action, || {
-        Ok(server.certificates.revoke_tokens(cluster)?)
-    })? {
+    if let Some(ended) = change.step(&action, || server.certificates.revoke_tokens(cluster))? {
         change.note(&ended_text(cluster, ended));
     }
     Ok(())
@@ -337,12 +334,13 @@ fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<(
             "every other node".to_owned(),
         ),
     };
-    bail!(
-        "{node} uses {key}, so this would not lock it out. Fix: run corosync-qnetd-tool certs renew {}, and the command that \
-         it prints on {users}. Restart corosync-qdevice there. Then run corosync-qnetd-tool certs revoke --fingerprint {used}, \
-         and this command again",
+    let reason = format!("{node} uses {key}, so this would not lock it out");
+    let fix = format!(
+        "run corosync-qnetd-tool certs renew {}, and the command that it prints on {users}. Restart corosync-qdevice there. \
+         Then run corosync-qnetd-tool certs revoke --fingerprint {used}, and this command again",
         shell_word(cluster)
-    )
+    );
+    bail!(Problem::by_hand(reason, fix))
 }
 
 #[cfg(test)]

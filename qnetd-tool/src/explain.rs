@@ -4,6 +4,7 @@ use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeNames, RingId, Vote, V
 use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, Trigger, WhatIf};
 use libqdevice::vote::Finding;
 use std::collections::{BTreeMap, BTreeSet};
+use tool_common::problem::fix_sentence;
 use tool_common::words;
 
 /// Explains the vote of a cluster. `None` means that no node of the cluster is connected.
@@ -23,7 +24,7 @@ pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> Str
     ];
     let mut newest_first = history.decisions.iter().rev();
     if cluster.awaits_nodes {
-        lines.push(format!("Fix: {}", words::take_over(cluster)));
+        lines.push(fix_sentence(words::take_over(cluster)));
     } else if let Some(decision) = newest_first.clone().find(|decision| is_judgement(decision)) {
         lines.push(why(names, cluster, decision));
     }

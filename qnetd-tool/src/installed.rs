@@ -1,6 +1,6 @@
 //! The server as it is installed on this machine, whether or not it runs.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
 use corosync_net_certutil::ServerCertificates;
 use libqdevice::certs::{moved_database, parse_host};
 use libqdevice::server::{Memory, QnetdSettings};
@@ -14,6 +14,7 @@ use tool_common::answer::Source;
 use tool_common::change::Change;
 use tool_common::cli::Context;
 use tool_common::doctor::{self, DaemonOptions};
+use tool_common::problem::Problem;
 use tool_common::service::Service;
 
 pub(crate) const QNETD: Service = Service("corosync-qnetd");
@@ -44,12 +45,13 @@ impl Installed {
         let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
         let settings: QnetdSettings = options.settings();
         let dir = PathBuf::from(settings.nss_db_dir);
-        ensure!(
-            !dir.read_dir()
-                .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied),
-            "Cannot read {}: permission denied. Fix: run this command as root",
-            dir.display()
-        );
+        if dir
+            .read_dir()
+            .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        {
+            let reason = format!("Cannot read {}: permission denied", dir.display());
+            bail!(Problem::by_hand(reason, "run this command as root"));
+        }
         let port = match options.value('p') {
             Some(port) => port
                 .to_string_lossy()
@@ -117,10 +119,9 @@ impl Installed {
     /// Warns that no node can join a server without TLS.
     pub(crate) fn check_tls(&self, change: &mut Change) {
         if self.is_plain {
-            change.note(
-                "Warning: corosync-qnetd has the option -s off, but join needs TLS. Fix: remove that option, and restart the \
-                 server before a node uses the token.",
-            );
+            let reason = "Warning: corosync-qnetd has the option -s off, but join needs TLS";
+            let fix = "remove that option, and restart the server before a node uses the token.";
+            change.note(&Problem::by_hand(reason, fix).to_string());
         }
     }
 
@@ -134,11 +135,13 @@ impl Installed {
     /// Starts the service, and checks that the server answers.
     pub(crate) fn start(&self, change: &mut Change) -> Result<()> {
         QNETD.start(change)?;
-        ensure!(
-            change.is_dry_run() || self.is_running(),
-            "corosync-qnetd does not answer on {}. Fix: run corosync-qnetd-tool doctor",
-            self.socket.display()
-        );
+        if !change.is_dry_run() && !self.is_running() {
+            let reason = format!(
+                "corosync-qnetd does not answer on {}",
+                self.socket.display()
+            );
+            bail!(Problem::by_hand(reason, "run corosync-qnetd-tool doctor"));
+        }
         Ok(())
     }
 }

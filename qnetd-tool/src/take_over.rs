@@ -7,6 +7,7 @@ use libqdevice::ipc::Command;
 use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
+use tool_common::problem::Problem;
 use tool_common::tool::Exit;
 use tool_common::words;
 
@@ -14,10 +15,10 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
         let Some(cluster) = reports::connected(daemon, name)? else {
-            bail!(
-                "No node of this cluster is connected. Fix: run corosync-qnetd-tool status for the names of the \
-                 clusters, or corosync-qdevice-tool doctor on a node"
-            );
+            bail!(Problem::by_hand(
+                "No node of this cluster is connected",
+                "run corosync-qnetd-tool status for the names of the clusters, or corosync-qdevice-tool doctor on a node"
+            ));
         };
         if !cluster.awaits_nodes {
             change.note(

@@ -1,6 +1,7 @@
 //! Asks a daemon on its local socket.
 
 use crate::deadline::{time_left, within};
+use crate::problem::Problem;
 use libqdevice::base::{Millis, Verbosity, shell_word};
 use libqdevice::io::ipc_client::{AskError, ask, connect};
 use libqdevice::ipc::{Command, NotSendable, QnetdJson, RequestError, Status, command_line};
@@ -57,7 +58,7 @@ pub enum Failed {
     #[error("This daemon does not support JSON: it is the C program, or older than this tool")]
     NoJson,
     /// The request needs a cluster name, because not exactly one of these clusters is connected.
-    #[error("Cluster name missing. Fix: add -c NAME{}", choice(.0))]
+    #[error("{}", no_cluster(&choice(.0)))]
     NoCluster(Vec<String>),
     /// The operand of `--what-if` or `--without` is invalid, or names an unknown node.
     #[error("{0}")]
@@ -71,6 +72,10 @@ pub enum Failed {
     NotSendable(NotSendable),
     #[error("Can't read the daemon's answer: {0}")]
     NotRead(serde_json::Error),
+}
+
+pub(crate) fn no_cluster(choice: &str) -> Problem {
+    Problem::by_hand("Cluster name missing", format!("add -c NAME{choice}"))
 }
 
 /// Lists the connected clusters as the end of a sentence.

@@ -14,6 +14,7 @@
 
 use crate::answer::Failed;
 use crate::cli::{Context, Format};
+use crate::problem::Problem;
 use crate::tool::{Exit, print, print_json};
 use anyhow::Context as _;
 use libqdevice::io::clock;
@@ -46,8 +47,8 @@ pub struct Change {
 /// The administrator has not agreed to a dangerous step.
 #[derive(Debug, thiserror::Error)]
 pub enum NotConfirmed {
-    #[error("{0}\nThis step needs your consent. Fix: run the command on a terminal, or add --yes")]
-    NoTerminal(String),
+    #[error("{0}")]
+    NoTerminal(Problem),
     #[error("Cancelled")]
     Declined,
 }
@@ -76,7 +77,9 @@ impl Change {
             return Ok(());
         }
         if !Self::has_terminal() {
-            return Err(NotConfirmed::NoTerminal(danger.to_owned()).into());
+            let reason = format!("{danger}\nThis step needs your consent");
+            let fix = "run the command on a terminal, or add --yes";
+            return Err(NotConfirmed::NoTerminal(Problem::by_hand(reason, fix)).into());
         }
         write!(io::stderr(), "{danger}\nContinue? [y/N] ")?;
         let mut answer = String::new();

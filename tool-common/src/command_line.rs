@@ -2,7 +2,9 @@
 //!
 //! These options are frozen. A new operation is a subcommand: see [`cli`](crate::cli).
 
-use crate::metrics_output::{MetricsOutput, NotLoopback, loopback};
+use crate::answer::no_cluster;
+use crate::metrics_output::{MetricsOutput, loopback};
+use crate::problem::{Problem, fix_sentence};
 use libqdevice::base::Verbosity;
 use libqdevice::io::help_options;
 use libqdevice::io::options::{
@@ -87,13 +89,13 @@ pub enum UsageError {
     NoJson(&'static str),
     #[error("--table is supported with {0} only")]
     NoTable(&'static str),
-    #[error("Cluster name missing. Fix: add -c NAME")]
+    #[error("{}", no_cluster(""))]
     NoCluster,
     #[error("'{0}' is not a number of seconds")]
     NotSeconds(String),
     #[error(transparent)]
-    NotLoopback(#[from] NotLoopback),
-    #[error("{0} and {1} are two operations. Fix: run one command for each")]
+    NotLoopback(#[from] Problem),
+    #[error("{0} and {1} are two operations. {fix}", fix = fix_sentence("run one command for each"))]
     TwoOperations(String, String),
 }
 

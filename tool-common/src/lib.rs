@@ -13,6 +13,7 @@ pub mod deadline;
 pub mod doctor;
 pub mod metrics;
 pub mod metrics_output;
+pub mod problem;
 pub mod program;
 pub mod screen;
 pub mod service;

@@ -1,5 +1,6 @@
 //! Where metrics go, for both kinds of command line.
 
+use crate::problem::Problem;
 use std::net::SocketAddr;
 
 /// Where the metrics go.
@@ -11,17 +12,15 @@ pub enum MetricsOutput {
     Http(SocketAddr),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "'{0}' is not a loopback address with a port. Metrics are served unencrypted to everybody. Fix: use \
-     127.0.0.1:9643 or [::1]:9643"
-)]
-pub struct NotLoopback(String);
-
 /// Parses an address and rejects all but loopback addresses.
-pub(crate) fn loopback(text: &str) -> Result<SocketAddr, NotLoopback> {
+pub(crate) fn loopback(text: &str) -> Result<SocketAddr, Problem> {
     match text.trim().parse::<SocketAddr>() {
         Ok(address) if address.ip().is_loopback() => Ok(address),
-        Ok(_) | Err(_) => Err(NotLoopback(text.to_owned())),
+        Ok(_) | Err(_) => Err(Problem::by_hand(
+            format!(
+                "'{text}' is not a loopback address with a port. Metrics are served unencrypted to everybody"
+            ),
+            "use 127.0.0.1:9643 or [::1]:9643",
+        )),
     }
 }

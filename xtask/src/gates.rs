@@ -6,8 +6,8 @@ mod tests;
 use crate::results::Results;
 use crate::run::{self, Outcome};
 use crate::{
-    circles, contents, dependencies, layers, licences, packaging, scripts, sizes, skips, take_back,
-    version,
+    circles, contents, dependencies, fixes, layers, licences, packaging, scripts, sizes, skips,
+    take_back, version,
 };
 use std::path::Path;
 use std::process::Command;
@@ -38,6 +38,7 @@ const OF_SOURCES: &[Gate] = &[
     gate("file sizes", &[], sizes::check),
     gate("single version number", &[], version::check),
     gate("one way to skip", &[], skips::check),
+    gate("fixes are data", &[], fixes::check),
     gate("syntax of scripts", &[], scripts::check_syntax),
     gate("lints of scripts", &["shellcheck"], scripts::lint),
     gate("contents of packages", &[], contents::check),

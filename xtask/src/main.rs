@@ -9,6 +9,7 @@ mod demo;
 mod dependencies;
 mod dist;
 mod files;
+mod fixes;
 mod gates;
 mod layers;
 mod library;

@@ -45,7 +45,7 @@ fn limit_of(file: &Path) -> usize {
 }
 
 /// Returns whether a path relative to the workspace is in the `tests` directory of a package.
-fn is_test(file: &Path) -> bool {
+pub(crate) fn is_test(file: &Path) -> bool {
     file.components()
         .skip(1)
         .any(|part| part.as_os_str() == "tests")

@@ -50,6 +50,10 @@ impl Source {
         self.lines - self.test_lines.len()
     }
 
+    pub(crate) fn is_test_line(&self, number: usize) -> bool {
+        self.test_lines.contains(&number)
+    }
+
     pub(crate) fn uses(&self) -> &[Use] {
         &self.uses
     }

@@ -6,9 +6,10 @@ use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
 use crate::shared::env::Env;
-use crate::shared::failure::{CommandError, Failure};
+use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
+use anyhow::Result;
 use chrono::Utc;
 use libqdevice::base::{ClusterName, RingId, TlsSupport};
 use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, Side};
@@ -64,7 +65,7 @@ impl From<probe::Error> for ServerFault {
 }
 
 /// Parses a token. `-` stands for the standard input.
-pub fn read_token(argument: &str) -> Result<JoinToken, CommandError> {
+pub fn read_token(argument: &str) -> Result<JoinToken> {
     crate::node::token_input::token_of(OsStr::new(argument)).map_err(node_error)
 }
 
@@ -106,11 +107,7 @@ impl NodeCertificates {
     }
 
     /// Fails if [`enrol`](Self::enrol) would, as far as the server, the token and the directory are concerned. Does not use the token up.
-    pub fn check_token(
-        &self,
-        token: &JoinToken,
-        cluster: Option<&str>,
-    ) -> Result<(), CommandError> {
+    pub fn check_token(&self, token: &JoinToken, cluster: Option<&str>) -> Result<()> {
         if has_other_ca(&self.dir, token) {
             check_replaceable(&self.dir).map_err(node_error)?;
         }
@@ -120,11 +117,7 @@ impl NodeCertificates {
     }
 
     /// Gets a certificate with the token, and stores it. Returns remarks for the administrator.
-    pub fn enrol(
-        &self,
-        token: &JoinToken,
-        cluster: Option<&str>,
-    ) -> Result<Vec<String>, CommandError> {
+    pub fn enrol(&self, token: &JoinToken, cluster: Option<&str>) -> Result<Vec<String>> {
         let (result, remarks) = Env::capture(Side::Node, &self.dir, |env| {
             joining(token, cluster)?.run(env)
         });
@@ -222,6 +215,6 @@ fn joining(token: &JoinToken, cluster: Option<&str>) -> Result<Joining, Failure>
     Joining::new(token.clone(), cluster.map(str::to_owned), new_token)
 }
 
-fn node_error(failure: Failure) -> CommandError {
-    CommandError::new(&failure, Side::Node)
+fn node_error(failure: Failure) -> anyhow::Error {
+    failure.for_tool(Side::Node)
 }

@@ -12,6 +12,7 @@ use libqdevice::certs::{
 use libqdevice::io::durable;
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
+use tool_common::problem::Problem;
 
 /// Creates a database that trusts the server's CA.
 pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result<(), Failure> {
@@ -34,14 +35,15 @@ pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result
 
 /// Fails if a new database would take the place of a directory that other programs use. The usual directory is ours alone.
 pub(super) fn check_replaceable(dir: &Path) -> Result<(), Failure> {
-    match other_file(dir).filter(|_| !dir.ends_with("qdevice/net/nssdb")) {
-        Some(name) => Err(Failure::failed(format!(
-            "A new database would replace the directory {}, which also has {name}. Nothing was changed. Fix: move \
-             cert9.db and key4.db out of that directory, then run this command again",
-            dir.display()
-        ))),
-        None => Ok(()),
-    }
+    let Some(name) = other_file(dir).filter(|_| !dir.ends_with("qdevice/net/nssdb")) else {
+        return Ok(());
+    };
+    let reason = format!(
+        "A new database would replace the directory {}, which also has {name}. Nothing was changed",
+        dir.display()
+    );
+    let fix = "move cert9.db and key4.db out of that directory, then run this command again";
+    Err(Problem::by_hand(reason, fix).into())
 }
 
 /// Renames the directory of a database. Returns the new path.

@@ -16,6 +16,7 @@ use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, host_text};
 use libqdevice::report::phrases::set_arbiters;
 use std::ffi::OsString;
 use std::path::Path;
+use tool_common::problem::Problem;
 
 /// Options of `--join`.
 #[derive(Debug)]
@@ -68,10 +69,12 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
     }
     let cluster = joining.run(env)?;
     if gives_up_ca {
-        env.print_error(format_args!(
+        let reason = format!(
             "Warning: this node now trusts only {server}. From its next connection on, it gets no vote from an arbiter with \
-             the old CA. Fix: run corosync-qdevice-tool join TOKEN on every node"
-        ));
+             the old CA"
+        );
+        let fix = "run corosync-qdevice-tool join TOKEN on every node";
+        env.print_error(Problem::by_hand(reason, fix));
     }
     env.print(if renews {
         format!(

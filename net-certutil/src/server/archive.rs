@@ -14,6 +14,7 @@ use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
+use tool_common::problem::Problem;
 
 /// Contents of files by their path in the archive.
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
@@ -62,9 +63,9 @@ fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
         return Ok(bytes);
     };
     let failed = |error: io::Error| {
-        Failure::failed(format!(
-            "Cannot decompress this file with {program}: {error}. Fix: install {program}, or decompress the file on another machine"
-        ))
+        let reason = format!("Cannot decompress this file with {program}: {error}");
+        let fix = format!("install {program}, or decompress the file on another machine");
+        Failure::from(Problem::by_hand(reason, fix))
     };
     let mut command = Command::new(program);
     command
@@ -99,10 +100,13 @@ fn check_is_backup(files: &Files) -> Result<(), Failure> {
     // An archive of /etc/corosync may also have the database of a node, or older ones of the server.
     let of_server = dirs.iter().find(|dir| dir.ends_with("qnetd/nssdb"));
     match of_server.or(dirs.first()) {
-        Some(dir) if !dir.as_os_str().is_empty() => Err(Failure::failed(format!(
-            "This file is an archive of a directory, not a backup. Fix: unpack it in an empty directory, and run there: \
-             corosync-qnetd-certutil --database {} --backup qnetd.tar\nThen restore that new file",
-            shell_word(&Path::new(".").join(dir).to_string_lossy())
+        Some(dir) if !dir.as_os_str().is_empty() => Err(Failure::from(Problem::by_hand(
+            "This file is an archive of a directory, not a backup",
+            format!(
+                "unpack it in an empty directory, and run there: corosync-qnetd-certutil --database {} --backup \
+                 qnetd.tar\nThen restore that new file",
+                shell_word(&Path::new(".").join(dir).to_string_lossy())
+            ),
         ))),
         Some(_) | None => Ok(()),
     }

@@ -9,11 +9,12 @@ use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::tokens::{self, Issued, TokenRequest};
 use crate::server::{bundle, ca, check, renewal};
 use crate::shared::env::Env;
-use crate::shared::failure::{CommandError, Failure};
+use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::inventory::{from_files, from_nodes};
 use crate::shared::listing::Listing;
 use crate::shared::option_values::cluster_name;
+use anyhow::Result;
 use chrono::Utc;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{Database, KeyKind, Side};
@@ -41,12 +42,12 @@ impl ServerCertificates {
     }
 
     /// Fails if a new CA would lock out nodes that the running server has.
-    pub fn check_create(daemon: Source<'_>) -> Result<(), CommandError> {
+    pub fn check_create(daemon: Source<'_>) -> Result<()> {
         super::daemon::check_no_certified_nodes(daemon).map_err(error)
     }
 
     /// Creates the CA and the certificate of the server.
-    pub fn create(&self) -> Result<(), CommandError> {
+    pub fn create(&self) -> Result<()> {
         let options = ca::InitOptions {
             key_kind: KeyKind::default(),
             group_writes: true,
@@ -67,18 +68,18 @@ impl ServerCertificates {
     }
 
     /// Whether the server has signed a certificate for a cluster.
-    pub fn is_enrolled(&self, cluster: &str) -> Result<bool, CommandError> {
+    pub fn is_enrolled(&self, cluster: &str) -> Result<bool> {
         tokens::is_enrolled(&self.dir, cluster).map_err(error)
     }
 
     /// Whether the server has signed a certificate for any cluster.
-    pub fn has_clusters(&self) -> Result<bool, CommandError> {
+    pub fn has_clusters(&self) -> Result<bool> {
         let entries = from_files(&self.dir, Utc::now()).map_err(error)?;
         Ok(entries.iter().any(|entry| !entry.clusters.is_empty()))
     }
 
     /// Returns the certificates that belong to one node each, with its name.
-    pub fn owners(&self) -> Result<BTreeMap<Fingerprint, String>, CommandError> {
+    pub fn owners(&self) -> Result<BTreeMap<Fingerprint, String>> {
         let entries = from_nodes(&self.dir, Utc::now()).map_err(error)?;
         let named = entries.into_iter();
         let named = named.filter_map(|entry| Some((entry.fingerprint, entry.node?)));
@@ -86,50 +87,46 @@ impl ServerCertificates {
     }
 
     /// Checks a request for [`create_token`](Self::create_token). The database need not exist yet.
-    pub fn check_token(&self, request: &TokenRequest) -> Result<(), CommandError> {
+    pub fn check_token(&self, request: &TokenRequest) -> Result<()> {
         tokens::check(&self.dir, request).map_err(error)
     }
 
-    pub fn create_token(&self, request: &TokenRequest) -> Result<Issued, CommandError> {
+    pub fn create_token(&self, request: &TokenRequest) -> Result<Issued> {
         tokens::issue(&self.dir, request, |_| Ok(())).map_err(error)
     }
 
     /// Revokes all tokens of a cluster. Returns the number of those that were still valid.
-    pub fn revoke_tokens(&self, cluster: &str) -> Result<usize, CommandError> {
+    pub fn revoke_tokens(&self, cluster: &str) -> Result<usize> {
         let name = cluster_name(cluster.as_ref()).map_err(error)?;
         tokens::revoke(&self.dir, &name).map_err(error)
     }
 
-    pub fn list(&self) -> Result<Listing, CommandError> {
+    pub fn list(&self) -> Result<Listing> {
         Listing::read(&self.dir, Side::Server).map_err(error)
     }
 
     /// Fails if a file that the server needs is missing or damaged.
-    pub fn check_usable(&self) -> Result<(), CommandError> {
+    pub fn check_usable(&self) -> Result<()> {
         backup::check_usable(&self.dir).map_err(error)
     }
 
     /// Renews the certificate of the server itself. Returns the date on which the new one expires.
-    pub fn renew(&self) -> Result<String, CommandError> {
+    pub fn renew(&self) -> Result<String> {
         renewal::renew_server(&self.dir, None).map_err(error)
     }
 
     /// Describes each certificate that [`revoke`](Self::revoke) would revoke.
-    pub fn select(&self, revocation: &Revocation) -> Result<Vec<String>, CommandError> {
+    pub fn select(&self, revocation: &Revocation) -> Result<Vec<String>> {
         revocation::describe_selected(&self.dir, revocation).map_err(error)
     }
 
     /// Revokes certificates, and all tokens of their cluster.
-    pub fn revoke(&self, revocation: &Revocation) -> Result<Revoked, CommandError> {
+    pub fn revoke(&self, revocation: &Revocation) -> Result<Revoked> {
         revocation::revoke(&self.dir, revocation).map_err(error)
     }
 
     /// Fails if a node that the revocation names is connected to `daemon` with a certificate that the database lacks.
-    pub fn check_connected(
-        &self,
-        revocation: &Revocation,
-        daemon: Source<'_>,
-    ) -> Result<(), CommandError> {
+    pub fn check_connected(&self, revocation: &Revocation, daemon: Source<'_>) -> Result<()> {
         revocation::check_connected(&self.dir, revocation, daemon).map_err(error)
     }
 
@@ -138,7 +135,7 @@ impl ServerCertificates {
         &self,
         revocation: &Revocation,
         daemon: Source<'_>,
-    ) -> Result<Option<String>, CommandError> {
+    ) -> Result<Option<String>> {
         revocation::danger_to_other_nodes(&self.dir, revocation, daemon).map_err(error)
     }
 
@@ -147,12 +144,12 @@ impl ServerCertificates {
         revocation::fault_of_list(&self.dir)
     }
 
-    pub fn check_backup(&self, file: &Path) -> Result<(), CommandError> {
+    pub fn check_backup(&self, file: &Path) -> Result<()> {
         backup::check_backup(&self.dir, file).map_err(error)
     }
 
     /// Writes a backup to a new file.
-    pub fn backup(&self, file: &Path) -> Result<(), CommandError> {
+    pub fn backup(&self, file: &Path) -> Result<()> {
         backup::backup(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
@@ -162,32 +159,32 @@ impl ServerCertificates {
     }
 
     /// Writes a backup in place of [an earlier one](Self::is_own_backup).
-    pub fn replace_backup(&self, file: &Path) -> Result<(), CommandError> {
+    pub fn replace_backup(&self, file: &Path) -> Result<()> {
         backup::replace_backup(&self.dir, file).map_err(error)
     }
 
-    pub fn check_relocate(&self, file: &Path) -> Result<(), CommandError> {
+    pub fn check_relocate(&self, file: &Path) -> Result<()> {
         backup::check_relocate(&self.dir, file).map_err(error)
     }
 
     /// Stops the server for good, and writes a backup to a new file.
-    pub fn relocate(&self, file: &Path) -> Result<Moved, CommandError> {
+    pub fn relocate(&self, file: &Path) -> Result<Moved> {
         backup::relocate(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
     /// Reads a backup, and checks it for [`restore`](Self::restore). The server may still run. `-` stands for the standard input.
-    pub fn check_restore(&self, file: &Path) -> Result<Backup, CommandError> {
+    pub fn check_restore(&self, file: &Path) -> Result<Backup> {
         let backup = Backup::read(file).map_err(error)?;
         restore::check(&self.dir, &backup).map_err(error)?;
         Ok(backup)
     }
 
     /// Restores a backup. The server must be stopped.
-    pub fn restore(&self, backup: &Backup) -> Result<Restored, CommandError> {
+    pub fn restore(&self, backup: &Backup) -> Result<Restored> {
         restore::restore(&self.dir, backup).map_err(error)
     }
 }
 
-fn error(failure: impl Into<Failure>) -> CommandError {
-    CommandError::new(&failure.into(), Side::Server)
+fn error(failure: impl Into<Failure>) -> anyhow::Error {
+    failure.into().for_tool(Side::Server)
 }

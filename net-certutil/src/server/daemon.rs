@@ -12,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::doctor::{self, DaemonOptions};
+use tool_common::problem::Problem;
 use tool_common::supervisor::Supervisor;
 
 const NAME: &str = "corosync-qnetd";
@@ -83,12 +84,10 @@ pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Resu
     if daemon.uses(&dir) || env.database.is_some() && !stops_daemon {
         return Ok(());
     }
-    Err(Failure::failed(format!(
-        "{NAME} uses the database in {}, not that in {}. Nothing was changed. Fix: use --database {}",
-        daemon.database.display(),
-        dir.display(),
-        shell_word(&daemon.database.to_string_lossy())
-    )))
+    let (used, dir) = (daemon.database.to_string_lossy(), dir.display());
+    let reason =
+        format!("{NAME} uses the database in {used}, not that in {dir}. Nothing was changed");
+    Err(Problem::by_hand(reason, format!("use --database {}", shell_word(&used))).into())
 }
 
 /// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would reject them at their next start.
@@ -99,12 +98,14 @@ pub(super) fn check_no_certified_nodes(daemon: Source<'_>) -> Result<(), Failure
     };
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
     if nodes.any(|node| node.protection != Protection::Plain) {
-        return Err(Failure::failed(format!(
-            "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would lose the \
-             vote. Fix: put the files back. Or run {}, and then corosync-qnetd-tool restore \
-             FILE. Without a backup, stop the server, run this command again, and let every node of every cluster join again",
+        let reason = "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would \
+                      lose the vote";
+        let fix = format!(
+            "put the files back. Or run {}, and then corosync-qnetd-tool restore FILE. Without a backup, stop the server, run \
+             this command again, and let every node of every cluster join again",
             control("stop")
-        )));
+        );
+        return Err(Problem::by_hand(reason, fix).into());
     }
     Ok(())
 }

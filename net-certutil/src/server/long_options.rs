@@ -14,6 +14,7 @@ use libqdevice::certs::{CertifiedName, DenyList, Side, shell_word};
 use serde::Serialize;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
+use tool_common::problem::Problem;
 
 /// Use of a new token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,10 +145,9 @@ pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
 /// Fails if the archive would go to a terminal, which changes its bytes. `docker exec -t` has one, also before a `>`.
 fn check_output(file: &Path) -> Result<(), Failure> {
     if file == Path::new("-") && io::stdout().is_terminal() {
-        return Err(Failure::usage(
-            "The output is a terminal, which would damage the backup. Nothing was changed. Fix: redirect it with >FILE, \
-             and leave out the option -t of docker, podman or ssh. docker compose needs the option -T",
-        ));
+        let reason = "The output is a terminal, which would damage the backup. Nothing was changed";
+        let fix = "redirect it with >FILE, and leave out the option -t of docker, podman or ssh. docker compose needs the option -T";
+        return Err(Failure::from(Problem::by_hand(reason, fix)).exiting_with(2));
     }
     Ok(())
 }

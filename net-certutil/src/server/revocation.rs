@@ -16,6 +16,7 @@ use libqdevice::report::ClusterList;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
+use tool_common::problem::Problem;
 
 /// Certificates to revoke.
 #[derive(Debug, Clone)]
@@ -88,11 +89,12 @@ impl Revoked {
     /// Warns of certificates that still admit nodes to the cluster. `command` revokes the cluster whose name follows it.
     pub fn warnings(&self, command: &str) -> Vec<String> {
         let warning = |(name, cluster): &(String, String)| {
-            format!(
-                "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid. \
-                 Fix: {command} {} (unless another cluster has that name)",
-                shell_word(name)
-            )
+            let reason = format!(
+                "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid"
+            );
+            let name = shell_word(name);
+            let fix = format!("{command} {name} (unless another cluster has that name)");
+            Problem::by_hand(reason, fix).to_string()
         };
         self.other_spellings.iter().map(warning).collect()
     }
@@ -188,11 +190,13 @@ pub(super) fn check_connected(
             format!("  corosync-qnetd-tool certs revoke --fingerprint {certificate}  # locks out {names}")
         })
         .collect();
-    Err(Failure::failed(format!(
+    let reason = format!(
         "Cluster \"{cluster}\" stays connected with certificates of which this server has no record. Another arbiter has \
-         signed them, or they are newer than a restored backup. Fix: run the following, then this command again:\n{}",
-        commands.join("\n")
-    )))
+         signed them, or they are newer than a restored backup"
+    );
+    let commands = commands.join("\n");
+    let fix = format!("run the following, then this command again:\n{commands}");
+    Err(Problem::by_hand(reason, fix).into())
 }
 
 /// Warns if other nodes are connected with a certificate of the node that a revocation names, as after a copy of its key.
@@ -216,12 +220,13 @@ pub(super) fn danger_to_other_nodes(
     if others.is_empty() {
         return Ok(None);
     }
-    Ok(Some(format!(
-        "This also locks out {}, connected with the key of {node}. Fix: unless that is the same machine, run \
-         corosync-qnetd-tool certs renew {}, and there the command that it prints",
-        others.join(", "),
+    let others = others.join(", ");
+    let reason = format!("This also locks out {others}, connected with the key of {node}");
+    let fix = format!(
+        "unless that is the same machine, run corosync-qnetd-tool certs renew {}, and there the command that it prints",
         shell_word(cluster)
-    )))
+    );
+    Ok(Some(Problem::by_hand(reason, fix).to_string()))
 }
 
 /// Returns the names of the connected nodes of a cluster, by the fingerprint of their certificate.

@@ -152,28 +152,29 @@ pub(crate) fn fingerprint(value: &OsStr) -> Result<Fingerprint, Failure> {
 
 /// The parsers of this module, for the options of `corosync-qnetd-tool token`.
 pub mod token_values {
-    use crate::shared::failure::{CommandError, Failure};
+    use crate::shared::failure::Failure;
+    use anyhow::Result;
     use libqdevice::base::Fingerprint;
     use libqdevice::certs::Side;
     use std::time::Duration;
 
-    pub fn host(text: &str) -> Result<(String, u16), CommandError> {
+    pub fn host(text: &str) -> Result<(String, u16)> {
         super::host(text.as_ref()).map_err(error)
     }
 
-    pub fn lifetime(text: &str) -> Result<Duration, CommandError> {
+    pub fn lifetime(text: &str) -> Result<Duration> {
         super::ttl(text.as_ref()).map_err(error)
     }
 
-    pub fn uses(text: &str) -> Result<u32, CommandError> {
+    pub fn uses(text: &str) -> Result<u32> {
         super::uses(text.as_ref()).map_err(error)
     }
 
-    pub fn fingerprint(text: &str) -> Result<Fingerprint, CommandError> {
+    pub fn fingerprint(text: &str) -> Result<Fingerprint> {
         super::fingerprint(text.as_ref()).map_err(error)
     }
 
-    fn error(failure: Failure) -> CommandError {
-        CommandError::new(&failure, Side::Server)
+    fn error(failure: Failure) -> anyhow::Error {
+        failure.for_tool(Side::Server)
     }
 }

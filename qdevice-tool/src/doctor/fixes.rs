@@ -1,6 +1,6 @@
 //! Lets the planner and the judge of the commands review each fix that runs one of them, or takes one of their steps.
 
-use crate::refusal::Refusal;
+use crate::refusal::{refusal, refusal_of};
 use crate::setup::{Obstacle, dry_run, join_needs_arbiters, obstacle};
 use crate::site::{Corosync, Node, Site, TWO_NODE};
 use libqdevice::corosync_conf::Remedy;
@@ -63,9 +63,9 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
     let is_join = matches!(step, Step::Join(_));
     let repair = unreachable.first().and_then(|cause| cause.remedy.clone());
     let refusal = match (dry_run(site, step), repair) {
-        (Err(error), _) => Refusal::from(error),
+        (Err(error), _) => refusal_of(error),
         (Ok(_), Some(repair)) if is_join && join_needs_arbiters(site, unreachable.len()) => {
-            Refusal::new("It needs the arbiter", repair)
+            refusal("It needs the arbiter", repair)
         }
         (Ok(dangers), _) => {
             for danger in dangers {
@@ -132,7 +132,7 @@ fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
     let refusal = match obstacle(node, fix.steps()) {
         Some(Obstacle::Absent(nodes)) => {
             let start = format!("{nodes}, but only with a working network to this node");
-            Refusal::new(
+            refusal(
                 format!("It could end the quorum while this partition is without {nodes}"),
                 Fix::from(Step::StartNodes(start)).or(format!(
                     "If the services may stop, you need not wait: {fix}"
@@ -141,7 +141,7 @@ fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
         }
         // The fix of that finding is the preparation itself.
         Some(Obstacle::Watchdog(found)) if finding.code != Code::Watchdog => {
-            Refusal::new(format!("After a reload, {}", found.harm), found.fix)
+            refusal(format!("After a reload, {}", found.harm), found.fix)
         }
         Some(Obstacle::Watchdog(_)) | None => return fix,
     };

@@ -8,7 +8,7 @@ use crate::site::{
     CHANGE_MARKER, CONF, COROSYNC, INTERRUPTED_FILE, MASKED_FIX, QDEVICE, SHARED_CONF, Site,
     Votequorum,
 };
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::option_files::OptionFiles;
@@ -18,6 +18,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use tool_common::change::Change;
 use tool_common::doctor::options_file;
+use tool_common::problem::Problem;
 
 /// The machine on which steps are performed.
 #[derive(Debug, Clone, Copy)]
@@ -133,23 +134,21 @@ impl Machine<'_> {
     fn enrol(self) -> Result<Vec<String>> {
         let token = self.token.context("There is no token")?;
         let certificates = self.site.daemon.certificates();
-        Ok(certificates.enrol(token, cluster_name(self.site).as_deref())?)
+        certificates.enrol(token, cluster_name(self.site).as_deref())
     }
 }
 
 /// Fails if the unit of the daemon is masked, or has options that the daemon rejects.
 fn check_daemon_can_start() -> Result<()> {
-    ensure!(
-        !QDEVICE.is_masked(),
-        "corosync-qdevice is masked. Fix: {MASKED_FIX}"
-    );
+    if QDEVICE.is_masked() {
+        bail!(Problem::by_hand("corosync-qdevice is masked", MASKED_FIX));
+    }
     let options = OptionFiles::read(Path::new("/etc"), QDEVICE.0);
     let words = [&[QDEVICE.0.into()], options.used()].concat();
     if let Err(error) = corosync_qdevice::cli::read(words) {
-        anyhow::bail!(
-            "corosync-qdevice does not start with its options: {error}. Fix: correct them in {}",
-            options_file(QDEVICE.0)
-        );
+        let reason = format!("corosync-qdevice does not start with its options: {error}");
+        let fix = format!("correct them in {}", options_file(QDEVICE.0));
+        bail!(Problem::by_hand(reason, fix));
     }
     Ok(())
 }

@@ -5,12 +5,13 @@ use super::pmxcfs::Lock;
 use super::retry::retry;
 use super::step::Edits;
 use crate::site::{CONF, ConfFile, SHARED_CONF};
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, ChangeTest};
 use std::path::Path;
 use std::time::Duration;
 use tool_common::change::Change;
+use tool_common::problem::Problem;
 
 /// Asks corosync whether it starts with the edited file. Returns a note if that stays open.
 pub(super) fn check(file: ConfFile, edits: &Edits) -> Result<Option<String>> {
@@ -89,10 +90,10 @@ fn replace_shared(lock: &Lock, new: &CorosyncConf) -> Result<String> {
     let bytes = new.bytes();
     lock.replace_conf(&bytes)?;
     retry(COPY_TIME, || {
-        ensure!(
-            corosync_conf::read(Path::new(CONF))? == bytes,
-            "Proxmox VE has not copied the file to {CONF}. Fix: read journalctl -u pve-cluster"
-        );
+        if corosync_conf::read(Path::new(CONF))? != bytes {
+            let reason = format!("Proxmox VE has not copied the file to {CONF}");
+            bail!(Problem::by_hand(reason, "read journalctl -u pve-cluster"));
+        }
         Ok(())
     })?;
     Ok(kept.display().to_string())

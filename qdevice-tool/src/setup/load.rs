@@ -6,9 +6,10 @@
 
 use super::retry::retry;
 use crate::site::{ConfFile, Corosync, Votequorum};
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, bail};
 use libqdevice::corosync_conf::{CorosyncConf, ValueType};
 use std::time::Duration;
+use tool_common::problem::Problem;
 use tool_common::service::output_of;
 
 /// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the device.
@@ -20,7 +21,7 @@ const LOG_DELAY: Duration = Duration::from_secs(2);
 /// corosync has read the file, and has kept its old settings.
 #[derive(Debug, thiserror::Error)]
 #[error("corosync refuses to load corosync.conf: {0}")]
-pub(super) struct ReloadRefused(String);
+pub(super) struct ReloadRefused(Problem);
 
 /// Gives the corosync of this node the keys of the device that its file has.
 pub(super) fn here(votequorum: Votequorum) -> Result<()> {
@@ -32,11 +33,10 @@ pub(super) fn here(votequorum: Votequorum) -> Result<()> {
             .try_for_each(|key| copy_key(&conf, key).map(drop))
     })?;
     let missing = look(votequorum)?.keys_to_load(&conf);
-    ensure!(
-        missing.is_empty(),
-        "corosync has not taken {}. Fix: run this command again",
-        missing.join(", ")
-    );
+    if !missing.is_empty() {
+        let reason = format!("corosync has not taken {}", missing.join(", "));
+        bail!(Problem::by_hand(reason, "run this command again"));
+    }
     Ok(())
 }
 
@@ -70,15 +70,14 @@ pub(super) fn everywhere(votequorum: Votequorum) -> Result<()> {
         return Ok(());
     }
     let reason = retry(LOG_DELAY, || Corosync::reason_of_refusal(&conf).ok_or(()));
-    Err(ReloadRefused(format!(
-        "{}. Fix: take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes and \
-         start it again. Then run this command again",
-        reason.as_deref().unwrap_or("its log has the reason")
-    ))
-    .into())
+    let reason = reason.as_deref().unwrap_or("its log has the reason");
+    let fix = "take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes and \
+               start it again. Then run this command again";
+    bail!(ReloadRefused(Problem::by_hand(reason, fix)))
 }
 
 fn look(votequorum: Votequorum) -> Result<Corosync> {
     let corosync = retry(BUSY, || Corosync::look(votequorum))?;
-    corosync.ok_or_else(|| anyhow!("corosync has ended. Fix: read journalctl -u corosync"))
+    let ended = || Problem::by_hand("corosync has ended", "read journalctl -u corosync");
+    Ok(corosync.ok_or_else(ended)?)
 }

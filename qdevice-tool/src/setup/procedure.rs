@@ -12,12 +12,13 @@ use super::wish::Wish;
 use super::{answers, conf_file};
 use crate::doctor::daemon_socket;
 use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use libqdevice::certs::JoinToken;
 use std::path::PathBuf;
 use std::time::Duration;
 use tool_common::change::Change;
 use tool_common::cli::Context;
+use tool_common::problem::Problem;
 
 /// Brings this node to the state that the administrator wishes, and reports what is left to do.
 pub(super) fn run(
@@ -28,10 +29,10 @@ pub(super) fn run(
     token: Option<&JoinToken>,
 ) -> Result<()> {
     // For another user, the look would find too much unknown.
-    ensure!(
-        rustix::process::geteuid().is_root(),
-        "Only root can change the quorum device. Fix: run this command as root"
-    );
+    if !rustix::process::geteuid().is_root() {
+        let reason = "Only root can change the quorum device";
+        bail!(Problem::by_hand(reason, "run this command as root"));
+    }
     let mut procedure = Procedure {
         socket: daemon_socket(&context.socket),
         votequorum,
@@ -258,10 +259,9 @@ impl Procedure<'_> {
         site.node()
             .context("All steps are done, but their result is unknown")?;
         if let Some(step) = Step::first_without_effect(steps, &site) {
-            bail!(
-                "{} Another program may have interfered. Fix: run this command again, or corosync-qdevice-tool doctor",
-                step.failure()
-            );
+            let reason = format!("{} Another program may have interfered", step.failure());
+            let fix = "run this command again, or corosync-qdevice-tool doctor";
+            bail!(Problem::by_hand(reason, fix));
         }
         Ok(site)
     }

@@ -3,16 +3,18 @@
 use super::retry::retry;
 use super::step::Goal;
 use super::wait::{State, has_new_port, missing_arbiters, node_of};
+use crate::refusal::DOCTOR;
 use crate::site::{
     ConfFile, Corosync, END_TRACKED_VOTES, Node, Site, TWO_NODE, Votequorum, arbiters_of,
 };
 use crate::timeouts;
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail};
 use libqdevice::base::NodeId;
 use libqdevice::report::phrases::set_arbiters;
 use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
 use std::time::Duration;
 use tool_common::change::Change;
+use tool_common::problem::{Problem, fix_sentence};
 use tool_common::words::{sentence, verb};
 
 /// Tells the result of `join` or `arbiters set`. Fails if the partition is not quorate, because the job is then not done.
@@ -77,20 +79,23 @@ pub(super) fn report_vote(
             "{subject} {is} down, so the earlier arbiters still count. Keep them running until you have run the same \
              command there."
         ),
-        State::NeedsTakeOver(_) => format!(
-            "{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet. \
-             Fix: make sure that the earlier arbiters are off, also those that stay in the list, then run this command again with --take-over"
-        ),
-        State::OtherServer(_) => bail!(
-            "The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different \
-             servers. Fix: let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS. Then \
-             run systemctl restart corosync-qdevice on the nodes for which it has changed"
-        ),
-        State::OtherNodeList(_) => bail!(
-            "The nodelist of this node differs from that of {who}, so the arbiter could not decide at the next failure. \
-             corosync-qdevice is now stopped and disabled here. Fix: give every node the same nodelist, and run \
-             corosync-cfgtool -R on each. Then run corosync-qdevice-tool join here"
-        ),
+        State::NeedsTakeOver(_) => Problem::by_hand(
+            format!("{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet"),
+            "make sure that the earlier arbiters are off, also those that stay in the list, then run this command again with --take-over",
+        )
+        .to_string(),
+        State::OtherServer(_) => bail!(Problem::by_hand(
+            format!("The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different servers"),
+            "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS. Then run systemctl \
+             restart corosync-qdevice on the nodes for which it has changed"
+        )),
+        State::OtherNodeList(_) => bail!(Problem::by_hand(
+            format!(
+                "The nodelist of this node differs from that of {who}, so the arbiter could not decide at the next failure. \
+                 corosync-qdevice is now stopped and disabled here"
+            ),
+            "give every node the same nodelist, and run corosync-cfgtool -R on each. Then run corosync-qdevice-tool join here"
+        )),
     };
     let is_quorate = node.view().is_some_and(|view| view.quorate);
     if !is_quorate && matches!(state, State::NeedsTakeOver(_) | State::Down(_)) {
@@ -100,10 +105,7 @@ pub(super) fn report_vote(
     // The other nodes may have fast links, so the last command would not show this.
     let daemon = node.site.daemon.report().zip(node.view());
     if let Some(misfit) = daemon.and_then(|(report, view)| timeouts::of_slow_link(report, view)) {
-        change.note(&format!(
-            "{}. Fix: run corosync-qdevice-tool doctor",
-            misfit.text
-        ));
+        change.note(&Problem::new(misfit.text, DOCTOR).to_string());
     }
     if *state == State::Voting {
         for task in tasks_after_vote(before, node) {
@@ -127,7 +129,7 @@ pub(super) fn loss_text(after: &Site, loss: &str) -> String {
         "All steps are done, but they have cost this node {loss}, or will within seconds. {}",
         match health.filter(|health| !health.is_ok()) {
             Some(health) => health.to_string(),
-            None => "Fix: run corosync-qdevice-tool doctor".to_owned(),
+            None => fix_sentence(DOCTOR),
         }
     )
 }
@@ -137,10 +139,11 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
     let mut tasks = Vec::new();
     if let Some(report) = node.site.daemon.report() {
         for server in missing_arbiters(report) {
-            tasks.push(format!(
-                "This node is not connected to {}, so the cluster survives fewer failures. Fix: run corosync-qdevice-tool doctor",
+            let reason = format!(
+                "This node is not connected to {}, so the cluster survives fewer failures",
                 server.host
-            ));
+            );
+            tasks.push(Problem::new(reason, DOCTOR).to_string());
         }
         let earlier = before.site.daemon.report();
         tasks.extend(earlier.and_then(|earlier| change_to_c_arbiter(earlier, report)));
@@ -165,11 +168,12 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
         }
         if !report.other_host_names.is_empty() {
             let who = node.conf.phrase(&report.other_host_names);
-            tasks.push(format!(
+            let reason = format!(
                 "corosync.conf of {who} has another name for the arbiter, so the nodes have not agreed on it. If the names \
-                 ever lead to different servers, a split can give two quorate halves. Fix: on {who}, run {}",
-                set_arbiters(&hosts)
-            ));
+                 ever lead to different servers, a split can give two quorate halves"
+            );
+            let fix = format!("on {who}, run {}", set_arbiters(&hosts));
+            tasks.push(Problem::by_hand(reason, fix).to_string());
         }
     }
     // Only Pacemaker knows the fence devices. A machine on which it has never run has none.
@@ -189,10 +193,11 @@ pub(super) fn change_to_c_arbiter(earlier: &DeviceReport, report: &DeviceReport)
         servers.find(|server| server.link.has_lease == Some(false))
     };
     let new = c_arbiter(report).filter(|_| c_arbiter(earlier).is_none())?;
-    Some(format!(
-        "{} runs the C program. It gives no leases, so both halves of a split can be quorate. Fix: update corosync-qnetd there",
+    let reason = format!(
+        "{} runs the C program. It gives no leases, so both halves of a split can be quorate",
         new.host
-    ))
+    );
+    Some(Problem::by_hand(reason, "update corosync-qnetd there").to_string())
 }
 
 /// Whether the other nodes are known to use the same arbiters. votequorum shows that a node has a vote, but not whose it is.
@@ -311,21 +316,23 @@ fn check_votes_after_removal(node: Node<'_>, view: &QuorumView) -> Result<()> {
         Some(tracked) if tracked >= view.expected_votes.into() => END_TRACKED_VOTES,
         Some(_) | None => "run corosync-qdevice-tool doctor on every node",
     };
-    ensure!(
-        view.quorate || !node.absent().is_empty(),
-        "The device is removed, but the cluster has only {} of the {} votes that it needs. Fix: {fix}",
-        view.total_votes,
-        view.quorum
-    );
+    if !view.quorate && node.absent().is_empty() {
+        let reason = format!(
+            "The device is removed, but the cluster has only {} of the {} votes that it needs",
+            view.total_votes, view.quorum
+        );
+        bail!(Problem::by_hand(reason, fix));
+    }
     let conf = &node.conf.text;
     let one_less = view.quorum.saturating_sub(1).into();
     // crmsh writes `two_node` without a reload.
-    ensure!(
-        !conf.is_quorate(one_less, false) || conf.is_set(TWO_NODE),
-        "The device is removed, but the cluster still needs {} of {} votes, which is more than corosync.conf asks for. Fix: {fix}",
-        view.quorum,
-        view.expected_votes
-    );
+    if conf.is_quorate(one_less, false) && !conf.is_set(TWO_NODE) {
+        let reason = format!(
+            "The device is removed, but the cluster still needs {} of {} votes, which is more than corosync.conf asks for",
+            view.quorum, view.expected_votes
+        );
+        bail!(Problem::by_hand(reason, fix));
+    }
     Ok(())
 }
 

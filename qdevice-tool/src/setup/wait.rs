@@ -1,9 +1,10 @@
 //! Waits after the last step, until the nodes have the vote or another node must follow.
 
 use super::retry::retry;
+use crate::refusal::DOCTOR;
 use crate::site::{Node, Site, Votequorum, awaited_after_join, not_joined};
 use crate::{order, outcome, reports};
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::{NodeId, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::{
@@ -14,6 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tool_common::answer::Source;
 use tool_common::change::Change;
+use tool_common::problem::{Problem, fix_sentence};
 
 /// State of the cluster after `join` or `arbiters set`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +71,8 @@ impl<'a> Wait<'a> {
                 return Ok(state);
             }
             last = Some((state, since));
-            bail!("The state of the cluster keeps changing. Fix: run corosync-qdevice-tool doctor")
+            let reason = "The state of the cluster keeps changing";
+            bail!(Problem::new(reason, DOCTOR))
         })
     }
 
@@ -95,9 +98,9 @@ impl<'a> Wait<'a> {
         let state = change.step(action, || {
             let _connection = order::give(Source::at(&self.socket), "take-over")?;
             retry(self.vote_time(), || match self.state()? {
-                State::NeedsTakeOver(_) | State::Down(_) => Err(anyhow!(
-                    "The new arbiters still do not count. Fix: run corosync-qdevice-tool doctor"
-                )),
+                State::NeedsTakeOver(_) | State::Down(_) => {
+                    bail!(Problem::new("The new arbiters still do not count", DOCTOR))
+                }
                 other @ (State::Voting
                 | State::Joining(_)
                 | State::JoiningWithout(_)
@@ -118,7 +121,8 @@ impl<'a> Wait<'a> {
         let node = node_of(self.before)?;
         let view = self.votequorum.view().map_err(|why| anyhow!("{why}"))?;
         let report = reports::status(Source::at(&self.socket)).map_err(|fault| {
-            anyhow!("corosync-qdevice does not answer: {fault}. Fix: read journalctl -u corosync-qdevice")
+            let reason = format!("corosync-qdevice does not answer: {fault}");
+            Problem::by_hand(reason, "read journalctl -u corosync-qdevice")
         })?;
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
@@ -148,7 +152,7 @@ impl<'a> Wait<'a> {
                 "The node is set up, but the cluster does not get the vote. {}",
                 match own_health(report, &view) {
                     health if health.is_ok() =>
-                        "Fix: run corosync-qdevice-tool doctor on the other nodes".to_owned(),
+                        fix_sentence("run corosync-qdevice-tool doctor on the other nodes"),
                     health => health.to_string(),
                 }
             ),
@@ -212,23 +216,31 @@ fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<(
     let known = earlier.all_servers();
     let is_new = |server: &BackingServer| known.iter().all(|old| old.host != server.host);
     for server in report.all_servers() {
-        ensure!(
-            !is_new(&server) || !server.link.is_too_slow(),
-            "The new arbiter {} replies too late for the timeout of this node, which cannot cast its vote. Do not run this \
-             command on other nodes. Fix: take that arbiter out of the list again, and run corosync-qdevice-tool doctor",
-            server.host
-        );
+        if is_new(&server) && server.link.is_too_slow() {
+            let reason = format!(
+                "The new arbiter {} replies too late for the timeout of this node, which cannot cast its vote. Do not run this \
+                 command on other nodes",
+                server.host
+            );
+            let fix =
+                "take that arbiter out of the list again, and run corosync-qdevice-tool doctor";
+            bail!(Problem::by_hand(reason, fix));
+        }
     }
     for server in missing_arbiters(report) {
         let failure = server.link.last_failure.as_ref();
-        ensure!(
-            !is_new(&server)
-                || failure.is_some_and(|it| it.cause == Some(FailureCause::DuplicateNodeId)),
-            "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures. \
-             Fix: run corosync-qdevice-tool doctor, or take that arbiter out of the list again",
-            server.host,
-            failure.map_or("it has not answered", |it| &it.text)
-        );
+        if is_new(&server)
+            && failure.is_none_or(|it| it.cause != Some(FailureCause::DuplicateNodeId))
+        {
+            let reason = format!(
+                "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures",
+                server.host,
+                failure.map_or("it has not answered", |it| &it.text)
+            );
+            let fix =
+                "run corosync-qdevice-tool doctor, or take that arbiter out of the list again";
+            bail!(Problem::by_hand(reason, fix));
+        }
     }
     Ok(())
 }
@@ -241,15 +253,17 @@ pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
             .last_failure
             .as_ref()
             .and_then(|failure| failure.cause);
-        ensure!(
-            server.is_connected()
-                || server.same_as.is_some()
-                || cause != Some(FailureCause::DuplicateNodeId),
-            "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
-             failure, both clusters can lose their vote. Fix: take that arbiter out of the list again, or give this cluster a \
-             name of its own",
-            server.host
-        );
+        let is_duplicate = cause == Some(FailureCause::DuplicateNodeId);
+        if is_duplicate && !server.is_connected() && server.same_as.is_none() {
+            let reason = format!(
+                "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
+                 failure, both clusters can lose their vote",
+                server.host
+            );
+            let fix =
+                "take that arbiter out of the list again, or give this cluster a name of its own";
+            bail!(Problem::by_hand(reason, fix));
+        }
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
-use crate::refusal::Refusal;
+use crate::refusal::{refusal, refusal_of};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::CorosyncConf;
@@ -56,6 +56,7 @@ use libqdevice::report::QuorumView;
 use std::path::Path;
 use tool_common::answer::Failed;
 use tool_common::deadline::{Question, ask};
+use tool_common::problem::Problem;
 use tool_common::service::Start;
 
 /// Advice for a node whose corosync is masked.
@@ -87,7 +88,7 @@ pub(crate) fn known<T>(question: Question<Result<T, impl Into<Unknown>>>) -> Kno
 #[derive(Debug, Clone)]
 pub(crate) struct Site {
     /// `None` if the machine has no corosync.conf.
-    pub(crate) conf: Result<Option<Conf>, Refusal>,
+    pub(crate) conf: Result<Option<Conf>, Problem>,
     /// `None` while corosync does not run.
     pub(crate) corosync: Known<Option<Corosync>>,
     /// The guide that removes a node masks the unit of corosync.
@@ -122,7 +123,7 @@ impl Site {
             Conf::look(view.as_ref())
         });
         let conf = conf.answer().unwrap_or_else(|late| Err(late.into()));
-        let conf = conf.map_err(Refusal::from);
+        let conf = conf.map_err(refusal_of);
         let cluster = conf
             .iter()
             .flatten()
@@ -149,13 +150,13 @@ impl Site {
     }
 
     /// Returns the site of a machine with a corosync.conf, or `None` without one.
-    pub(crate) fn node(&self) -> Result<Option<Node<'_>>, Refusal> {
-        let Some(conf) = self.conf.as_ref().map_err(Refusal::clone)? else {
+    pub(crate) fn node(&self) -> Result<Option<Node<'_>>, Problem> {
+        let Some(conf) = self.conf.as_ref().map_err(Problem::clone)? else {
             return Ok(None);
         };
         let fix = "read journalctl -u corosync. If corosync runs without the provider corosync_votequorum, stop it on all nodes";
         let corosync = self.corosync.as_ref();
-        let corosync = corosync.map_err(|why| Refusal::new(why.to_string(), fix))?;
+        let corosync = corosync.map_err(|why| refusal(why.to_string(), fix))?;
         Ok(Some(Node {
             site: self,
             conf,

@@ -2,6 +2,7 @@
 
 use crate::cli::Format;
 use crate::deadline;
+use crate::problem::{FIX_LABEL, fix_sentence};
 use crate::screen::Screen;
 use crate::tool::{Exit, print, print_json};
 use libqdevice::io::clock;
@@ -107,14 +108,14 @@ impl Report {
 /// Formats a finding and its fix as sentences.
 pub fn with_fix(finding: &Finding) -> String {
     match &finding.remedy {
-        Some(fix) => format!("{}. Fix: {fix}", finding.text),
+        Some(fix) => format!("{}. {}", finding.text, fix_sentence(fix)),
         None => finding.text.clone(),
     }
 }
 
 /// Formats a finding with its fix and its code.
 pub fn describe(finding: &Finding, screen: Screen) -> String {
-    let plain = checks::text(std::slice::from_ref(finding), "Fix");
+    let plain = checks::text(std::slice::from_ref(finding), FIX_LABEL);
     let (mark, rest) = plain.split_at(plain.find(' ').unwrap_or(0));
     let text = screen.tint(finding.severity, mark) + rest;
     if matches!(finding.code, Code::Passed | Code::Unknown) {

@@ -200,6 +200,14 @@ fn skip_must_not_only_be_printed() {
 }
 
 #[test]
+fn fix_must_not_be_part_of_a_text() {
+    let text = "const TEXT: &str = \"It fails. Fix: wait\";";
+    let good = format!("#[cfg(test)]\nmod tests {{\n{text}\n}}\n");
+    let (file, bad) = ("qnetd-tool/src/a.rs", format!("{good}{text}\n"));
+    Trial::of("fixes are data").finds(file, &good, &bad, "a.rs:5:");
+}
+
+#[test]
 fn contents_must_match_the_installed_files() {
     let trial = Trial::of("contents of packages").with_repository();
     let list = "dist/contents";

@@ -99,7 +99,7 @@ impl Node {
         let file = CorosyncConf::parse(&fs::read(place("conf")).unwrap());
         let conf = Conf::new(file.clone(), BTreeMap::new());
         let site = Site {
-            conf: conf.map(Some).map_err(crate::refusal::Refusal::from),
+            conf: conf.map(Some).map_err(crate::refusal::refusal_of),
             corosync: Ok(None),
             is_corosync_masked: false,
             daemon: Daemon {

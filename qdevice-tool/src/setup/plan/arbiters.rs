@@ -6,9 +6,10 @@ use crate::refusal::{START_COROSYNC, refuse};
 use crate::setup::step::{Edit, Edits, Goal, Plan};
 use crate::setup::wish::{Address, Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site, is_of_family};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::fix::{self, Place};
+use tool_common::problem::Problem;
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
     let node = with_device(site)?;
@@ -93,7 +94,8 @@ fn check_new_arbiters(
                  corosync-qnetd-tool token CLUSTER there, and on every node the line that it prints",
             ),
         };
-        bail!("{arbiter} cannot be an arbiter of this node, because {fault}. Fix: {fix}");
+        let reason = format!("{arbiter} cannot be an arbiter of this node, because {fault}");
+        bail!(Problem::by_hand(reason, fix));
     }
     Ok(())
 }
@@ -119,11 +121,11 @@ impl Plan {
     ) -> Result<()> {
         let daemon = &node.site.daemon;
         let c_nodes = daemon.report().map_or(&[][..], |it| &it.other_programs);
-        ensure!(
-            hosts.len() == 1 || c_nodes.is_empty(),
-            "Several arbiters need this release of corosync-qdevice on every node. Fix: update it on {}",
-            node.conf.phrase(c_nodes)
-        );
+        if hosts.len() != 1 && !c_nodes.is_empty() {
+            let reason = "Several arbiters need this release of corosync-qdevice on every node";
+            let fix = format!("update it on {}", node.conf.phrase(c_nodes));
+            bail!(Problem::by_hand(reason, fix));
+        }
         let is_unguarded = !daemon.has_agreement && node.conf.nodes.len() > 1;
         let may_be_new_c_server = |host: &String| {
             let known = answers.hosts.get(host);

@@ -5,10 +5,11 @@
 use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::Answers;
 use crate::site::{Node, awaited_after_join};
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{AwaitedFor, DeviceReport};
+use tool_common::problem::Problem;
 
 impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.
@@ -93,18 +94,20 @@ impl Plan {
 fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
     let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
     let differing = awaited_after_join(report, &reasons);
-    ensure!(
-        differing.is_empty(),
-        "This node and {} may use different arbiters, so a split could give two quorate halves. Fix: run \
-         corosync-qdevice-tool doctor here",
-        node.conf.phrase(&differing)
-    );
+    if !differing.is_empty() {
+        let reason = format!(
+            "This node and {} may use different arbiters, so a split could give two quorate halves",
+            node.conf.phrase(&differing)
+        );
+        let fix = "run corosync-qdevice-tool doctor here";
+        bail!(Problem::by_hand(reason, fix));
+    }
     // Beside a device that has the vote of the same arbiters, the daemon ends its wait by itself.
-    ensure!(
-        !node.has_working_peer(),
-        "A device on {} already works, and may use different arbiters. Fix: run this command on a node whose device does not \
-         wait. If that has the vote, run corosync-qdevice-tool doctor here",
-        node.conf.phrase(&node.peers())
-    );
+    if node.has_working_peer() {
+        let peers = node.conf.phrase(&node.peers());
+        let reason = format!("A device on {peers} already works, and may use different arbiters");
+        let fix = "run this command on a node whose device does not wait. If that has the vote, run corosync-qdevice-tool doctor here";
+        bail!(Problem::by_hand(reason, fix));
+    }
     Ok(())
 }

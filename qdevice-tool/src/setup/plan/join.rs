@@ -15,9 +15,10 @@ use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arb
 use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport};
-use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
+use libqdevice::corosync_conf::{self, CorosyncConf, Remedy};
 use libqdevice::report::fix::{self, Fix, Place};
 use libqdevice::report::{BackingServer, DeviceReport};
+use tool_common::problem::Problem;
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
@@ -263,7 +264,8 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
 /// Fails if a device that the file already has would not work, or not be safe.
 pub(super) fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let mut conflicts = new.conflicts().into_iter();
-    if let Some(conflict) = conflicts.find(|it| !matches!(it.problem, Problem::VotesWithLms { .. }))
+    if let Some(conflict) =
+        conflicts.find(|it| !matches!(it.problem, corosync_conf::Problem::VotesWithLms { .. }))
     {
         return refuse(
             format!("{}, {conflict}", node.conf.file.path()),
@@ -386,11 +388,15 @@ impl Plan {
         let working = replies.iter().position(|reply| *reply == Answer::Accepts);
         if let (true, Some(working)) = (has_new_ca, working) {
             let working = &present[working];
-            bail!(
-                "{arbiter} has another CA than the arbiter {working}. With its certificate, this node would lose the vote. Fix: \
-                 run corosync-qnetd-tool backup FILE on {working}, and corosync-qnetd-tool restore FILE on the server with the \
-                 other CA. The nodes need no command"
-            );
+            bail!(Problem::by_hand(
+                format!(
+                    "{arbiter} has another CA than the arbiter {working}. With its certificate, this node would lose the vote"
+                ),
+                format!(
+                    "run corosync-qnetd-tool backup FILE on {working}, and corosync-qnetd-tool restore FILE on the server with \
+                     the other CA. The nodes need no command"
+                )
+            ));
         }
         let servers = node.site.daemon.report().map(DeviceReport::all_servers);
         // An arbiter that does not answer may only be restarting.

@@ -24,11 +24,12 @@ use crate::site::{
     VOTE_SECTIONS, arbiters_of,
 };
 use crate::timeouts;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::fix::{self, Fix, Place};
+use tool_common::problem::Problem;
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
@@ -84,11 +85,14 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
 /// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
 fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
     match &answers.disk_fault {
-        Some(fault) if plan.steps.iter().any(Step::begins_wait) => bail!(
-            "corosync-qdevice could not write {}: {fault}. The cluster would get no vote. Fix: free space on that disk or \
-             make it writable, then run this command again",
-            site.daemon.settings.server_file
-        ),
+        Some(fault) if plan.steps.iter().any(Step::begins_wait) => {
+            let reason = format!(
+                "corosync-qdevice could not write {}: {fault}. The cluster would get no vote",
+                site.daemon.settings.server_file
+            );
+            let fix = "free space on that disk or make it writable, then run this command again";
+            bail!(Problem::by_hand(reason, fix))
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -354,11 +358,14 @@ impl Plan {
             let Some(host) = answers.hosts.get(name) else {
                 continue;
             };
-            ensure!(
-                host.processes.len() < 2,
-                "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
-                 server a name of its own"
-            );
+            if host.processes.len() > 1 {
+                bail!(Problem::by_hand(
+                    format!(
+                        "The addresses of {name} lead to different servers, so both halves of a split could get a vote"
+                    ),
+                    "give each server a name of its own"
+                ));
+            }
             if let Some(address) = host.unchecked_address() {
                 self.warnings.push(format!(
                     "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to \
@@ -378,12 +385,15 @@ impl Plan {
             return Ok(());
         }
         for arbiter in addresses(old) {
-            ensure!(
-                matches!(answers.of(&arbiter), Answer::Unreachable(_)),
-                "{arbiter} still answers. The nodes cannot change the port together, so a split could give two quorate halves. \
-                 Fix: start all nodes, because the cluster will have no arbiter for a while. Then stop the server on that \
-                 port, and run this command on every node"
-            );
+            if !matches!(answers.of(&arbiter), Answer::Unreachable(_)) {
+                bail!(Problem::by_hand(
+                    format!(
+                        "{arbiter} still answers. The nodes cannot change the port together, so a split could give two quorate halves"
+                    ),
+                    "start all nodes, because the cluster will have no arbiter for a while. Then stop the server on that \
+                     port, and run this command on every node"
+                ));
+            }
         }
         self.warnings.push(format!(
             "The nodes cannot change the port together. No earlier arbiter may run on port {} until every node has run this \
@@ -402,7 +412,8 @@ fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Re
     for (count, (name, host)) in hosts.iter().enumerate() {
         // One server counts once, so the vote would need more of the other arbiters.
         if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
-            bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
+            let reason = format!("{other} and {name} are the same machine");
+            bail!(Problem::by_hand(reason, "name each arbiter only once"));
         }
         if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
             weaknesses.push(on_node(name, place));

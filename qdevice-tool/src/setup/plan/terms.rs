@@ -3,10 +3,11 @@
 use super::on_node;
 use crate::setup::wish::Answers;
 use crate::site::{Node, Process};
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use corosync_net_certutil::Terms;
 use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
+use tool_common::problem::Problem;
 
 /// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
 pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> Result<()> {
@@ -17,24 +18,29 @@ pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> 
         without_daemon.extend(node.view().map(|view| view.node).or(answers.own_node));
     }
     without_daemon.retain(|id| terms.connected.contains(id));
-    ensure!(
-        node.has_used_device() || without_daemon.is_empty(),
-        "Another machine is connected to the arbiter with this cluster_name and the nodeid of {}. Both clusters would lose \
-         their vote. Fix: give this cluster a name of its own. If that node has just crashed, try again in a minute",
-        node.conf.phrase(&without_daemon)
-    );
+    if !node.has_used_device() && !without_daemon.is_empty() {
+        let reason = format!(
+            "Another machine is connected to the arbiter with this cluster_name and the nodeid of {}. Both clusters would \
+             lose their vote",
+            node.conf.phrase(&without_daemon)
+        );
+        let fix = "give this cluster a name of its own. If that node has just crashed, try again in a minute";
+        bail!(Problem::by_hand(reason, fix));
+    }
     Ok(())
 }
 
 /// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them when one fails.
 pub(super) fn check_same_nodes(node: Node<'_>, terms: &Terms) -> Result<()> {
     let own = node.conf.nodes.iter().copied().collect();
-    ensure!(
-        node.has_used_device() || terms.node_lists.iter().all(|list| *list == own),
-        "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
-         lose their vote at the next failure. Fix: if they belong to this cluster, give every node the same nodelist, and \
-         run corosync-cfgtool -R on one of them. Otherwise give this cluster a name of its own"
-    );
+    if !node.has_used_device() && terms.node_lists.iter().any(|list| *list != own) {
+        bail!(Problem::by_hand(
+            "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
+             lose their vote at the next failure",
+            "if they belong to this cluster, give every node the same nodelist, and run corosync-cfgtool -R on one of them. \
+             Otherwise give this cluster a name of its own"
+        ));
+    }
     Ok(())
 }
 
@@ -50,21 +56,18 @@ pub(super) fn check_same_rules(
         return Ok(());
     };
     let (own, other) = (config.strategy.algorithm(), rules.algorithm);
-    ensure!(
-        own == other,
-        "The other nodes use the algorithm {}, but this node would use {}. Fix: {}. {OTHER_ALGORITHM}",
-        other.word(),
-        own.word(),
-        if chosen.is_some() {
-            "leave out --algorithm"
-        } else {
-            COPY_DEVICE
-        }
-    );
-    ensure!(
-        config.tie_breaker == rules.tie_breaker,
-        "The other nodes use another tie_breaker than this node would. Fix: {COPY_DEVICE}"
-    );
+    if own != other {
+        let (own, other) = (own.word(), other.word());
+        let reason =
+            format!("The other nodes use the algorithm {other}, but this node would use {own}");
+        let fix = chosen.map_or(COPY_DEVICE, |_| "leave out --algorithm");
+        let fix = format!("{fix}. {OTHER_ALGORITHM}");
+        bail!(Problem::by_hand(reason, fix));
+    }
+    if config.tie_breaker != rules.tie_breaker {
+        let reason = "The other nodes use another tie_breaker than this node would";
+        bail!(Problem::by_hand(reason, COPY_DEVICE));
+    }
     Ok(())
 }
 
