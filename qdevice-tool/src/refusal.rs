@@ -2,11 +2,11 @@
 
 use libqdevice::certs::host_text;
 use libqdevice::client::ClientConfig;
-use libqdevice::report::fix::{Fix, Place, Step};
+use libqdevice::report::fix::{IntoFix, Place, Step, by_hand};
 use tool_common::problem::Problem;
 
 /// Returns a problem whose fix the doctor can propose in place of the command. It ends with a repetition of the command.
-pub(crate) fn refusal(reason: impl Into<String>, fix: impl Into<Fix>) -> Problem {
+pub(crate) fn refusal(reason: impl Into<String>, fix: impl IntoFix) -> Problem {
     let (reason, mut fix) = (reason.into(), fix.into());
     if !fix.steps().contains(&Step::AgainOnEveryNode) {
         fix = fix.then([Step::Again]);
@@ -19,7 +19,7 @@ pub(crate) fn refusal_of(error: anyhow::Error) -> Problem {
     let repeats = |step: &Step| matches!(step, Step::Again | Step::AgainOnEveryNode);
     match error.downcast_ref::<Problem>() {
         Some(problem) if problem.fix.steps().iter().any(repeats) => problem.clone(),
-        Some(_) | None => refusal(format!("{error:#}"), "correct that"),
+        Some(_) | None => refusal(format!("{error:#}"), by_hand("correct that")),
     }
 }
 
@@ -45,6 +45,6 @@ pub(crate) fn token_words(config: &ClientConfig) -> [String; 3] {
 }
 
 /// Returns a [`refusal`] as the error of a command.
-pub(crate) fn refuse<T>(reason: impl Into<String>, fix: impl Into<Fix>) -> anyhow::Result<T> {
+pub(crate) fn refuse<T>(reason: impl Into<String>, fix: impl IntoFix) -> anyhow::Result<T> {
     Err(refusal(reason, fix).into())
 }

@@ -5,7 +5,7 @@
 
 use crate::site::{Known, Sbd, Watchdog};
 use libqdevice::base::Millis;
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Fix, Step, by_hand};
 
 /// A watchdog timeout that is too short for the device, or may be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) fn shortfall(
             )),
             Step::StartCluster,
         ]),
-        Ok(Watchdog { disk: None, .. }) | Err(_) => Fix::from(format!(
+        Ok(Watchdog { disk: None, .. }) | Err(_) => by_hand(format!(
             "set stonith-watchdog-timeout to {twice}, and fencing-watchdog-timeout if the cluster has that property. Then set \
              SBD_WATCHDOG_TIMEOUT={needed} in {} on every node",
             sbd.file.display(),

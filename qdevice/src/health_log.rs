@@ -88,6 +88,7 @@ mod tests {
     use super::*;
     use libqdevice::report::HealthState::{self, Healthy, NoArbiter, Waiting};
     use libqdevice::report::checks::Finding;
+    use libqdevice::report::fix::by_hand;
 
     /// Returns the seconds at which the log gets a line. The states follow each other every 4 s.
     fn logged(states: &[HealthState]) -> Vec<u64> {
@@ -99,7 +100,7 @@ mod tests {
                 Finding::error(
                     Code::NoArbiter,
                     format!("attempt {second}"),
-                    format!("wait {second}"),
+                    by_hand(format!("wait {second}")),
                 )
             };
             let now = Time::from_millis(second * 1_000);

@@ -4,6 +4,7 @@ use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterReport, Code, Heading, NodeReport};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -50,7 +51,7 @@ fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
         Some(cause)
             if is_stopped(fault) && ![silence.code, Code::CheckFailed].contains(&cause.code) =>
         {
-            let remedy = Some("follow the next fix".into());
+            let remedy = Some(by_hand("follow the next fix"));
             vec![Finding { remedy, ..silence }, cause.clone()]
         }
         Some(_) | None => vec![silence],
@@ -355,7 +356,7 @@ mod tests {
     #[test]
     fn cause_of_a_stopped_daemon_replaces_its_start() {
         let stopped = Failed::Connect(std::io::ErrorKind::NotFound.into());
-        let cause = Finding::error(Code::NotEnabled, "Masked", "unmask");
+        let cause = Finding::error(Code::NotEnabled, "Masked", by_hand("unmask"));
         let fixes = |risk| -> Vec<String> {
             let findings = silence(&stopped, Some(risk)).into_iter();
             findings

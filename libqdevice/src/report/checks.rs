@@ -1,7 +1,7 @@
 //! Results of checks: output of `doctor` of the tools and `--check` of the certificate programs.
 
 use super::code::Code;
-use super::fix::Fix;
+use super::fix::{Fix, IntoFix};
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
@@ -37,7 +37,7 @@ impl Finding {
         }
     }
 
-    pub fn warning(code: Code, text: impl Into<String>, remedy: impl Into<Fix>) -> Self {
+    pub fn warning(code: Code, text: impl Into<String>, remedy: impl IntoFix) -> Self {
         Self {
             severity: Severity::Warning,
             code,
@@ -46,7 +46,7 @@ impl Finding {
         }
     }
 
-    pub fn error(code: Code, text: impl Into<String>, remedy: impl Into<Fix>) -> Self {
+    pub fn error(code: Code, text: impl Into<String>, remedy: impl IntoFix) -> Self {
         Self {
             severity: Severity::Error,
             ..Self::warning(code, text, remedy)

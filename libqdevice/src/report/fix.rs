@@ -167,21 +167,35 @@ impl Fix {
     }
 }
 
+/// Returns a fix that is only a text, which no program reviews.
+pub fn by_hand(text: impl Into<String>) -> Fix {
+    Step::ByHand(text.into()).into()
+}
+
+/// A fix or its only step, as a parameter. A text is neither: it needs [`by_hand`].
+pub trait IntoFix: Into<Fix> {}
+
+impl IntoFix for Fix {}
+
+impl IntoFix for Step {}
+
 impl From<Step> for Fix {
     fn from(step: Step) -> Self {
         Self::new([step])
     }
 }
 
+/// Reads the fix of a report. Other code calls [`by_hand`].
 impl From<String> for Fix {
     fn from(text: String) -> Self {
-        Step::ByHand(text).into()
+        by_hand(text)
     }
 }
 
+/// Stays for programs that were written for an earlier release.
 impl From<&str> for Fix {
     fn from(text: &str) -> Self {
-        text.to_owned().into()
+        by_hand(text)
     }
 }
 

@@ -4,7 +4,7 @@ use crate::shared::listing::{SCHEMA, side_name};
 use libqdevice::certs::{CertError, Side};
 use libqdevice::report::Code;
 use libqdevice::report::checks::{self, Finding};
-use libqdevice::report::fix::Fix;
+use libqdevice::report::fix::by_hand;
 use serde::Serialize;
 
 pub(crate) use libqdevice::report::checks::Severity;
@@ -36,12 +36,24 @@ impl Findings {
         self.found.push(Finding::ok(text));
     }
 
-    pub(crate) fn warning(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<Fix>) {
-        self.found.push(Finding::warning(code, text, remedy));
+    pub(crate) fn warning(
+        &mut self,
+        code: Code,
+        text: impl Into<String>,
+        command: impl Into<String>,
+    ) {
+        self.found
+            .push(Finding::warning(code, text, by_hand(command)));
     }
 
-    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, remedy: impl Into<Fix>) {
-        self.found.push(Finding::error(code, text, remedy));
+    pub(crate) fn error(
+        &mut self,
+        code: Code,
+        text: impl Into<String>,
+        command: impl Into<String>,
+    ) {
+        self.found
+            .push(Finding::error(code, text, by_hand(command)));
     }
 
     /// Adds an error, with the command that fixes it if there is one.
@@ -50,7 +62,7 @@ impl Findings {
             severity: Severity::Error,
             code: code_of(error),
             text: capitalized(&error.to_string()),
-            remedy: error.remedy(self.side).map(Fix::from),
+            remedy: error.remedy(self.side).map(by_hand),
         });
     }
 
@@ -66,7 +78,7 @@ impl Findings {
     pub(crate) fn into_list(mut self, env: &Env<'_>) -> Vec<Finding> {
         for finding in &mut self.found {
             if let Some(remedy) = &mut finding.remedy {
-                *remedy = env.with_database(remedy).into();
+                *remedy = by_hand(env.with_database(remedy));
             }
         }
         self.found

@@ -4,7 +4,7 @@ use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Fix, Step, by_hand};
 
 /// How an administrator changes `corosync.conf`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,13 +60,15 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
         return Some(Finding::error(
             Code::NotANode,
             "The node list in corosync.conf has neither the host name nor an address of this machine",
-            "if this node was removed from the cluster, run systemctl disable --now corosync-qdevice corosync. Otherwise give \
+            by_hand(
+                "if this node was removed from the cluster, run systemctl disable --now corosync-qdevice corosync. Otherwise give \
              it back the host name or the address that it has in the node list",
+            ),
         ));
     }
     // [C: exec/totemconfig.c, `read_keyfile`]
     let remedy = if reason.contains("Could not open") || reason.contains("Could only read") {
-        "copy this key file from another node".into()
+        by_hand("copy this key file from another node")
     } else {
         edit.remedy("correct this line")
     };

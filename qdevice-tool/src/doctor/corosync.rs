@@ -5,14 +5,19 @@ use crate::refusal::START_COROSYNC;
 use crate::site::{MASKED_FIX, Unknown};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Step, by_hand};
 use tool_common::doctor::no_permission;
 use tool_common::words;
 
 /// Finds a node on which corosync must not be started. A removed node is one.
 pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {
-    (situation.site.is_corosync_masked && situation.view().is_none())
-        .then(|| Finding::error(Code::CorosyncStopped, "corosync is masked", MASKED_FIX))
+    (situation.site.is_corosync_masked && situation.view().is_none()).then(|| {
+        Finding::error(
+            Code::CorosyncStopped,
+            "corosync is masked",
+            by_hand(MASKED_FIX),
+        )
+    })
 }
 
 /// Explains a corosync that does not answer, or that exits when it meets the other nodes.
@@ -34,7 +39,9 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
         Err(Unknown(why)) => Finding::error(
             Code::CheckFailed,
             why,
-            "run this command again in some seconds. If corosync still does not answer, run systemctl restart corosync corosync-qdevice",
+            by_hand(
+                "run this command again in some seconds. If corosync still does not answer, run systemctl restart corosync corosync-qdevice",
+            ),
         ),
     })
 }
@@ -69,7 +76,7 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
             format!(
                 "corosync on {older} runs with config_version {low}, but on {newer} with {high}"
             ),
-            Fix::from(format!("copy corosync.conf from {newer} to {older}")).then([Step::Reload]),
+            by_hand(format!("copy corosync.conf from {newer} to {older}")).then([Step::Reload]),
         )
     })
 }
@@ -84,8 +91,8 @@ pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
         Finding::warning(
             Code::NameShared,
             format!("The arbiter also has {nodes} under this cluster_name, with another nodelist"),
-            "if you are adding a node, give every node the same corosync.conf, then run corosync-cfgtool -R. Otherwise \
-             stop corosync-qdevice there",
+            by_hand("if you are adding a node, give every node the same corosync.conf, then run corosync-cfgtool -R. Otherwise \
+             stop corosync-qdevice there"),
         )
     })
 }
@@ -110,10 +117,10 @@ fn outdated_here(log: &str, version: u64) -> Option<Finding> {
             "corosync.conf on this node is outdated: it has config_version {version}, and the other nodes have {newer}. So \
              corosync exits when it meets them"
         ),
-        format!(
+        by_hand(format!(
             "copy corosync.conf from a running node to this node, then run {START}. If this node was removed from the \
              cluster, leave it stopped instead"
-        ),
+        )),
     ))
 }
 
@@ -125,7 +132,9 @@ fn outdated_there(node: &str, its: u64, own: u64) -> Finding {
             "corosync on {node} has last run with config_version {its}, and this node has {own}. It cannot return with \
              the older corosync.conf"
         ),
-        format!("copy corosync.conf from this node to {node}, then run {START} on {node}"),
+        by_hand(format!(
+            "copy corosync.conf from this node to {node}, then run {START} on {node}"
+        )),
     )
 }
 

@@ -8,7 +8,7 @@ use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 use libqdevice::report::Code;
 use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Fix, Step, by_hand};
 
 /// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if the daemon has said it.
 ///
@@ -51,7 +51,7 @@ fn check_links(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
             let loaded = corosync.key(&name).unwrap_or(default);
             let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
             if wanted != loaded {
-                let remedy = Fix::from(UNDO).or(format!(
+                let remedy = by_hand(UNDO).or(format!(
                     "If you want it, give every node the same file. Then {}",
                     restart()
                 ));
@@ -95,9 +95,9 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
     // Another node may run with the higher version already. This one could then not return with the lower one.
     let is_newer = name == VERSION && wanted.parse::<u64>().ok() > loaded.parse().ok();
     let remedy = if is_newer {
-        Fix::from("give every node this corosync.conf").then([Step::Reload])
+        by_hand("give every node this corosync.conf").then([Step::Reload])
     } else {
-        Fix::from(UNDO).or(format!(
+        by_hand(UNDO).or(format!(
             "If you want it, give every node the same file, and run corosync-cfgtool -R. If corosync refuses that, {}",
             restart()
         ))
@@ -225,7 +225,7 @@ fn check_votes(
             "corosync runs with other votes than corosync.conf gives: {}",
             differences.join(", ")
         ),
-        Fix::from("give every node the same corosync.conf").then([Step::Reload]),
+        by_hand("give every node the same corosync.conf").then([Step::Reload]),
     ))
 }
 

@@ -14,6 +14,7 @@ use libqdevice::io::os_error::Plain;
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -135,8 +136,10 @@ fn read_file() -> Result<CorosyncConf, Finding> {
         Err(error) => Err(Finding::error(
             Code::NoConf,
             format!("Cannot read {CONF}: {}", Plain(&error)),
-            "copy corosync.conf from a running node to this node. If this machine is the arbiter, run corosync-qnetd-tool \
+            by_hand(
+                "copy corosync.conf from a running node to this node. If this machine is the arbiter, run corosync-qnetd-tool \
              doctor instead",
+            ),
         )),
     }
 }

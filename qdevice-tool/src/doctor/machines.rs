@@ -5,7 +5,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Step, by_hand};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -22,7 +22,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
                     "The server {shown} is a node of this cluster: if {} fails, two votes are lost at once",
                     names.phrase(*node)
                 ),
-                Fix::from("set up an arbiter on another machine").then([Step::MoveArbiter]),
+                by_hand("set up an arbiter on another machine").then([Step::MoveArbiter]),
             ));
         }
         let own = addresses(situation, &server.host);
@@ -37,7 +37,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
                 format!(
                     "The servers {other} and {shown} are the same machine, so they fail together"
                 ),
-                Fix::from("set up each arbiter on a machine of its own").then([Step::MoveArbiter]),
+                by_hand("set up each arbiter on a machine of its own").then([Step::MoveArbiter]),
             ));
         }
     }

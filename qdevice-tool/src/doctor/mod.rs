@@ -65,7 +65,7 @@ use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::Fix;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::phrases::with_port;
 use libqdevice::report::{Code, DeviceReport};
 use std::cmp::Reverse;
@@ -281,7 +281,7 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         return Finding::error(
             Code::ConfNotLoaded,
             format!("{CONF} has lost the quorum device with which this node still runs"),
-            Fix::from(RESTORE_DEVICE).or(template),
+            by_hand(RESTORE_DEVICE).or(template),
         );
     }
     if situation.report().is_none() || others.is_empty() {
@@ -290,10 +290,10 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
     Finding::error(
         Code::ConfNotLoaded,
         format!("{CONF} has lost the quorum device with which this node and {other} still run"),
-        format!(
+        by_hand(format!(
             "copy corosync.conf from {other} to this node. If that file has lost the device too, {RESTORE_DEVICE}. \
              {template}"
-        ),
+        )),
     )
 }
 
@@ -336,7 +336,7 @@ fn check_device(
         && tests.iter().any(state::prevents_connection)
     {
         findings.extend(outdated.take().map(|finding| Finding {
-            remedy: Some("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first".into()),
+            remedy: Some(by_hand("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first")),
             ..finding
         }));
     }

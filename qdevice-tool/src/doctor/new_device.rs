@@ -6,7 +6,7 @@ use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Fix, Place, Step};
+use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 
 /// Says whether the cluster needs a device, and how to add one.
 pub(super) fn check(conf: &CorosyncConf) -> Finding {
@@ -16,7 +16,7 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
         return Finding::warning(
             Code::NoRedundancy,
             format!("{CONF} has only one node, so the cluster survives no failure"),
-            "add a second node, then run this command again",
+            by_hand("add a second node, then run this command again"),
         );
     }
     let of_nodes = (1..).take(nodes).map(|node| votes.votes_of([NodeId(node)]));

@@ -5,6 +5,7 @@ use super::situation::Situation;
 use super::verdict::NO_FENCING;
 use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy};
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{Code, SingleFailure};
 use tool_common::doctor::with_fix;
 use tool_common::{deadline, words};
@@ -20,12 +21,14 @@ pub(super) fn check(situation: &Situation) -> Vec<Finding> {
         Ok(Pacemaker::Stopped) => vec![Finding::warning(
             Code::PacemakerStopped,
             "corosync runs on this node, but Pacemaker does not. So this node runs no resource",
-            "run systemctl start pacemaker",
+            by_hand("run systemctl start pacemaker"),
         )],
         Err(why) => vec![Finding::warning(
             Code::CheckFailed,
             format!("Cannot read the settings of Pacemaker: {why}"),
-            "run this command again in some seconds. If Pacemaker still does not answer, read its log",
+            by_hand(
+                "run this command again in some seconds. If Pacemaker still does not answer, read its log",
+            ),
         )],
     }
 }
@@ -61,7 +64,7 @@ fn check_policy(settings: &PacemakerSettings) -> Option<Finding> {
     Some(Finding::warning(
         Code::QuorumIgnored,
         text,
-        "run crm_attribute --name no-quorum-policy --update stop",
+        by_hand("run crm_attribute --name no-quorum-policy --update stop"),
     ))
 }
 
@@ -89,7 +92,9 @@ fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<
             "Pacemaker has {} in standby, but that half would win a split. The services would then run nowhere",
             words::nodes(&situation.names(), &split.go_on)
         ),
-        "end the standby. Or let the half that runs the services win, with the heuristics command \
+        by_hand(
+            "end the standby. Or let the half that runs the services win, with the heuristics command \
          /usr/share/corosync-qdevice/prefer-active: see fencing.md of the manual",
+        ),
     ))
 }

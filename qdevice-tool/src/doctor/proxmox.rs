@@ -6,7 +6,7 @@ use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::notify::hooks;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step};
+use libqdevice::report::fix::{Step, by_hand};
 use libqdevice::report::phrases::set_arbiters;
 use std::path::Path;
 
@@ -52,10 +52,10 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         // A reload of the shared file would take the device from this node alone.
         Edit::Proxmox.remedy("make the same edit")
     } else if counts_own && own != arbiters_of(&conf.text) {
-        format!("run {}", set_arbiters(&own)).into()
+        by_hand(format!("run {}", set_arbiters(&own)))
     } else {
         let again = Edit::Proxmox.remedy("make it again");
-        Fix::from(format!("run cp {SHARED_CONF} {CONF}"))
+        by_hand(format!("run cp {SHARED_CONF} {CONF}"))
             .then([Step::Reload])
             .or(format!("If you want to keep the edit, {again}"))
     };
@@ -98,10 +98,10 @@ pub(super) fn check_hooks(directory: &Path) -> Option<Finding> {
             "pvecm qdevice remove would delete the hooks in {}",
             directory.display()
         ),
-        format!(
+        by_hand(format!(
             "run install -d -m 755 {lasting} && mv {} {lasting}",
             found.join(" ")
-        ),
+        )),
     ))
 }
 

@@ -3,7 +3,7 @@ use crate::site::TWO_NODE;
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Place, Step};
+use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
 use tool_common::words;
 
@@ -30,7 +30,7 @@ pub(crate) fn without_report(
         }
         (false, []) => (
             "votequorum expects more votes than all nodes have".to_owned(),
-            "run corosync-qdevice-tool quorum, and compare its votes with corosync.conf".into(),
+            by_hand("run corosync-qdevice-tool quorum, and compare its votes with corosync.conf"),
         ),
         (false, _) if view.waits_for_all() => (
             format!("it waits for all nodes (wait_for_all), and {down}"),

@@ -10,7 +10,7 @@ use libqdevice::corosync_conf::Remedy;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::{Fix, Place, Step};
+use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::path::Path;
@@ -115,7 +115,9 @@ fn usable_addresses(
             return Err(Finding::error(
                 Code::NameUnresolved,
                 format!("Cannot resolve the server name {shown}: the name server does not reply"),
-                "check the name servers in /etc/resolv.conf; an entry in /etc/hosts also works when the network fails",
+                by_hand(
+                    "check the name servers in /etc/resolv.conf; an entry in /etc/hosts also works when the network fails",
+                ),
             ));
         }
         Some(Ok(found)) => {
@@ -130,7 +132,7 @@ fn usable_addresses(
             return Err(Finding::error(
                 Code::NameUnresolved,
                 format!("Cannot resolve the server name {shown}: {error}"),
-                ADD_NAME,
+                by_hand(ADD_NAME),
             ));
         }
     };
@@ -145,7 +147,9 @@ fn usable_addresses(
         return Err(Finding::error(
             Code::NoRoute,
             format!("This node has no route to the server {shown}"),
-            "repair the network of this node: ip address shows its links, and ip route its routes",
+            by_hand(
+                "repair the network of this node: ip address shows its links, and ip route its routes",
+            ),
         ));
     }
     Ok(addresses)
@@ -237,7 +241,7 @@ fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -
         // A wrong password has no fix of this kind, because the database may be intact.
         Code::DatabaseUnusable if finding.remedy.is_some() => {
             let away = format!("run mv {0} {0}.damaged", shell_word(database));
-            return Some(Fix::from(away).then([enrol]));
+            return Some(by_hand(away).then([enrol]));
         }
         Code::NoDatabase | Code::NoCertificate | Code::WrongCertificate => {
             return Some(enrol.into());
@@ -256,7 +260,7 @@ fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -
         }
         _ => return None,
     };
-    Some(text.into())
+    Some(by_hand(text))
 }
 
 const ADD_NAME: &str = "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, \

@@ -6,6 +6,7 @@ use crate::watchdog::shortfall;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::fix::by_hand;
 use tool_common::doctor::no_permission;
 
 /// Judges the timeouts that can be read. Returns nothing without SBD.
@@ -36,7 +37,10 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Find
         Some(why) => Finding::warning(
             Code::CheckFailed,
             format!("The SBD watchdog timeout is unknown: {why}"),
-            format!("check {} and the disks that it names", sbd.file.display()),
+            by_hand(format!(
+                "check {} and the disks that it names",
+                sbd.file.display()
+            )),
         ),
         None => Finding::ok(format!(
             "The watchdog timeout that SBD reads at its start is at least quorum.device.sync_timeout ({} ms)",

@@ -6,7 +6,7 @@ use super::{DAEMON, quorum};
 use crate::refusal::enrol;
 use libqdevice::base::{TlsSupport, shell_word};
 use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Place, Step};
+use libqdevice::report::fix::{Place, Step, by_hand};
 use libqdevice::report::{Code, DeviceReport, judge};
 use tool_common::service::Start;
 
@@ -39,7 +39,7 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
             .iter_mut()
             .filter(|one| unreachable.contains(&one.code))
         {
-            finding.remedy = Some(remedy.as_str().into());
+            finding.remedy = Some(by_hand(remedy.as_str()));
         }
     }
 }
@@ -212,7 +212,7 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
         return Some(Finding::error(
             Code::NotEnabled,
             text,
-            format!("run systemctl unmask {unit}"),
+            by_hand(format!("run systemctl unmask {unit}")),
         ));
     }
     if !daemon.process.answers() {
@@ -230,7 +230,7 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
         (Err(why), _) | (_, Err(why)) => Some(Finding::warning(
             Code::CheckFailed,
             format!("It is unknown whether {DAEMON} starts at boot: {why}"),
-            format!("run systemctl is-enabled {DAEMON}"),
+            by_hand(format!("run systemctl is-enabled {DAEMON}")),
         )),
     }
 }

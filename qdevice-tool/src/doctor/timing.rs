@@ -6,6 +6,7 @@ use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
 use libqdevice::report::DeviceReport;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use tool_common::words;
 
 /// Compares the timeouts with each other.
@@ -46,13 +47,13 @@ pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> 
             "Another version of corosync-qdevice runs on {nodes}. If that is the C program and its node dies, the server waits \
              up to {server} ms, but corosync only {corosync} ms: the other nodes may lose quorum"
         ),
-        format!(
+        by_hand(format!(
             "install this version there. Or {}",
             edit.remedy_for_device(Remedy::Set(
                 "quorum.device.sync_timeout",
                 (status.timeout_ms * 2).to_string()
             ))
-        ),
+        )),
     ))
 }
 

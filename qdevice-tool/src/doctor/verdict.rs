@@ -12,6 +12,7 @@ use crate::site::{Pacemaker, Sbd};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{BackingServer, Code, DeviceReport, QuorumView, SingleFailure};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -352,7 +353,7 @@ fn lack_of_votes(
         return Finding::warning(
             Code::NodeApart,
             format!("{text}, because the device casts no vote on {nodes}"),
-            format!("run corosync-qdevice-tool doctor on {nodes}"),
+            by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
         );
     }
     let (votes, edit) = (conf.votes(), situation.edit());
@@ -370,7 +371,7 @@ fn lack_of_votes(
     let first = of_nodes.next();
     let is_even = of_nodes.all(|one| Some(one) == first);
     let (cause, remedy) = if u64::from(expected) <= all && is_even {
-        let remedy = "run corosync-qdevice-tool forecast to see what happens".into();
+        let remedy = by_hand("run corosync-qdevice-tool forecast to see what happens");
         ("too few votes would be left".to_owned(), remedy)
     } else if u64::from(expected) <= all {
         let remedy = edit.remedy("give every node the same number of votes in quorum_votes");
@@ -381,7 +382,10 @@ fn lack_of_votes(
             edit.remedy(Remedy::Set("quorum.expected_votes", all.to_string())),
         )
     } else {
-        (too_many, format!("run corosync-quorumtool -e {all}").into())
+        (
+            too_many,
+            by_hand(format!("run corosync-quorumtool -e {all}")),
+        )
     };
     Finding::warning(
         Code::NoRedundancy,

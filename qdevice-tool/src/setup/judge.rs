@@ -11,7 +11,7 @@ use crate::watchdog::{self, Shortfall};
 use anyhow::Result;
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
-use libqdevice::report::fix::{self, Place};
+use libqdevice::report::fix::{self, Place, by_hand};
 use libqdevice::report::{BackingServer, DeviceReport, QuorumView, VoterReport};
 use std::mem::discriminant;
 use tool_common::service::Start;
@@ -149,7 +149,7 @@ impl Harm {
             Self::NoStart(conflict) => {
                 let path = node.conf.file.path();
                 let reason = format!("{path} stays as it is. With the change, {conflict}");
-                return refuse(reason, conflict.remedy.to_string());
+                return refuse(reason, by_hand(conflict.remedy.to_string()));
             }
             Self::NoQuorum => loss_of_quorum(node),
             Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \

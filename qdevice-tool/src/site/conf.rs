@@ -12,6 +12,7 @@ use libqdevice::client::{
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf;
 use libqdevice::report::QuorumView;
+use libqdevice::report::fix::by_hand;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
@@ -51,7 +52,7 @@ impl ConfFile {
             corosync_conf::read(Path::new(path)).with_context(|| format!("Cannot read {path}"))?;
         let conf = CorosyncConf::parse(&bytes);
         if let Some(fault) = conf.fault() {
-            return refuse(format!("{path}, {fault}"), "correct this line");
+            return refuse(format!("{path}, {fault}"), by_hand("correct this line"));
         }
         Ok(conf)
     }
@@ -90,9 +91,9 @@ impl Conf {
                 format!(
                     "corosync has the option -c {other}, but this program works only with {CONF}"
                 ),
-                format!(
+                by_hand(format!(
                     "move {other} there, take the option out of COROSYNC_OPTIONS or the unit, and restart corosync"
-                ),
+                )),
             );
         }
         let text = ConfFile::Own.read()?;
@@ -247,7 +248,7 @@ fn has_shared_conf() -> Result<bool> {
     if exists("/var/lib/pve-cluster/config.db")? && !exists("/etc/pve/.version")? {
         return refuse(
             "/etc/pve is not mounted, so Proxmox VE would overwrite a change of corosync.conf",
-            "run systemctl start pve-cluster",
+            by_hand("run systemctl start pve-cluster"),
         );
     }
     Ok(false)

@@ -53,6 +53,7 @@ use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
+use libqdevice::report::fix::by_hand;
 use std::path::Path;
 use tool_common::answer::Failed;
 use tool_common::deadline::{Question, ask};
@@ -156,7 +157,7 @@ impl Site {
         };
         let fix = "read journalctl -u corosync. If corosync runs without the provider corosync_votequorum, stop it on all nodes";
         let corosync = self.corosync.as_ref();
-        let corosync = corosync.map_err(|why| refusal(why.to_string(), fix))?;
+        let corosync = corosync.map_err(|why| refusal(why.to_string(), by_hand(fix)))?;
         Ok(Some(Node {
             site: self,
             conf,

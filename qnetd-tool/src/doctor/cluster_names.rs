@@ -1,5 +1,6 @@
 use libqdevice::base::{NodeId, NodeName, RingId};
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterReport, Code, NodeReport, RENAME_CLUSTER};
 use std::collections::BTreeMap;
 use tool_common::words;
@@ -31,7 +32,7 @@ fn shared_name(cluster: &ClusterReport) -> Option<Finding> {
             names.label(other.id),
             ip(other)
         ),
-        RENAME_CLUSTER,
+        by_hand(RENAME_CLUSTER),
     ))
 }
 
@@ -72,7 +73,7 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
                 names.label(node.id),
                 names.label(of.id)
             ),
-            "make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice",
+            by_hand("make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice"),
         ))
     });
     several.collect()

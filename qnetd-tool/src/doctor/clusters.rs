@@ -3,6 +3,7 @@ use super::daemon::with_options;
 use super::verdict::Verdict;
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::checks::{Finding, Severity, worst};
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{
     ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport, same_on_all_nodes,
 };
@@ -41,18 +42,18 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
     if verdict.quorate == Some(false) && worst(&findings) != Severity::Error {
         let text = format!("No connected node of cluster \"{name}\" has quorum");
-        findings.insert(0, Finding::error(Code::NoQuorum, text, ask_node));
+        findings.insert(0, Finding::error(Code::NoQuorum, text, by_hand(ask_node)));
     }
     if verdict.holders == 0 && findings.is_empty() {
         let text = format!("No node of cluster \"{name}\" has the vote");
-        findings.push(Finding::warning(Code::NotChosen, text, ask_node));
+        findings.push(Finding::warning(Code::NotChosen, text, by_hand(ask_node)));
     }
     if cluster.algorithm == Algorithm::Test {
         findings.push(Finding::warning(
             Code::ConfValue,
             format!("Cluster \"{name}\" uses the algorithm test, which gives every partition the vote"),
-            "set quorum.device.net.algorithm to lms in corosync.conf on every node, then run corosync-cfgtool -R. Then \
-             run systemctl restart corosync-qdevice on every node",
+            by_hand("set quorum.device.net.algorithm to lms in corosync.conf on every node, then run corosync-cfgtool -R. Then \
+             run systemctl restart corosync-qdevice on every node"),
         ));
     }
     if let Some(node) = verdict.local_node {
@@ -63,14 +64,14 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
                 "{} of cluster \"{name}\" connects from this machine: if that fails, two votes are lost at once",
                 words::sentence(&node)
             ),
-            format!("run corosync-qdevice-tool doctor on {node}"),
+            by_hand(format!("run corosync-qdevice-tool doctor on {node}")),
         ));
     }
     if matches!(&cluster.nodes[..], [only] if only.configured.len() == 1) {
         findings.push(Finding::warning(
             Code::NoRedundancy,
             format!("Cluster \"{name}\" has only one node, so it survives no failure"),
-            "add a second node",
+            by_hand("add a second node"),
         ));
     }
     findings
@@ -112,7 +113,9 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
                 if voters.is_empty() { "has" } else { "have" }
             )
         ),
-        "repair the network between these nodes: corosync-cfgtool -s shows the links of a node",
+        by_hand(
+            "repair the network between these nodes: corosync-cfgtool -s shows the links of a node",
+        ),
     ))
 }
 
@@ -129,9 +132,9 @@ fn joining(cluster: &ClusterReport) -> Option<Finding> {
             "Cluster \"{}\" uses no vote until all nodes have joined. It waits for {nodes}",
             cluster.name.escape_debug()
         ),
-        format!(
+        by_hand(format!(
             "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that the first node has used"
-        ),
+        )),
     ))
 }
 
@@ -155,11 +158,11 @@ fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
                 "{text}, but other nodes see {}: corosync-qdevice does not run there, or names another cluster or server",
                 words::verb(&missing, "it", "them")
             ),
-            format!("run corosync-qdevice-tool doctor on {nodes}"),
+            by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
         ))
     } else {
         let remedy = format!("start {nodes}, or run corosync-qdevice-tool doctor there");
-        Some(Finding::warning(Code::NodeMissing, text, remedy))
+        Some(Finding::warning(Code::NodeMissing, text, by_hand(remedy)))
     }
 }
 
@@ -174,7 +177,7 @@ fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
             "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
             cluster.name.escape_debug()
         ),
-        words::take_over(cluster),
+        by_hand(words::take_over(cluster)),
     ))
 }
 
@@ -200,7 +203,9 @@ fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
             uptime_ms / 60_000,
             reasons.join(", ")
         ),
-        "run corosync-qdevice-tool explain on its nodes: it shows why they lost the server",
+        by_hand(
+            "run corosync-qdevice-tool explain on its nodes: it shows why they lost the server",
+        ),
     ))
 }
 
@@ -234,20 +239,20 @@ fn rejected(failure: &Failure) -> Finding {
         failure.text
     );
     let (code, remedy) = match failure.reason.as_str() {
-        "duplicate-node-id" => (Code::NameShared, RENAME_CLUSTER.into()),
+        "duplicate-node-id" => (Code::NameShared, by_hand(RENAME_CLUSTER)),
         "tie-breaker-differs" => (Code::SettingsDiffer, same_on_all_nodes("tie_breaker")),
         "algorithm-differs" => (Code::SettingsDiffer, same_on_all_nodes("algorithm")),
         "other-protocol" => (
             Code::ClientRejected,
-            "if you do not expect this client, close the port for it in the firewall".into(),
+            by_hand("if you do not expect this client, close the port for it in the firewall"),
         ),
         "too-many-clients" => (
             Code::ClientRejected,
-            with_options("raise the limit -m").into(),
+            by_hand(with_options("raise the limit -m")),
         ),
         _ => (
             Code::ClientRejected,
-            "run corosync-qdevice-tool doctor on that node".into(),
+            by_hand("run corosync-qdevice-tool doctor on that node"),
         ),
     };
     Finding::warning(code, text, remedy)

@@ -3,6 +3,7 @@
 use crate::installed::QNETD;
 use libqdevice::base::{Handover, TlsSupport};
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::io::ErrorKind;
@@ -24,7 +25,7 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
                 "corosync-qnetd listens on {}, which other hosts cannot reach without a forwarder, and no node is connected",
                 address::shown(&status.listen)
             ),
-            with_options("remove the option -l"),
+            by_hand(with_options("remove the option -l")),
         ),
         Ok(status) => Finding::ok(format!(
             "corosync-qnetd is running and listens on {}",
@@ -33,10 +34,10 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
         Err(fault) if is_stopped(fault) && is_in_use(port) => Finding::error(
             Code::PortInUse,
             format!("corosync-qnetd is not running, and another program uses its port {port}"),
-            format!(
+            by_hand(format!(
                 "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run {}",
                 Supervisor::find().command("start", DAEMON)
-            ),
+            )),
         ),
         Err(fault) => without_report(DAEMON, fault),
     }
@@ -50,7 +51,7 @@ pub(super) fn check_handover(daemon: Source<'_>) -> Option<Finding> {
             Code::EarlyHandover,
             "The server runs with -S vote_handover=c, so both halves of a split can be quorate for some seconds. That is \
              safe only with fencing",
-            format!("when all nodes are connected, {}", with_options("remove vote_handover=c")),
+            by_hand(format!("when all nodes are connected, {}", with_options("remove vote_handover=c"))),
         )
     })
 }
@@ -61,9 +62,9 @@ pub(super) fn check_boot() -> Option<Finding> {
         return Some(Finding::error(
             Code::NotEnabled,
             format!("{DAEMON} is masked, so it does not start"),
-            format!(
+            by_hand(format!(
                 "run systemctl unmask {DAEMON}. If another arbiter has replaced this one, leave it masked instead"
-            ),
+            )),
         ));
     }
     // A container has no service manager to ask.
@@ -72,7 +73,7 @@ pub(super) fn check_boot() -> Option<Finding> {
         Finding::warning(
             Code::NotEnabled,
             format!("{DAEMON} does not start at boot. After a reboot of this machine, its clusters have no arbiter"),
-            format!("run systemctl enable {DAEMON}"),
+            by_hand(format!("run systemctl enable {DAEMON}")),
         )
     })
 }
@@ -89,10 +90,10 @@ pub(super) fn check_tls(status: &ServerReport) -> Finding {
             return Finding::warning(
                 Code::TlsOff,
                 "The server runs with -s off: anybody on the network path can change votes",
-                format!(
+                by_hand(format!(
                     "run corosync-qnetd-certutil -i if there is no certificate database yet. Then {}, then {ENROL}",
                     with_options("set the option -s on")
-                ),
+                )),
             );
         }
         (_, false) => (
@@ -111,7 +112,7 @@ pub(super) fn check_tls(status: &ServerReport) -> Finding {
             with_options(change)
         ),
     };
-    Finding::warning(Code::TlsOptional, text, remedy)
+    Finding::warning(Code::TlsOptional, text, by_hand(remedy))
 }
 
 const ENROL: &str =

@@ -5,6 +5,7 @@ use libqdevice::certs::OpenTokens;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::{Fix, by_hand};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
@@ -71,7 +72,9 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
                 "The target of {} is missing, so the nodes that have joined cannot be listed or revoked by name",
                 dir.display()
             ),
-            "keep /var/lib/corosync-qnetd, in a container as a volume. Then put its files back, or restore a backup",
+            by_hand(
+                "keep /var/lib/corosync-qnetd, in a container as a volume. Then put its files back, or restore a backup",
+            ),
         ));
     }
     let (tokens, of_dir) = (fs::metadata(&file).ok()?, fs::metadata(dir).ok()?);
@@ -100,7 +103,7 @@ pub(super) fn check_read_only(dir: &Path, process: Option<i32>) -> Option<Findin
         Finding::error(
             Code::StateUnwritable,
             format!("The file system of {} is read-only: {HARM}", shell_word(&dir.to_string_lossy())),
-            "look for errors of the disk in the log of the kernel. Then repair the file system, and mount it for writing",
+            by_hand("look for errors of the disk in the log of the kernel. Then repair the file system, and mount it for writing"),
         )
     })
 }
@@ -119,7 +122,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
             return Finding::warning(
                 Code::StateUnwritable,
                 format!("Cannot save votes in {shown}: {}; {HARM}", Plain(&error)),
-                format!("run install -d {owner}-m 750 {shown}"),
+                by_hand(format!("run install -d {owner}-m 750 {shown}")),
             );
         }
     };
@@ -130,7 +133,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
         return Finding::error(
             Code::DiskFull,
             format!("The file system of {shown} is full: {HARM}"),
-            "delete files that you do not need from this file system",
+            by_hand("delete files that you do not need from this file system"),
         );
     }
     match user {
@@ -149,8 +152,8 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
     }
 }
 
-fn run_as_root(commands: &str) -> String {
-    format!("run {}", Supervisor::find().as_root(commands))
+fn run_as_root(commands: &str) -> Fix {
+    by_hand(format!("run {}", Supervisor::find().as_root(commands)))
 }
 
 /// Whether a user has the permissions for a file. `permissions` is a combination of [`READ`],

@@ -29,6 +29,7 @@ use daemon::{check_daemon, check_tls, listens_on_loopback};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::checks::{Finding, Severity, worst};
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::cmp::Reverse;
@@ -160,7 +161,7 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
     let findings = examine(&places, daemon, &server, &reports, checks);
     let findings = match moved.answer().ok().flatten() {
         // All other fixes would start this server again.
-        Some(moved) => vec![Finding::error(Code::NoDatabase, moved, STAY_OFF)],
+        Some(moved) => vec![Finding::error(Code::NoDatabase, moved, by_hand(STAY_OFF))],
         None => findings,
     };
     Diagnosis {
@@ -336,13 +337,13 @@ fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
                 "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
                  start it again. Otherwise {new_ca}: all nodes must then join again"
             );
-            finding.remedy = Some(text.into());
+            finding.remedy = Some(by_hand(text));
         } else if finding.code == Code::ServerCertificateExpiry {
-            finding.remedy = Some("run corosync-qnetd-tool certs renew".into());
+            finding.remedy = Some(by_hand("run corosync-qnetd-tool certs renew"));
         } else if finding.code == Code::ClusterCertificateExpiry {
-            finding.remedy = Some(
-                "run corosync-qnetd-tool certs renew CLUSTER, and the command that it prints on every node".into(),
-            );
+            finding.remedy = Some(by_hand(
+                "run corosync-qnetd-tool certs renew CLUSTER, and the command that it prints on every node",
+            ));
         }
     }
     findings
@@ -361,7 +362,7 @@ fn judge_clock(answer: &[u8]) -> Option<Finding> {
         b"no\n" => Some(Finding::warning(
             Code::Clock,
             "The clock is not synchronised: if it is wrong, nodes and server reject each other's certificates",
-            "run timedatectl set-ntp true, or install an NTP client such as chrony",
+            by_hand("run timedatectl set-ntp true, or install an NTP client such as chrony"),
         )),
         _ => None,
     }

@@ -2,6 +2,7 @@
 
 use libqdevice::base::{Fingerprint, NodeId, shell_word};
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterReport, Code};
 use std::collections::BTreeMap;
 use tool_common::words;
@@ -40,10 +41,10 @@ fn shared_key(cluster: &ClusterReport, owner: &str, nodes: &[NodeId]) -> Finding
             "In cluster \"{}\", {who} use the key of {owner}, so you cannot revoke one of them alone",
             cluster.name.escape_debug()
         ),
-        format!(
+        by_hand(format!(
             "run corosync-qnetd-tool certs renew {}, and the command that it prints on {who}. Then run systemctl \
              restart corosync-qdevice there",
             shell_word(&cluster.name)
-        ),
+        )),
     )
 }

@@ -2,6 +2,7 @@ use super::unknown::no_permission;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use serde::Deserialize;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -16,7 +17,7 @@ pub fn check_certificates(program: &Path, database: &str) -> Vec<Finding> {
                 "Cannot check the certificates: {}{reason}",
                 program.display()
             ),
-            "install the certificate program of the same version",
+            by_hand("install the certificate program of the same version"),
         )]
     };
     let args = ["--check", "--json", "--database", database];
@@ -43,7 +44,7 @@ pub fn of_certificate_check(mut findings: Vec<Finding>, database: &str) -> Vec<F
     for finding in &mut findings {
         // The fixes of the certificate programs are bare commands.
         if let Some(remedy) = &mut finding.remedy {
-            *remedy = format!("run {remedy}").into();
+            *remedy = by_hand(format!("run {remedy}"));
         }
     }
     findings

@@ -10,6 +10,7 @@ use libqdevice::io::clock;
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::notify::hooks;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::report::{Code, HookReport, HookRun, HooksReport};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -33,7 +34,11 @@ pub fn test_hooks(context: &Context) -> Exit {
         let lasting = hooks::lasting_directory(directory);
         let shown = lasting.as_deref().unwrap_or(directory).display();
         let remedy = format!("put an executable file into {shown}");
-        findings.push(Finding::error(Code::HookFailed, "No hook has run", remedy));
+        findings.push(Finding::error(
+            Code::HookFailed,
+            "No hook has run",
+            by_hand(remedy),
+        ));
     }
     Report::new(clock::heading("hook-test"), findings).print(context.format)
 }
@@ -53,7 +58,7 @@ fn describe_hooks(
             Some(command) => format!("run {command}"),
             None => format!("delete the files in {shown} that you do not need"),
         };
-        Finding::error(Code::HookRefused, refusal.text, remedy)
+        Finding::error(Code::HookRefused, refusal.text, by_hand(remedy))
     });
     let report = if found.hooks.is_empty() {
         None
@@ -82,9 +87,9 @@ fn describe_results(hook: &str, results: &HookReport, tool: &str) -> Finding {
         Some(error) => Finding::warning(
             Code::HookFailed,
             format!("{error} ({})", when(run)),
-            format!(
+            by_hand(format!(
                 "repair the hook, and run {tool} test-hooks. For our mail hook, journalctl -t corosync-mail shows the reason"
-            ),
+            )),
         ),
         None => Finding::ok(format!("Hook {hook} has succeeded ({})", when(run))),
     }

@@ -3,6 +3,7 @@ use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::options::{Given, flag, parse, program, valued};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use libqdevice::settings::{Settings, split};
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -130,10 +131,10 @@ pub fn check_options(
             "{name} does not start with its options: {}",
             reason.replace(char::is_control, " ").trim_end_matches('.')
         ),
-        format!(
+        by_hand(format!(
             "correct this option in {} ({name}(8) lists all options)",
             options_file(name)
-        ),
+        )),
     ))
 }
 
@@ -143,10 +144,10 @@ pub fn check_pending_options(daemon: Source<'_>, name: &'static str) -> Option<F
     Some(Finding::warning(
         Code::RestartDaemon,
         format!("{name} gets other options at its next start: {pending}"),
-        format!(
+        by_hand(format!(
             "undo this edit of {}. If you want it, run systemctl restart {name}, then run this command again",
             options_file(name)
-        ),
+        )),
     ))
 }
 
@@ -161,9 +162,9 @@ pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
         format!(
             "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {lost}"
         ),
-        format!(
+        by_hand(format!(
             "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
-        ),
+        )),
     ))
 }
 

@@ -129,14 +129,15 @@ pub fn describe(finding: &Finding, screen: Screen) -> String {
 mod tests {
     use super::*;
     use libqdevice::report::Moment;
+    use libqdevice::report::fix::by_hand;
 
     #[test]
     fn errors_come_first_and_the_summary_last() {
         let findings = vec![
             Finding::ok("Fine"),
-            Finding::warning(Code::Clock, "Late", "set it"),
-            Finding::error(Code::NoConf, "Cause", "write it"),
-            Finding::error(Code::Unknown, "Effect", "wait"),
+            Finding::warning(Code::Clock, "Late", by_hand("set it")),
+            Finding::error(Code::NoConf, "Cause", by_hand("write it")),
+            Finding::error(Code::Unknown, "Effect", by_hand("wait")),
         ];
         let report = Report::new(Heading::of("qnetd-doctor", Moment(0)), findings);
         assert_eq!(

@@ -6,6 +6,7 @@ use crate::supervisor::Supervisor;
 use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use std::fmt::Display;
 use std::io;
 
@@ -14,7 +15,7 @@ pub fn no_permission(what: impl Display) -> Finding {
     Finding::warning(
         Code::NoPermission,
         format!("Cannot check {what}: permission denied"),
-        "run this command as root",
+        by_hand("run this command as root"),
     )
 }
 
@@ -28,7 +29,9 @@ pub fn check_late_sources() -> Option<Finding> {
                 "Some checks were not made, because there was no answer in time from: {}",
                 sources.join("; ")
             ),
-            "run this command again. If the answer stays away, find out why that source hangs",
+            by_hand(
+                "run this command again. If the answer stays away, find out why that source hangs",
+            ),
         )
     })
 }
@@ -64,11 +67,11 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
             return Finding::error(
                 Code::DaemonStopped,
                 format!("Cannot connect to {daemon}: {}", Plain(error)),
-                format!(
+                by_hand(format!(
                     "run {} (if that fails, {} shows why)",
                     supervisor.command("start", daemon),
                     supervisor.log_command("-t", daemon)
-                ),
+                )),
             );
         }
     }
@@ -76,9 +79,9 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
     Finding::warning(
         Code::CheckFailed,
         format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
-        format!(
+        by_hand(format!(
             "run {} to see whether the daemon hangs or has failed",
             supervisor.log_command("-u", daemon)
-        ),
+        )),
     )
 }

@@ -5,6 +5,7 @@ use crate::base::NodeId;
 use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::AwaitedFor;
+use crate::report::fix::by_hand;
 use crate::report::health::HealthState;
 use crate::report::phrases::{sentence, set_arbiters, verb};
 
@@ -48,7 +49,7 @@ impl Case<'_> {
             let text = format!(
                 "The device casts no vote until all nodes count the same arbiters. It waits for {who}"
             );
-            Finding::warning(Code::Joining, text, remedy)
+            Finding::warning(Code::Joining, text, by_hand(remedy))
         };
         Some((HealthState::Waiting, finding))
     }
@@ -67,7 +68,7 @@ impl Case<'_> {
         }
         let text =
             format!("The device casts no vote until all nodes have joined. It waits for {who}");
-        Finding::warning(Code::Joining, text, remedy)
+        Finding::warning(Code::Joining, text, by_hand(remedy))
     }
 
     /// The nodes agree only on equal lists. Without an agreement, each of them counts whatever answers under its names.
@@ -81,7 +82,11 @@ impl Case<'_> {
             sentence(&self.nodes(others)),
             verb(others, "calls", "call"),
         );
-        let finding = Finding::warning(Code::ChangingArbiters, text, self.use_own_names(others));
+        let finding = Finding::warning(
+            Code::ChangingArbiters,
+            text,
+            by_hand(self.use_own_names(others)),
+        );
         Some((HealthState::ChangingArbiters, finding))
     }
 

@@ -6,6 +6,7 @@ use crate::base::NodeId;
 use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
+use crate::report::fix::by_hand;
 use crate::report::health::{HealthState, NoTakeOver};
 use crate::report::phrases::{sentence, set_arbiters};
 
@@ -22,10 +23,10 @@ impl Case<'_> {
                 "{hosts} replaces another arbiter, so it waits for all nodes. But {}",
                 self.down()
             ),
-            format!(
+            by_hand(format!(
                 "{}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}",
                 self.start_absent()
-            ),
+            )),
         );
         Some((HealthState::Waiting, finding))
     }
@@ -51,11 +52,11 @@ impl Case<'_> {
             format!(
                 "The other nodes use {agreed}, but corosync.conf of this node names {own}. This node is connected to neither"
             ),
-            format!(
+            by_hand(format!(
                 "if the arbiter was replaced while this node was down, leave {own} off. Run corosync-qnetd-tool token --add \
                  CLUSTER on {agreed}, and the command that it prints on this node. If {own} is the new arbiter, start \
                  corosync-qnetd there, or repair the network to it"
-            ),
+            )),
         );
         Some((HealthState::NoArbiter, finding))
     }
@@ -79,7 +80,7 @@ impl Case<'_> {
             remedy = format!("{remedy}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}");
         }
         let obstacle = obstacle.map(|text| format!(". All nodes must agree, but {text}"));
-        Finding::error(code, state + &obstacle.unwrap_or_default(), remedy)
+        Finding::error(code, state + &obstacle.unwrap_or_default(), by_hand(remedy))
     }
 
     /// Returns what keeps the nodes from changing their arbiters, and the fix.

@@ -5,6 +5,7 @@ use crate::base::Algorithm;
 use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::BackingServer;
+use crate::report::fix::by_hand;
 use crate::report::health::HealthState;
 use crate::report::phrases::verb;
 
@@ -18,7 +19,7 @@ impl Case<'_> {
         let remedy = "bring an arbiter back. Start a missing node only when it can reach this one";
         Some((
             HealthState::Forced,
-            Finding::error(Code::Forced, text, remedy),
+            Finding::error(Code::Forced, text, by_hand(remedy)),
         ))
     }
 

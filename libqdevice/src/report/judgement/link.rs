@@ -4,7 +4,7 @@ use super::{Case, Problem};
 use crate::report::checks::{Finding, Severity};
 use crate::report::code::Code;
 use crate::report::device::{BackingServer, FailureCause, LinkFailure};
-use crate::report::fix::{Fix, Step};
+use crate::report::fix::{Fix, Step, by_hand};
 use crate::report::health::HealthState;
 
 /// Why servers are not connected, and the fix.
@@ -26,11 +26,11 @@ impl Case<'_> {
                  only up to {limit} ms",
                 self.hosts(is_slow)
             ),
-            format!(
+            by_hand(format!(
                 "relieve the network to the arbiter. Or set timeout: {} in section quorum.device of corosync.conf on every \
                  node, and run corosync-cfgtool -R",
                 round_trip.saturating_mul(4).next_multiple_of(1_000)
-            ),
+            )),
         );
         if let Some(stalled) = self
             .report
@@ -41,7 +41,7 @@ impl Case<'_> {
                 "corosync-qdevice has stood still for {stalled} ms, so it has read the replies of {} too late for the vote",
                 self.hosts(is_slow)
             );
-            finding.remedy = Some(STALL_FIX.into());
+            finding.remedy = Some(by_hand(STALL_FIX));
         }
         let counting = self.servers.iter().filter(|one| one.counts);
         let fast = counting
@@ -86,21 +86,23 @@ impl Case<'_> {
                     "{} rejects this node, because another client with this cluster_name and node id is connected",
                     first.host
                 ),
-                remedy: Fix::from(RENAME_CLUSTER).or("If this node has just restarted, wait some seconds instead"),
+                remedy: by_hand(RENAME_CLUSTER)
+                    .or("If this node has just restarted, wait some seconds instead"),
             },
             _ if failure.is_some_and(LinkFailure::is_of_tls) => Lost {
                 code: unexplained,
                 text: not_connected,
-                remedy: "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server"
-                    .into(),
+                remedy: by_hand(
+                    "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server",
+                ),
             },
             Some(FailureCause::Tls | FailureCause::Unknown) | None => Lost {
                 code: unexplained,
                 text: not_connected,
-                remedy: format!(
+                remedy: by_hand(format!(
                     "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool doctor \
                      there shows why it rejects this node"
-                ).into(),
+                )),
             },
         })
     }
@@ -120,7 +122,7 @@ fn differs(host: &str, key: &str) -> Lost {
 /// Returns the fix for nodes with different values of a key in section `quorum.device.net`.
 pub fn same_on_all_nodes(key: &str) -> Fix {
     let edit = format!("make quorum.device.net.{key} the same in corosync.conf on all nodes");
-    Fix::from(edit).then([Step::Reload, Step::RestartDaemons])
+    by_hand(edit).then([Step::Reload, Step::RestartDaemons])
 }
 
 /// Fix for two clusters with one name.

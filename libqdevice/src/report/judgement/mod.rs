@@ -12,7 +12,7 @@ pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 use super::checks::{Finding, Severity};
 use super::code::Code;
 use super::device::{AgreementReport, BackingServer, ConnectionState, DeviceReport};
-use super::fix::{Fix, Step};
+use super::fix::{Fix, Step, by_hand};
 use super::health::{Health, HealthState, NoTakeOver};
 use super::phrases::{nodes, sentence, verb};
 use super::quorum::QuorumView;
@@ -127,7 +127,7 @@ impl<'a> Case<'a> {
         }
         Some((
             HealthState::OtherName,
-            Finding::error(Code::OtherName, text, remedy),
+            Finding::error(Code::OtherName, text, by_hand(remedy)),
         ))
     }
 
@@ -149,8 +149,10 @@ impl<'a> Case<'a> {
             format!(
                 "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
             ),
-            "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. Then, on every node, run \
+            by_hand(
+                "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. Then, on every node, run \
              corosync-qdevice-tool arbiters set NAME, with the names of all arbiters",
+            ),
         );
         Some((HealthState::NamedTwice, finding))
     }
@@ -164,11 +166,11 @@ impl<'a> Case<'a> {
                 "This node casts no vote, because {who} could be quorate without it: a corosync that has just started \
                  expects too few votes"
             ),
-            format!(
+            by_hand(format!(
                 "{}. When all nodes have joined this one, set quorum.expected_votes to {needed} in corosync.conf on every \
                  node, and run corosync-cfgtool -R",
                 self.start_absent()
-            ),
+            )),
         );
         Some((HealthState::UnsafeVotes, finding))
     }
@@ -211,7 +213,7 @@ impl<'a> Case<'a> {
                 ", and this node has no vote"
             }
         );
-        let mut finding = Finding::error(Code::CannotStore, text, remedy);
+        let mut finding = Finding::error(Code::CannotStore, text, by_hand(remedy));
         if !is_the_cause {
             finding.severity = Severity::Warning;
         }
@@ -243,7 +245,7 @@ impl<'a> Case<'a> {
             let start = format!("{}, or {}", self.nodes(&self.absent), lost.remedy);
             if lost.code == Code::NoArbiter && self.is_cut_off() {
                 let check = "this node reaches no other machine, so check its own network first";
-                format!("{check}. If that works, start {start}").into()
+                by_hand(format!("{check}. If that works, start {start}"))
             } else {
                 Step::StartNodes(start).into()
             }
@@ -275,9 +277,9 @@ impl<'a> Case<'a> {
             let finding = Finding::warning(
                 Code::Waiting,
                 format!("This node waits for the vote of {hosts}"),
-                format!(
+                by_hand(format!(
                     "wait some seconds. If it lasts, run corosync-qnetd-tool explain on {hosts}"
-                ),
+                )),
             );
             return Some((HealthState::Waiting, finding));
         }
@@ -287,7 +289,7 @@ impl<'a> Case<'a> {
             Finding::error(
                 Code::NotChosen,
                 text + ", although all nodes are in it",
-                format!("run corosync-qnetd-tool doctor on {hosts}"),
+                by_hand(format!("run corosync-qnetd-tool doctor on {hosts}")),
             )
         } else {
             let heuristics = match self.report.heuristics.latest {
@@ -311,7 +313,9 @@ impl<'a> Case<'a> {
             Finding::error(
                 Code::NoQuorum,
                 "All nodes are here and this node has the vote, but votequorum expects more votes",
-                "run corosync-qdevice-tool doctor, which compares the votes with corosync.conf",
+                by_hand(
+                    "run corosync-qdevice-tool doctor, which compares the votes with corosync.conf",
+                ),
             )
         } else if waits_for_all {
             Finding::error(
@@ -347,11 +351,11 @@ impl<'a> Case<'a> {
             Finding::error(
                 Code::NodeApart,
                 text + ", but has a vote. If another arbiter gives it, both halves could serve after a split",
-                format!(
+                by_hand(format!(
                     "run corosync-qdevice-tool doctor on {who}. If an arbiter answers there, make cluster_name and \
                      quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a copy of an arbiter \
                      runs: corosync-qnetd-tool nodes on each machine shows the nodes that use it"
-                ),
+                )),
             )
         } else {
             let risk = match self.votequorum {
@@ -359,7 +363,7 @@ impl<'a> Case<'a> {
                 None => ". With a vote from elsewhere, both halves could serve after a split",
             };
             let remedy = format!("run corosync-qdevice-tool doctor on {who}");
-            Finding::warning(Code::NodeApart, text + risk, remedy)
+            Finding::warning(Code::NodeApart, text + risk, by_hand(remedy))
         };
         Some((HealthState::NodeApart, finding))
     }
@@ -406,7 +410,7 @@ impl<'a> Case<'a> {
         let finding = Finding::warning(
             Code::HeuristicsFail,
             "The heuristics of this node fail. In a split, a half whose nodes pass goes on instead",
-            "run corosync-qdevice-tool heuristics to see which command fails",
+            by_hand("run corosync-qdevice-tool heuristics to see which command fails"),
         );
         Some((HealthState::HeuristicsFail, finding))
     }

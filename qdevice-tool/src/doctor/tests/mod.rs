@@ -8,7 +8,7 @@ use super::*;
 use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
 use libqdevice::base::{NodeId, NodeState};
 use libqdevice::report::checks::text;
-use libqdevice::report::fix::{Place, Step};
+use libqdevice::report::fix::{Place, Step, by_hand};
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
 use serde_json::{from_value, json};
 use std::collections::BTreeMap;
@@ -315,7 +315,7 @@ fn deleted_node_is_not_called_down() {
 
 #[test]
 fn own_certificate_is_not_blamed_on_the_server() {
-    let cause = Finding::error(Code::WrongCertificate, "It is revoked", "enrol");
+    let cause = Finding::error(Code::WrongCertificate, "It is revoked", by_hand("enrol"));
     for (quorate, count) in [(true, 1), (false, 2)] {
         let situation = Node::new(&conf()).running(|_, report| {
             (report.link.state, report.quorate) = (ConnectionState::Connecting, quorate);
@@ -338,7 +338,11 @@ fn force_quorum_stays_beside_a_lost_name_server() {
         report.link.state = ConnectionState::ConnectFailed;
         report.membership.pop();
     });
-    let cause = Finding::error(Code::NameUnresolved, "No such name", "add the name");
+    let cause = Finding::error(
+        Code::NameUnresolved,
+        "No such name",
+        by_hand("add the name"),
+    );
     situation.network.tests.push(cause);
     let text = status(&situation);
     assert!(

@@ -3,6 +3,7 @@
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy, Unknown, Watchdog};
 use libqdevice::report::HeuristicsMode;
+use libqdevice::report::fix::by_hand;
 
 fn healthy() -> Situation {
     Node::new(&conf()).running(|_, _| {})
@@ -70,7 +71,7 @@ fn late_check_delays_only_a_reboot() {
     situation.late = Some(Finding::warning(
         Code::CheckFailed,
         "A disk is late",
-        "wait",
+        by_hand("wait"),
     ));
     let verdict = diagnose(&situation).verdict;
     assert_eq!(
@@ -102,7 +103,7 @@ fn broken_hook_or_heuristics_allow_a_reboot() {
         situation
             .machine
             .file_tests
-            .push(Finding::error(code, "It fails", "repair it"));
+            .push(Finding::error(code, "It fails", by_hand("repair it")));
         assert_eq!(reasons(&situation), "", "{code:?}");
     }
 }

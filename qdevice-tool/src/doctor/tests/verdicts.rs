@@ -3,6 +3,7 @@
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy};
 use libqdevice::report::HeuristicsMode;
+use libqdevice::report::fix::by_hand;
 
 #[test]
 fn verdict_includes_reboot_and_reset() {
@@ -93,7 +94,7 @@ fn name_of_other_node_can_lead_to_the_arbiter() {
 #[test]
 fn any_error_ends_the_verdict() {
     let mut situation = Node::new(&conf()).running(|_, _| {});
-    let found = Finding::warning(Code::Clock, "It is wrong", "set it");
+    let found = Finding::warning(Code::Clock, "It is wrong", by_hand("set it"));
     situation.machine.file_tests.push(found);
     assert_eq!(diagnose(&situation).verdict.survives, Some(true));
     situation.machine.file_tests[0].severity = Severity::Error;

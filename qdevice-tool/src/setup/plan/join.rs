@@ -16,7 +16,7 @@ use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport};
 use libqdevice::corosync_conf::{self, CorosyncConf, Remedy};
-use libqdevice::report::fix::{self, Fix, Place};
+use libqdevice::report::fix::{self, Fix, Place, by_hand};
 use libqdevice::report::{BackingServer, DeviceReport};
 use tool_common::problem::Problem;
 
@@ -25,7 +25,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         return enrol_ahead(wish, answers);
     };
     if node.corosync.is_none() && site.is_corosync_masked {
-        return refuse("corosync is masked", MASKED_FIX);
+        return refuse("corosync is masked", by_hand(MASKED_FIX));
     }
     if node.conf.text.key("totem.cluster_name").is_none() {
         let name =
@@ -133,7 +133,7 @@ fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(arbiter) = &wish.arbiter else {
         return refuse(
             "This machine has no corosync.conf with other nodes",
-            "add it to its cluster",
+            by_hand("add it to its cluster"),
         );
     };
     let mut plan = Plan::new(Goal::Enrolled);
@@ -172,7 +172,7 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
                     "The quorum device already has the algorithm {}",
                     present.word()
                 ),
-                Fix::from("leave out --algorithm").or(OTHER_ALGORITHM),
+                by_hand("leave out --algorithm").or(OTHER_ALGORITHM),
             );
         }
         return Ok(present);
@@ -196,7 +196,10 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     } else {
         return Ok(Algorithm::FfSplit);
     };
-    refuse(price, "if you want that, add --algorithm lms on every node")
+    refuse(
+        price,
+        by_hand("if you want that, add --algorithm lms on every node"),
+    )
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.
@@ -227,7 +230,9 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     if let (Some((arbiter, fault)), true) = (faults.first(), has_no_vote) {
         return refuse(
             format!("{arbiter} cannot be an arbiter of this node, because {fault}"),
-            "run corosync-qnetd-tool doctor there, or correct the arbiters in corosync.conf",
+            by_hand(
+                "run corosync-qnetd-tool doctor there, or correct the arbiters in corosync.conf",
+            ),
         );
     }
     Ok(())
@@ -255,7 +260,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
             format!(
                 "The device of another node has {of_others} votes, but that of this node would have {own}"
             ),
-            "use the same --algorithm on every node",
+            by_hand("use the same --algorithm on every node"),
         );
     }
     Ok(())
@@ -269,7 +274,7 @@ pub(super) fn check_written_device(node: Node<'_>, new: &CorosyncConf) -> Result
     {
         return refuse(
             format!("{}, {conflict}", node.conf.file.path()),
-            conflict.remedy.to_string(),
+            by_hand(conflict.remedy.to_string()),
         );
     }
     check_excluding_keys(node)
@@ -285,13 +290,13 @@ fn check_excluding_keys(node: Node<'_>) -> Result<()> {
         return Ok(());
     }
     let fix = match node.conf.file {
-        ConfFile::Own if node.site.sbd.is_some() => Fix::from(
+        ConfFile::Own if node.site.sbd.is_some() => by_hand(
             "follow the section SBD in cluster-tools.md of the manual. It prepares sbd first, so that you need to stop the \
              cluster only once",
         ),
         ConfFile::Own => Fix::new([fix::Step::StopCluster, fix::Step::AgainOnEveryNode]),
         ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared => {
-            Fix::from("remove that from /etc/pve/corosync.conf").then([
+            by_hand("remove that from /etc/pve/corosync.conf").then([
                 fix::Step::StopCluster,
                 fix::Step::StartCluster,
                 fix::Step::AgainOnEveryNode,

@@ -28,7 +28,7 @@ use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix, Place};
+use libqdevice::report::fix::{self, Fix, Place, by_hand};
 use tool_common::problem::Problem;
 use tool_common::service::Start;
 
@@ -54,7 +54,7 @@ fn check_file_exists(site: &Site) -> Result<()> {
     if has_device && matches!(site.conf, Ok(None)) {
         return refuse(
             format!("corosync runs with a quorum device, but {CONF} is missing"),
-            "copy that file from another node",
+            by_hand("copy that file from another node"),
         );
     }
     Ok(())
@@ -76,7 +76,7 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
             format!(
                 "{path} has lost the quorum device with which this node still runs, and this command would write another one"
             ),
-            RESTORE_DEVICE,
+            by_hand(RESTORE_DEVICE),
         );
     }
     Ok(())
@@ -207,7 +207,9 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
         let (path, edits) = (node.conf.file.path(), edits.join(", "));
         return refuse(
             format!("{path} has edits that corosync has not loaded: {edits}"),
-            "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+            by_hand(
+                "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+            ),
         );
     }
     Ok(())
@@ -233,9 +235,9 @@ pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
                 "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
                  reload until it starts again"
             ),
-            format!(
+            by_hand(format!(
                 "put {loaded} back into the file. Or stop the cluster on all nodes, including corosync, and start it again"
-            ),
+            )),
         );
     }
     Ok(())
@@ -300,7 +302,7 @@ impl Plan {
             if corosync.is_stuck_in_reload() {
                 return refuse(
                     "corosync takes no change, because its last reload has failed",
-                    "give every node the same corosync.conf, and run corosync-cfgtool -R",
+                    by_hand("give every node the same corosync.conf, and run corosync-cfgtool -R"),
                 );
             }
             self.steps.push(Step::Load);

@@ -10,7 +10,7 @@ use crate::site::{
 use anyhow::Result;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix};
+use libqdevice::report::fix::{self, Fix, by_hand};
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site) -> Result<Plan> {
@@ -130,7 +130,7 @@ fn check_expected_votes(node: Node<'_>) -> Result<()> {
         let path = node.conf.file.path();
         return refuse(
             format!("{path} has no quorum device, but still expects its votes"),
-            format!("remove {KEY} from that file on every node"),
+            by_hand(format!("remove {KEY} from that file on every node")),
         );
     }
     Ok(())

@@ -10,7 +10,7 @@ use crate::site::{Node, arbiters_of};
 use anyhow::Result;
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
-use libqdevice::report::fix::{self, Fix};
+use libqdevice::report::fix::{self, Fix, by_hand};
 
 /// Returns each list of arbiters that an absent node may count. The first one counts on this node.
 pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {
@@ -71,7 +71,7 @@ fn refuse_beside(hosts: &str, absent: &str) -> Result<()> {
         format!(
             "The earlier arbiter still answers at {hosts}, and can give its vote to {absent}. Both halves could then be quorate"
         ),
-        Fix::from("stop corosync-qnetd there, and leave it off").or(format!(
+        by_hand("stop corosync-qnetd there, and leave it off").or(format!(
             "If you start {absent}, or repair the network, the nodes can change the arbiter together"
         )),
     )

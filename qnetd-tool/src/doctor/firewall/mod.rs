@@ -6,6 +6,7 @@ mod rules;
 
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
+use libqdevice::report::fix::by_hand;
 use rules::{Chain, Outcome, outcome};
 use std::fs;
 use tool_common::doctor::no_permission;
@@ -71,7 +72,7 @@ impl Firewall {
                 format!(
                     "The firewall blocks port {port}: chain {name} of table {table} has no rule that accepts it"
                 ),
-                self.fix(table, name, port),
+                by_hand(self.fix(table, name, port)),
             ));
         }
         let finding = match first(Outcome::Unknown) {
@@ -87,10 +88,10 @@ impl Firewall {
                     "The firewall may block port {port} for the nodes: chain {name} of table {table} accepts only some \
                      connections, and not all nodes are connected"
                 ),
-                format!(
+                by_hand(format!(
                     "run corosync-qdevice-tool doctor on a node. If it cannot connect, {}",
                     self.fix(table, name, port)
-                ),
+                )),
             ),
         };
         self.is_complete.then_some(finding)
