@@ -24,11 +24,12 @@ use crate::site::{
     VOTE_SECTIONS, arbiters_of,
 };
 use crate::timeouts;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix, Place};
+use libqdevice::report::fix::{self, Fix, Place, by_hand};
+use tool_common::problem::Problem;
 use tool_common::service::Start;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
@@ -53,7 +54,7 @@ fn check_file_exists(site: &Site) -> Result<()> {
     if has_device && matches!(site.conf, Ok(None)) {
         return refuse(
             format!("corosync runs with a quorum device, but {CONF} is missing"),
-            "copy that file from another node",
+            by_hand("copy that file from another node"),
         );
     }
     Ok(())
@@ -75,7 +76,7 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
             format!(
                 "{path} has lost the quorum device with which this node still runs, and this command would write another one"
             ),
-            RESTORE_DEVICE,
+            by_hand(RESTORE_DEVICE),
         );
     }
     Ok(())
@@ -84,11 +85,14 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
 /// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
 fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
     match &answers.disk_fault {
-        Some(fault) if plan.steps.iter().any(Step::begins_wait) => bail!(
-            "corosync-qdevice could not write {}: {fault}. The cluster would get no vote. Fix: free space on that disk or \
-             make it writable, then run this command again",
-            site.daemon.settings.server_file
-        ),
+        Some(fault) if plan.steps.iter().any(Step::begins_wait) => {
+            let reason = format!(
+                "corosync-qdevice could not write {}: {fault}. The cluster would get no vote",
+                site.daemon.settings.server_file
+            );
+            let fix = "free space on that disk or make it writable, then run this command again";
+            bail!(Problem::by_hand(reason, fix))
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -203,7 +207,9 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
         let (path, edits) = (node.conf.file.path(), edits.join(", "));
         return refuse(
             format!("{path} has edits that corosync has not loaded: {edits}"),
-            "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+            by_hand(
+                "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+            ),
         );
     }
     Ok(())
@@ -229,9 +235,9 @@ pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
                 "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
                  reload until it starts again"
             ),
-            format!(
+            by_hand(format!(
                 "put {loaded} back into the file. Or stop the cluster on all nodes, including corosync, and start it again"
-            ),
+            )),
         );
     }
     Ok(())
@@ -296,7 +302,7 @@ impl Plan {
             if corosync.is_stuck_in_reload() {
                 return refuse(
                     "corosync takes no change, because its last reload has failed",
-                    "give every node the same corosync.conf, and run corosync-cfgtool -R",
+                    by_hand("give every node the same corosync.conf, and run corosync-cfgtool -R"),
                 );
             }
             self.steps.push(Step::Load);
@@ -354,11 +360,14 @@ impl Plan {
             let Some(host) = answers.hosts.get(name) else {
                 continue;
             };
-            ensure!(
-                host.processes.len() < 2,
-                "The addresses of {name} lead to different servers, so both halves of a split could get a vote. Fix: give each \
-                 server a name of its own"
-            );
+            if host.processes.len() > 1 {
+                bail!(Problem::by_hand(
+                    format!(
+                        "The addresses of {name} lead to different servers, so both halves of a split could get a vote"
+                    ),
+                    "give each server a name of its own"
+                ));
+            }
             if let Some(address) = host.unchecked_address() {
                 self.warnings.push(format!(
                     "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to \
@@ -378,12 +387,15 @@ impl Plan {
             return Ok(());
         }
         for arbiter in addresses(old) {
-            ensure!(
-                matches!(answers.of(&arbiter), Answer::Unreachable(_)),
-                "{arbiter} still answers. The nodes cannot change the port together, so a split could give two quorate halves. \
-                 Fix: start all nodes, because the cluster will have no arbiter for a while. Then stop the server on that \
-                 port, and run this command on every node"
-            );
+            if !matches!(answers.of(&arbiter), Answer::Unreachable(_)) {
+                bail!(Problem::by_hand(
+                    format!(
+                        "{arbiter} still answers. The nodes cannot change the port together, so a split could give two quorate halves"
+                    ),
+                    "start all nodes, because the cluster will have no arbiter for a while. Then stop the server on that \
+                     port, and run this command on every node"
+                ));
+            }
         }
         self.warnings.push(format!(
             "The nodes cannot change the port together. No earlier arbiter may run on port {} until every node has run this \
@@ -402,7 +414,8 @@ fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Re
     for (count, (name, host)) in hosts.iter().enumerate() {
         // One server counts once, so the vote would need more of the other arbiters.
         if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
-            bail!("{other} and {name} are the same machine. Fix: name each arbiter only once");
+            let reason = format!("{other} and {name} are the same machine");
+            bail!(Problem::by_hand(reason, "name each arbiter only once"));
         }
         if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
             weaknesses.push(on_node(name, place));
