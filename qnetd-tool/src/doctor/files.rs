@@ -31,10 +31,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
         return Some(Finding::error(
             Code::KeysUnreadable,
             format!("User {} of corosync-qnetd cannot read {shown}", user.0),
-            run_as_root(&format!(
-                "chown -R {} {shown} && chmod -R u+rwX {shown}",
-                user.0
-            )),
+            give_to(user, database),
         ));
     }
     for parent in database.ancestors().skip(1) {
@@ -143,13 +140,17 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
                 "User {} of corosync-qnetd cannot save votes in {shown}: {HARM}",
                 user.0
             ),
-            run_as_root(&format!(
-                "chown -R {} {shown} && chmod -R u+rwX {shown}",
-                user.0
-            )),
+            give_to(user, dir),
         ),
         Some(_) | None => Finding::ok(format!("Votes can be saved in {shown}")),
     }
+}
+
+/// Returns the fix that makes a user the owner of a directory. Without a slash behind a link, chown would change only the link.
+fn give_to((user, _): (u32, u32), dir: &Path) -> Fix {
+    let slash = if dir.is_symlink() { "/" } else { "" };
+    let dir = shell_word(&format!("{}{slash}", dir.display()));
+    run_as_root(&format!("chown -R {user} {dir} && chmod -R u+rwX {dir}"))
 }
 
 fn run_as_root(commands: &str) -> Fix {
@@ -231,6 +232,21 @@ mod tests {
         apply(finding.remedy.as_deref());
         chown(dir.path().join("noise.txt"), Some(0), Some(0)).unwrap();
         assert_eq!(check_access(dir.path(), USER), None);
+    }
+
+    #[test]
+    fn proposed_owner_can_save_votes_behind_a_link() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let (state, link) = (dir.path().join("state"), dir.path().join("link"));
+        fs::create_dir(&state).unwrap();
+        std::os::unix::fs::symlink(&state, &link).unwrap();
+        let finding = check_state(&link, Some(USER));
+        assert_eq!(finding.code, Code::StateUnwritable);
+        apply(finding.remedy.as_deref());
+        assert_eq!(check_state(&link, Some(USER)).severity, Severity::Ok);
     }
 
     #[test]
