@@ -24,6 +24,10 @@ impl LeftVote {
     }
 
     /// Returns the text to store.
+    #[expect(
+        clippy::missing_panics_doc,
+        reason = "JSON can hold every value of this type"
+    )]
     pub fn to_text(&self) -> String {
         serde_json::to_string(self).expect("all keys are texts, and all values are numbers")
     }
