@@ -12,7 +12,7 @@ services:
     environment:
       # A volume without certificates gets new ones, unless there is a backup in restore/qnetd.tar.
       INITIALIZE: ${INITIALIZE:-1}
-    volumes: &volumes
+    volumes:
       - qnetd:/data
       - ./restore:/restore:ro,z
     read_only: true
@@ -31,7 +31,7 @@ services:
     ports: ["2222:2222"]
     environment:
       SSH_KEY: ${SSH_KEY:-}
-    volumes: *volumes
+    volumes_from: ["container:${ARBITER:-qnetd}"]
     cap_drop: [ALL]
     security_opt: [no-new-privileges]
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::problem::Problem;
+use tool_common::supervisor::{Supervisor, engine};
 use tool_common::tool::Exit;
 
 #[derive(Debug, Args)]
@@ -94,6 +95,18 @@ pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
 fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
     let was_running = server.is_running();
     let has_nodes = was_running && has_plain_nodes(server)?;
+    let supervisor = Supervisor::find();
+    if was_running && supervisor == Supervisor::Container {
+        let restore = "run --rm -i --volumes-from CONTAINER --entrypoint corosync-qnetd-certutil IMAGE --restore - <FILE";
+        let [stop, start] = ["stop", "start"].map(|action| supervisor.command(action, QNETD.0));
+        bail!(Problem::by_hand(
+            "The server must stop for this, which would end this container",
+            format!(
+                "on the host, run {stop} && {} {restore} && {start}",
+                engine()
+            )
+        ));
+    }
     let backup = server.certificates.check_restore(file)?;
     let danger = "If this server takes the name or address of the one that wrote the file, that one must stay off. Otherwise both \
                   halves of a cluster can get a vote.";

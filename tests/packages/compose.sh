@@ -81,7 +81,7 @@ fresh_container() {
     follow $container_guide 'With Compose'
     soon "both nodes have the vote" container_votes
     check "the doctor finds nothing" has_clean_doctor
-    check "the backup is whole" runs server 'tar -tf qnetd.tar | grep key4.db'
+    backup_and_restore
     check "the service for the set-up is off" on server "! $engine ps -a | grep setup"
     check "the image has no sshd" contained "sh -c 'test -e /usr/bin/start && ! command -v sshd /usr/sbin/sshd'"
     check "the daemon cannot gain rights" on server 'grep "NoNewPrivs:.*1" /proc/$(pidof corosync-qnetd)/status'
@@ -89,6 +89,25 @@ fresh_container() {
     splits Yes No
     step node1 "$tool remove --yes"
     step node2 "$tool remove --yes"
+}
+
+backup_and_restore() {
+    local fix
+    documented server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar' $container_guide
+    typed server 'docker compose down -v'
+    for fix in 'cp qnetd.tar restore/old.tar|has another name' 'chmod 700 restore|Cannot read the folder'; do
+        on server "cd /root/give && ${fix%|*}"
+        refuses server "$engine run --rm -v /root/give/restore:/restore -e INITIALIZE=1 $image" "${fix#*|}"
+    done
+    on server 'cd /root/give && rm restore/old.tar && chmod 755 restore'
+    typed server 'docker compose up -d'
+    container_serves
+    refuses server "$engine exec -i qnetd corosync-qnetd-tool restore - --yes </root/give/qnetd.tar" 'The server must stop'
+    fix=$(on server "sed -e 's/.*on the host, run //' -e s/CONTAINER/qnetd/g -e 's#IMAGE#$image#' -e s/FILE/qnetd.tar/ /run/refusal")
+    step server "$fix"
+    container_serves
+    follow $container_guide 'Back up and restore'
+    tries=120 soon "with the restored identity, both nodes have the vote" container_votes
 }
 
 with_pvecm() {
@@ -151,6 +170,10 @@ FILE
     check "the database is the same" test "$before" = "$(on server 'cat /srv/own/data/qnetd/nssdb/*.db | sha256sum')"
     check "the doctor finds nothing" has_clean_doctor
     check "it makes a token" contained 'corosync-qnetd-tool token trial --add --host 10.0.0.1'
+    typed server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup'
+    soon "the service for pvecm has the CA of this container" on server \
+        "$engine exec qnetd-setup cat /etc/corosync/qnetd/nssdb/qnetd-cacert.crt | cmp - /srv/of-c/qnetd/nssdb/qnetd-cacert.crt"
+    typed server 'docker rm -f qnetd-setup'
     splits Yes No
     on server "sed -i 's#$image#localhost/c-qnetd#' /srv/own/compose.yaml"
     typed server "$own"
@@ -159,7 +182,7 @@ FILE
 
     for place in qnetd qnetd/nssdb; do
         on server 'rm -rf /srv/copy && cp -a /srv/of-c /srv/copy'
-        step server "$engine run -d --name qnetd -p 5403:5403 -v /srv/copy/$place:/etc/corosync/$place -e INITIALIZE=1 $image"
+        step server "$engine run -d --name qnetd -p 5403:5403 -v /srv/copy/$place:/etc/corosync/$place --read-only --tmpfs /run -e INITIALIZE=1 $image"
         tries=120 soon "with a volume on /etc/corosync/$place, both nodes have the vote" container_votes
         removes_container
     done
@@ -192,7 +215,8 @@ follows_owner_fix() {
 }
 other_owners() {
     say "Volumes of other users"
-    on server 'mkdir /srv/nas'
+    on server 'mkdir /srv/nas /srv/empty'
+    follows_owner_fix '-v /srv/empty:/etc/corosync/qnetd/nssdb -e INITIALIZE=1'
     follows_owner_fix '-v /srv/nas:/data -e INITIALIZE=1'
     follows_owner_fix '-v /srv/nas:/data --user 1026'
 }

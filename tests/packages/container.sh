@@ -99,8 +99,8 @@ soon "started again it serves" joined /usr/bin/corosync-qnetd-tool -s
 check "with the certificates of before" has_kept "$before"
 ends
 chown -R root:root "$work/volume/qnetd/nssdb"
-check "certificates of another user stop it, and it does not propose new ones" refuses 'chown -R 5403:5403'
-INITIALIZE=1 check "nor does it make new ones when asked to" refuses 'chown -R 5403:5403'
+check "certificates of another user stop it, and it does not propose new ones" refuses 'chown -R 5403 '
+INITIALIZE=1 check "nor does it make new ones when asked to" refuses 'chown -R 5403 '
 # On the host, the user 5403 of this container is nobody.
 chown -R $nobody:$nobody "$work/volume"
 contained /usr/bin/start -s req >>"$work/qnetd.log" 2>&1 &
@@ -109,7 +109,7 @@ soon "after that fix it serves" joined /usr/bin/corosync-qnetd-tool -s
 check "with the certificates of before" has_kept "$before"
 ends
 check "its identity moves to a file" moves
-check "and then it does not start" refuses
+check "and then it does not start" refuses 'has moved'
 
 say "A further arbiter, from a backup"
 rm -rf "$work"/volume/*

@@ -128,6 +128,7 @@ documented() {
 typed() {
     local command=${2/#apt install /apt-get install -y -q }
     if [ "${engine:-}" = podman ]; then
+        command=${command/--profile/--podman-run-args=\'--volumes-from qnetd\' --profile}
         command=${command/docker compose/podman-compose}
         command=${command//docker /podman }
     fi

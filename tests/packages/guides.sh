@@ -498,6 +498,7 @@ guide_compose() {
         documented $name 'podman load -i corosync-qnetd-VERSION.oci.tar' $guide
     done
     follow $guide 'With Compose'
+    documented server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar' $guide
     for node in server2 server3; do
         on server 'cat /root/give/qnetd.tar' | on $node 'cat >/root/give/qnetd.tar'
         follow $guide 'A second and third arbiter'

@@ -50,7 +50,7 @@ impl Supervisor {
 }
 
 /// Returns the program that runs this container. Only podman creates that file.
-fn engine() -> &'static str {
+pub fn engine() -> &'static str {
     if Path::new("/run/.containerenv").exists() {
         "podman"
     } else {

@@ -8,6 +8,7 @@ use crate::site::{
     CLUSTER_SECTIONS, ConfFile, Corosync, Daemon, END_TRACKED_VOTES, Node, Process, Site, TWO_NODE,
 };
 use anyhow::Result;
+use libqdevice::base::Algorithm;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::fix::{self, Fix, by_hand};
@@ -72,6 +73,10 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
         edits.extend(end_two_node(node));
     }
     plan.warnings.extend(lost_settings(&node.conf.text));
+    if node.conf.text.algorithm() == Algorithm::Lms {
+        let text = "If you join again, keep the algorithm with --algorithm lms.";
+        plan.notes.push(text.to_owned());
+    }
     let new = plan.change(node, Edits(edits))?;
     if reloads {
         plan.reload(node, &new)?;

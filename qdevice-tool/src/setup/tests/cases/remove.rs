@@ -36,6 +36,9 @@ fn remove_lists_the_settings_that_join_does_not_write() {
         "quorum.device.heuristics.exec_a: /bin/a -b",
     ];
     assert_eq!(listed(&world), expected);
+    let site = joined(2, Algorithm::Lms).site(0);
+    let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
+    assert!(plan.notes.concat().contains("--algorithm lms"));
 }
 
 #[test]
