@@ -56,7 +56,7 @@ guide_daily_questions() {
     all_are_back
     since=$(date +%s)
     "$here/sysboot.sh" down node2
-    soon "node1 goes on" has_served_since "$since"
+    soon "node1 keeps its quorum" has_served_since "$since"
     reboots node1
     tries=120 soon "also after its reboot" is_quorate_alone
     boots node2

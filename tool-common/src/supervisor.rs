@@ -3,7 +3,7 @@
 use libqdevice::base::shell_word;
 use std::path::Path;
 
-/// What starts a daemon, and keeps its options and its log.
+/// The program that starts a daemon, and keeps its options and its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Supervisor {
     Systemd,

@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compiled_files_leave_the_crate_and_its_checksums() {
+    fn removes_binaries_and_their_checksums() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name| folder.path().join(name);
         fs::write(path("lib.rs"), "// MZ").unwrap();

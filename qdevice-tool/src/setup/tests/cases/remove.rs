@@ -19,7 +19,7 @@ fn unfinished_join_gives_two_node_back() {
 }
 
 #[test]
-fn remove_lists_the_settings_that_join_does_not_write() {
+fn remove_lists_own_settings() {
     let listed = |world: &World| {
         let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
         let warnings = plan.warnings.join("\n");
