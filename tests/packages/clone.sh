@@ -19,6 +19,7 @@ commands=0
 # builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
 builds() {
     local sampler
+    on node1 ': >/run/times'
     (while sleep 0.5; do on node1 "ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'"; done) >"$work/memory" &
     sampler=$!
     check "node1: $1" online node1 "cd /root/give && $1 && times >/run/times"
