@@ -250,11 +250,13 @@ odd_starts() {
 # The container lacks the system calls that Linux has got since 3.10. It keeps getrandom, because OpenSSL does without that only if
 # uname shows an old kernel.
 old_kernel() {
-    local calls='renameat2 memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
+    local name calls='renameat2 memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
         pidfd_send_signal clone3 close_range openat2 faccessat2 epoll_pwait2 fchmodat2 sched_getattr'
     say "The system calls of Linux 3.10"
     on server "jq -n '{defaultAction: \"SCMP_ACT_ALLOW\", syscalls: [{action: \"SCMP_ACT_ERRNO\", errnoRet: 38, names: \$ARGS.positional}]}' \
         --args $(xargs <<<"$calls") >/srv/old.json"
+    # They would fail at the new CA, which the doctor reports.
+    for name in node1 node2; do on $name 'systemctl stop corosync-qdevice'; done
     step server "$engine run -d --name qnetd -p 5403:5403 --security-opt seccomp=/srv/old.json -e INITIALIZE=1 $image"
     container_serves
     check "backup FILE works" contained 'corosync-qnetd-tool backup /data/qnetd.tar'
