@@ -11,7 +11,7 @@ services:
     ports: ["5403:5403"]
     environment:
       # A volume without certificates gets new ones, unless there is a backup in restore/qnetd.tar.
-      INITIALIZE: ${INITIALIZE:-1}
+      INITIALIZE: "1"
     volumes:
       - qnetd:/data
       - ./restore:/restore:ro,z
