@@ -25,10 +25,9 @@ pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
 pub use shared::env::Env;
 pub use shared::join_link::{Rules, Terms};
 pub use shared::listing::Listing;
-pub use shared::option_values::token_values;
+pub use shared::option_values;
 pub use shared::options::{node_command, server_command};
 
-use chrono::Utc;
 use libqdevice::certs::Side;
 use node::operation::NodeOperation;
 use node::{database, lockout};
@@ -152,10 +151,9 @@ fn run<Operation>(
 /// Runs `--check`. Returns the exit status.
 fn check(env: &mut Env<'_>, side: Side, format: Format) -> Result<u8, Failure> {
     let mut findings = Findings::of(side);
-    let now = Utc::now();
     match side {
-        Side::Server => server::check::check(env, now, &mut findings),
-        Side::Node => node::check::check(env, now, &mut findings),
+        Side::Server => server::check::check(env, &mut findings),
+        Side::Node => node::check::check(env, &mut findings),
     }
     let result = findings.show(env, format);
     // The results use 1 and 2.

@@ -1,6 +1,6 @@
 //! Implements `--forecast`: shows the effect of every single failure.
 
-use crate::doctor::{self, Names};
+use crate::doctor::{self, Purpose};
 use crate::site::Votequorum;
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::ipc::QdeviceJson;
@@ -19,8 +19,8 @@ pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
 }
 
 fn show(context: &Context, votequorum: Votequorum) -> Exit {
-    let socket = doctor::daemon_socket(&context.socket);
-    let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Names::Always);
+    let socket = tool_common::doctor::qdevice_socket(&context.socket);
+    let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Purpose::Forecast);
     let Some(mut forecast) = doctor::forecast(&situation) else {
         return context.tool.failed(&fault(Source::at(&socket), votequorum));
     };

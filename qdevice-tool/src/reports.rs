@@ -1,6 +1,6 @@
 //! The commands that ask the daemon for a report and print it.
 
-use crate::doctor::Names;
+use crate::doctor::Purpose;
 use crate::site::Votequorum;
 use crate::{doctor, explain, metrics, table};
 use libqdevice::ipc::{Command, QdeviceJson};
@@ -69,7 +69,7 @@ pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: Metric
             // Without quorum the metric is absent, and the diagnosis would search the journal.
             let survives = if status.quorate {
                 let (_, diagnosis) =
-                    doctor::diagnose_quickly(daemon.socket(), votequorum, Names::IfSafe);
+                    doctor::diagnose_quickly(daemon.socket(), votequorum, Purpose::Verdict);
                 diagnosis.verdict.survives
             } else {
                 None

@@ -1,6 +1,6 @@
 //! The command `status`: the verdict about the cluster, then its nodes and arbiters.
 
-use crate::doctor::{self, Diagnosis, Names, Situation, Verdict};
+use crate::doctor::{self, Diagnosis, Purpose, Situation, Verdict};
 use crate::site::{Votequorum, not_joined};
 use libqdevice::base::{Algorithm, NodeId, NodeName, NodeState, Protection, Vote};
 use libqdevice::io::clock;
@@ -17,9 +17,9 @@ use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum, timeout: TimeoutOption) -> Exit {
-    let socket = doctor::daemon_socket(&context.socket);
+    let socket = tool_common::doctor::qdevice_socket(&context.socket);
     let (situation, diagnosis) = deadline::within(timeout.limit(), || {
-        doctor::diagnose_quickly(&socket, votequorum, Names::IfSafe)
+        doctor::diagnose_quickly(&socket, votequorum, Purpose::Status)
     });
     let summary = Summary::of(&situation, diagnosis, clock::heading("qdevice-summary"));
     let printed = match context.format {
@@ -252,16 +252,9 @@ impl Summary {
 
 /// Returns the first problem. Without one, a daemon that sends no report is worth a line: it is the C program.
 fn worst_finding(situation: &Situation, diagnosis: &Diagnosis) -> Option<Finding> {
-    let Some(worst) = diagnosis.problems().next() else {
-        let silence = situation.silence.clone();
-        return silence.filter(|finding| finding.severity == Severity::Ok);
-    };
-    // The first line of the output has the quorum.
-    let text = worst.text.trim_start_matches("No quorum. ").to_owned();
-    Some(Finding {
-        text,
-        ..worst.clone()
-    })
+    let silence = situation.silence.as_ref();
+    let of_c_daemon = silence.filter(|finding| finding.severity == Severity::Ok);
+    diagnosis.problems().next().or(of_c_daemon).cloned()
 }
 
 fn nodes(situation: &Situation) -> Vec<Node> {

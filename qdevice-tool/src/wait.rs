@@ -31,7 +31,7 @@ pub(super) fn run(context: &Context, votequorum: Votequorum, goal: Goal, limit: 
     let missing = wait(limit, || match goal {
         Goal::Votes => missing_votes(votequorum),
         Goal::SafeReboot => {
-            let socket = doctor::daemon_socket(&context.socket);
+            let socket = tool_common::doctor::qdevice_socket(&context.socket);
             let diagnosis = doctor::diagnose_before_reboot(&socket, votequorum);
             unchecked.clone_from(&diagnosis.verdict.unchecked);
             diagnosis.reasons_against_reboot()

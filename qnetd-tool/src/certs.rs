@@ -4,7 +4,7 @@ use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use corosync_net_certutil::{
-    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, token_values,
+    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
 };
 use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
 use libqdevice::ipc::QnetdJson;
@@ -32,13 +32,13 @@ pub(crate) struct TokenCommand {
 #[derive(Debug, Args)]
 pub(crate) struct TokenOptions {
     /// Address at which the nodes reach this server, with :PORT if needed
-    #[arg(long, value_name = "HOST", value_parser = token_values::host)]
+    #[arg(long, value_name = "HOST", value_parser = option_values::host)]
     host: Option<(String, u16)>,
     /// Lifetime of the token, such as 30m or 2d
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = token_values::lifetime)]
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = option_values::ttl)]
     ttl: std::time::Duration,
     /// Number of nodes that can use the token
-    #[arg(long, value_name = "NUMBER", default_value = "16", value_parser = token_values::uses)]
+    #[arg(long, value_name = "NUMBER", default_value = "16", value_parser = option_values::uses)]
     uses: u32,
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct RevokeOptions {
     #[arg(long, conflicts_with = "node")]
     tokens: bool,
     /// Revoke the certificate with this SHA-256, as certs list shows it
-    #[arg(long, value_name = "SHA256", conflicts_with_all = ["cluster", "node", "tokens"], value_parser = token_values::fingerprint)]
+    #[arg(long, value_name = "SHA256", conflicts_with_all = ["cluster", "node", "tokens"], value_parser = option_values::fingerprint)]
     fingerprint: Option<Fingerprint>,
     #[command(flatten)]
     change: ChangeOptions,

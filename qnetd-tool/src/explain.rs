@@ -105,7 +105,7 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
             let winner = format!(
                 "The partition of {} wins, because {}",
                 words::nodes(names, &nodes),
-                words::because(*reason)
+                reason.clause()
             );
             let tie_breaker = if *reason == VoteReason::TieBreaker {
                 format!(" ({})", words::tie_breaker(names, cluster.tie_breaker))
@@ -314,7 +314,7 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
         lines.push(format!("{who} would have the vote."));
     }
     lines.push(match &outcome.finding {
-        Finding::Partition { reason, .. } => format!("Why: {}.", words::because(*reason)),
+        Finding::Partition { reason, .. } => format!("Why: {}.", reason.clause()),
         finding @ (Finding::NotJudged | Finding::Unsettled | Finding::Nobody) => {
             format!("Why: {}.", words::finding(names, finding))
         }

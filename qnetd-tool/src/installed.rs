@@ -39,9 +39,7 @@ pub(crate) struct Installed {
 impl Installed {
     /// Reads the options of the server. Fails if the caller may not read its certificates.
     pub(crate) fn find(context: &Context) -> Result<Self> {
-        let socket = doctor::socket(&context.socket, QNETD.0, |settings: QnetdSettings| {
-            settings.local_socket_file
-        });
+        let socket = doctor::qnetd_socket(&context.socket);
         let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
         let settings: QnetdSettings = options.settings();
         let dir = PathBuf::from(settings.nss_db_dir);

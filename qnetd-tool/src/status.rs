@@ -102,7 +102,7 @@ impl<'a> Cluster<'a> {
             keeps_vote: verdict.keeps_vote,
             survives_node_failure: verdict.survives_node_failure,
             connected: report.nodes.iter().map(|node| node.id).collect(),
-            missing: words::missing(report),
+            missing: report.missing(),
             report,
             problem: diagnosis.problems.first(),
         }

@@ -30,7 +30,7 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
         change.confirm(&format!(
             "This server will give the vote without {}. That causes split brain if the earlier server still runs and \
              a missing node reaches it.",
-            words::nodes(&cluster.names(), &words::missing(&cluster))
+            words::nodes(&cluster.names(), &cluster.missing())
         ))?;
         let request = TextRequest {
             cluster: Some(name.as_bytes().to_vec()),

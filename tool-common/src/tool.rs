@@ -71,12 +71,7 @@ impl Tool {
         match ask(daemon, &line, out, err) {
             Ok(Status::Ok) => Exit::Done,
             Ok(Status::Error) => Exit::Refused,
-            // A reader like `head` closed the pipe.
-            Err(AskError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Done,
-            Err(error) => {
-                let _ = writeln!(err, "{}: {error}", self.name);
-                exit_of(&error)
-            }
+            Err(error) => self.failed(&Failed::Ask(error)),
         }
     }
 
@@ -106,36 +101,24 @@ impl Tool {
     }
 
     pub fn failed(self, fault: &Failed) -> Exit {
-        match fault {
-            Failed::Connect(error) => self.cannot_connect(error),
+        let exit = match fault {
+            Failed::Connect(error) => return self.cannot_connect(error),
             Failed::Refused(text) => {
                 let _ = write!(io::stderr(), "Error: {text}");
-                Exit::Refused
+                return Exit::Refused;
             }
+            // A reader like `head` closed the pipe.
             Failed::Ask(AskError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
-                Exit::Done
+                return Exit::Done;
             }
-            Failed::Ask(error) => {
-                self.complain(error);
-                exit_of(error)
-            }
-            Failed::Late => {
-                self.complain(fault);
-                Exit::Unreachable
-            }
-            Failed::NoJson => {
-                self.complain(fault);
-                Exit::Refused
-            }
-            Failed::NoCluster(_) | Failed::Split(_) => {
-                self.complain(fault);
-                Exit::Usage
-            }
-            Failed::NotSendable(_) | Failed::NotRead(_) | Failed::Quorum(_) => {
-                self.complain(fault);
-                Exit::Internal
-            }
-        }
+            Failed::Ask(error) => exit_of(error),
+            Failed::Late => Exit::Unreachable,
+            Failed::NoJson => Exit::Refused,
+            Failed::NoCluster(_) | Failed::Split(_) => Exit::Usage,
+            Failed::NotSendable(_) | Failed::NotRead(_) | Failed::Quorum(_) => Exit::Internal,
+        };
+        self.complain(fault);
+        exit
     }
 
     pub fn complain(self, what: &dyn Display) {

@@ -13,18 +13,11 @@ pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
     host.map_or_else(|| id.to_string(), |host| format!("{id} {host}"))
 }
 
-/// Returns the configured nodes of a cluster that are not connected.
-///
-/// Only the node lists with the highest `config_version` count, because older ones may still name a deleted node.
-pub fn missing(cluster: &ClusterReport) -> Vec<NodeId> {
-    cluster.missing()
-}
-
 /// Proposes how a cluster that had another server before gets the vote from this one.
 pub fn take_over(cluster: &ClusterReport) -> String {
     format!(
         "Connect {} to this server, or run corosync-qnetd-tool take-over {} if the other server no longer runs",
-        nodes(&cluster.names(), &missing(cluster)),
+        nodes(&cluster.names(), &cluster.missing()),
         shell_word(&cluster.name)
     )
 }
@@ -46,11 +39,6 @@ pub fn tie_breaker(names: &NodeNames, tie_breaker: TieBreaker) -> String {
     }
 }
 
-/// Returns the reason of a vote as a clause, such as `it has more than half of the configured nodes`.
-pub const fn because(reason: VoteReason) -> &'static str {
-    reason.clause()
-}
-
 /// Returns the reason for the vote of a node as a clause.
 pub fn why(change: &VoteChange) -> &'static str {
     match (change.reason, change.new) {
@@ -58,7 +46,7 @@ pub fn why(change: &VoteChange) -> &'static str {
             "the arbiter has chosen the partition of this node"
         }
         (VoteReason::ServerDecision, _) => "the arbiter has not chosen the partition of this node",
-        (reason, _) => because(reason),
+        (reason, _) => reason.clause(),
     }
 }
 
@@ -101,8 +89,8 @@ pub fn trigger(names: &NodeNames, trigger: Trigger, by: Option<NodeId>) -> Strin
 pub fn finding(names: &NodeNames, finding: &Finding) -> String {
     match finding {
         Finding::NotJudged => "nothing to decide".to_owned(),
-        Finding::Unsettled => because(VoteReason::Unsettled).to_owned(),
-        Finding::Nobody => because(VoteReason::Nobody).to_owned(),
+        Finding::Unsettled => VoteReason::Unsettled.clause().to_owned(),
+        Finding::Nobody => VoteReason::Nobody.clause().to_owned(),
         Finding::Partition { nodes, reason: why } => {
             // A node that was removed since has no name.
             let has_names = nodes.iter().any(|node| names.unique(*node).is_some());
@@ -117,7 +105,7 @@ pub fn finding(names: &NodeNames, finding: &Finding) -> String {
             format!(
                 "partition {} gets the vote: {}",
                 labels.join(", "),
-                because(*why)
+                why.clause()
             )
         }
     }
@@ -165,7 +153,7 @@ mod tests {
         let json = json!({"sequence": 1, "at_ms": 1, "old": "ack", "new": "nack", "ring": ring, "reason": "later"});
         let change: VoteChange = from_value(json).unwrap();
         assert_eq!(
-            because(change.reason),
+            change.reason.clause(),
             "this version does not know the reason"
         );
         let decided = json!({"sequence": 1, "at_ms": 1, "trigger": "later", "node": 1, "inputs": [], "reply": null, "told": [],

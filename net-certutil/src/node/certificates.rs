@@ -1,7 +1,7 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
-use crate::node::check::{Demand, check_with};
-use crate::node::daemon::server_name;
+use crate::node::check::{Demand, check, check_with};
+use crate::node::daemon::{connector, identity};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
 use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
@@ -10,9 +10,8 @@ use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
 use anyhow::Result;
-use chrono::Utc;
 use libqdevice::base::{ClusterName, RingId, TlsSupport};
-use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Database, Identity, JoinToken, Side};
+use libqdevice::certs::{CertError, Database, JoinToken, Side};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
 use libqdevice::tls::Connector;
@@ -83,14 +82,16 @@ impl NodeCertificates {
         Database::files(&self.dir).is_some()
     }
 
+    /// Makes the checks of `--check`, with a test connection to each server.
+    pub fn check(&self) -> Vec<Finding> {
+        Findings::collect(Side::Node, &self.dir, check)
+    }
+
     /// Makes the checks of `--check` that need no connection.
     pub fn check_files(&self, demand: Demand) -> Vec<Finding> {
-        let (findings, _) = Env::capture(Side::Node, &self.dir, |env| {
-            let mut findings = Findings::of(Side::Node);
-            check_with(env, Utc::now(), &mut findings, |_, _, _| demand);
-            findings.into_list(env)
-        });
-        findings
+        Findings::collect(Side::Node, &self.dir, |env, findings| {
+            check_with(env, findings, |_, _, _| demand);
+        })
     }
 
     /// Finds out whether the node needs the token. `cluster` is `None` if the node belongs to no cluster yet.
@@ -133,11 +134,7 @@ impl NodeCertificates {
         cluster: &ClusterName,
         tls: TlsSupport,
     ) -> Result<(), ServerFault> {
-        let target = Target {
-            host: host.to_owned(),
-            port,
-            cluster: cluster.clone(),
-        };
+        let target = Target::new(host, port, cluster.clone());
         let of_server = probe_without_tls(&target)?;
         match (tls, of_server) {
             (TlsSupport::Unsupported, TlsSupport::Required) => {
@@ -148,11 +145,7 @@ impl NodeCertificates {
             (TlsSupport::Unsupported, _) | (_, TlsSupport::Unsupported) => return Ok(()),
             (TlsSupport::Supported | TlsSupport::Required, _) => {}
         }
-        let identity = self.identity()?;
-        // A server that asks for no certificate needs none.
-        let own = identity.own.as_ref().ok();
-        let connector = Connector::new(own, &identity.anchors, &server_name())?;
-        match probe(&target, &connector)? {
+        match probe(&target, &self.connector()?)? {
             Outcome::Accepted { .. } => Ok(()),
             Outcome::NoTls { .. } => Err(ServerFault::NoTls),
         }
@@ -167,23 +160,15 @@ impl NodeCertificates {
         port: u16,
         cluster: &ClusterName,
     ) -> Result<Option<u64>, ServerFault> {
-        let target = Target {
-            host: host.to_owned(),
-            port,
-            cluster: cluster.clone(),
-        };
-        Ok(probe::process(&target, self.connector().as_ref())?)
+        let target = Target::new(host, port, cluster.clone());
+        Ok(probe::process(&target, self.connector().ok().as_ref())?)
     }
 
     /// Returns whether the node of `config` is connected to the C server at an address, which then rejects it a second time.
     ///
     /// Any other server admits the node for a moment. Ours may end an older connection for that, so ask only a C server.
     pub fn has_node(&self, host: &str, config: &ClientConfig) -> Result<bool, ServerFault> {
-        let target = Target {
-            host: host.to_owned(),
-            port: config.port,
-            cluster: config.cluster_name.clone(),
-        };
+        let target = Target::new(host, config.port, config.cluster_name.clone());
         // The server compares the rules before the node id.
         let init = Init {
             algorithm: Some(algorithm_number(config.strategy.algorithm())),
@@ -193,20 +178,14 @@ impl NodeCertificates {
         };
         let connector = match config.tls {
             TlsSupport::Unsupported => None,
-            TlsSupport::Supported | TlsSupport::Required => self.connector(),
+            TlsSupport::Supported | TlsSupport::Required => self.connector().ok(),
         };
         let reply = probe::reply_to(init, &target, connector.as_ref())?;
         Ok(reply.is_some_and(|it| it.error == Some(ReplyErrorCode::DuplicateNodeId.number())))
     }
 
-    fn connector(&self) -> Option<Connector> {
-        let identity = self.identity().ok()?;
-        let own = identity.own.as_ref().ok();
-        Connector::new(own, &identity.anchors, &server_name()).ok()
-    }
-
-    fn identity(&self) -> Result<Identity, CertError> {
-        Identity::load(&self.dir, CLUSTER_NICKNAME, Side::Node, Utc::now())
+    fn connector(&self) -> Result<Connector, CertError> {
+        connector(&identity(&self.dir)?)
     }
 }
 

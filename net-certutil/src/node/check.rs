@@ -1,14 +1,13 @@
 //! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the TLS handshake.
 
-use crate::node::daemon::server_name;
+use crate::node::daemon::{connector, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::check::{
-    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry,
+    CLOCK, check_chain, check_dates, check_policy, describe, load_identity,
 };
 use crate::shared::env::Env;
 use crate::shared::findings::{Findings, Severity};
 use crate::shared::inventory::names;
-use chrono::{DateTime, Utc};
 use libqdevice::base::ClusterName;
 use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
@@ -19,7 +18,7 @@ use libqdevice::corosync_conf::{ConfFault, CorosyncConf};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::Code;
 use libqdevice::report::phrases::with_port;
-use libqdevice::tls::{Connector, Fix, Misdated, TlsFault};
+use libqdevice::tls::{Fix, Misdated, TlsFault};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -27,19 +26,18 @@ use std::thread::{self, ScopedJoinHandle};
 use tool_common::service::output_of;
 
 /// Checks the database, the certificates, the cluster name and the connection to the server.
-pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
-    check_with(env, now, findings, check_connection);
+pub(crate) fn check(env: &mut Env<'_>, findings: &mut Findings) {
+    check_with(env, findings, check_connection);
 }
 
 /// Like [`check`], but `ask_servers` takes the place of the test connections.
 pub(crate) fn check_with(
     env: &mut Env<'_>,
-    now: DateTime<Utc>,
     findings: &mut Findings,
     ask_servers: impl FnOnce(&Identity, &NodeConf, &mut Findings) -> Demand,
 ) {
     let dir = env.database(Side::Node);
-    let identity = load_identity(&dir, CLUSTER_NICKNAME, Side::Node, now, findings);
+    let identity = load_identity(&dir, CLUSTER_NICKNAME, Side::Node, findings);
     let file = env.etc.join("corosync.conf");
     let conf = match NodeConf::read(&file) {
         Ok(conf) => conf,
@@ -64,16 +62,13 @@ pub(crate) fn check_with(
     }
     let Some(identity) = identity else { return };
     for anchor in &identity.anchors {
-        match new_entry(Role::Authority, anchor, now) {
-            Ok(entry) => check_dates(&entry, Side::Node, findings),
-            Err(error) => findings.failed(&error),
-        }
+        check_dates(Role::Authority, anchor, Side::Node, findings);
     }
     let mut of_connections = Findings::of(Side::Node);
     let demand = ask_servers(&identity, &conf, &mut of_connections);
     let mut of_own = Findings::of(Side::Node);
     match (&identity.own, demand) {
-        (Ok(own), _) => check_own(own, &identity, &conf, now, &mut of_own),
+        (Ok(own), _) => check_own(own, &identity, &conf, &mut of_own),
         (Err(CertError::NoCertificate { .. }), Demand::NoCertificate) => {
             of_own.ok("This node has no certificate of its own, and no server asks for one");
         }
@@ -98,21 +93,9 @@ pub enum Demand {
     NoCertificate,
 }
 
-fn check_own(
-    own: &Credential,
-    identity: &Identity,
-    conf: &NodeConf,
-    now: DateTime<Utc>,
-    findings: &mut Findings,
-) {
-    match describe(own) {
-        Ok(text) => findings.ok(format!("This node uses the certificate {text}")),
-        Err(error) => findings.failed(&error),
-    }
-    match new_entry(Role::Cluster, &own.certificate, now) {
-        Ok(entry) => check_dates(&entry, Side::Node, findings),
-        Err(error) => findings.failed(&error),
-    }
+fn check_own(own: &Credential, identity: &Identity, conf: &NodeConf, findings: &mut Findings) {
+    describe("This node", own, findings);
+    check_dates(Role::Cluster, &own.certificate, Side::Node, findings);
     let remedy = conf.enrol_command();
     check_chain(own, &identity.anchors, Side::Node, &remedy, findings);
     let on_server =
@@ -182,12 +165,8 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         return Demand::Certificate;
     };
     let own = identity.own.as_ref().ok();
-    let connector = match Connector::new(own, &identity.anchors, &server_name()) {
-        Ok(connector) => connector,
-        Err(error) => {
-            findings.failed(&error);
-            return Demand::Certificate;
-        }
+    let Some(connector) = findings.or_failed(connector(identity)) else {
+        return Demand::Certificate;
     };
     let targets = targets(hosts, port, cluster);
     // At the same time, because each may take seconds if it fails.
@@ -234,11 +213,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
 }
 
 fn targets(hosts: &str, port: u16, cluster: &[u8]) -> Vec<Target> {
-    let target = |host: &str| Target {
-        host: host.to_owned(),
-        port,
-        cluster: ClusterName::new(cluster),
-    };
+    let target = |host: &str| Target::new(host, port, ClusterName::new(cluster));
     server_names(hosts).map(target).collect()
 }
 
@@ -311,49 +286,40 @@ fn report(
 fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings: &mut Findings) {
     let Target { host, port, .. } = target;
     let shown = with_port(host, *port);
-    let remedy = |fault: &TlsFault, otherwise: &str| match fault.fix() {
-        Some(Fix::Enrol) => conf.enrol_command(),
-        Some(Fix::Clock) => CLOCK.to_owned(),
-        None => otherwise.to_owned(),
-    };
-    let code = |fault: &TlsFault, otherwise| match fault.fix() {
-        Some(Fix::Clock) => Code::Clock,
-        Some(Fix::Enrol) => Code::WrongCertificate,
+    let of_tls = |fault: &TlsFault, otherwise| match fault.fix() {
+        Some(Fix::Enrol) => (Code::WrongCertificate, conf.enrol_command()),
+        Some(Fix::Clock) => (Code::Clock, CLOCK.to_owned()),
         None => otherwise,
     };
-    match error {
-        probe::Error::Unresolved(why) => findings.error(
-            Code::NameUnresolved,
+    let for_doctor = |code| (code, DOCTOR.to_owned());
+    let (text, (code, remedy)) = match error {
+        probe::Error::Unresolved(why) => (
             format!("Cannot resolve the server name {shown}: {why}"),
-            DOCTOR,
+            for_doctor(Code::NameUnresolved),
         ),
-        probe::Error::Unreachable(why) => findings.error(
-            Code::ServerUnreachable,
+        probe::Error::Unreachable(why) => (
             format!("Cannot connect to the server {shown}: {why}"),
-            DOCTOR,
+            for_doctor(Code::ServerUnreachable),
         ),
-        probe::Error::NotQnetd(why) => findings.error(
-            Code::NotQnetd,
+        probe::Error::NotQnetd(why) => (
             format!("The program at {shown} is not corosync-qnetd: {why}"),
-            DOCTOR,
+            for_doctor(Code::NotQnetd),
         ),
-        probe::Error::Stalled => findings.error(
-            Code::TlsStalls,
+        probe::Error::Stalled => (
             format!("Cannot establish TLS with {shown}: {error}"),
-            DOCTOR,
+            for_doctor(Code::TlsStalls),
         ),
-        probe::Error::Handshake(fault) => findings.error(
-            code(&fault, Code::TlsFailed),
+        probe::Error::Handshake(fault) => (
             format!("Cannot establish TLS with {shown}: {}", fault.text()),
-            remedy(&fault, DOCTOR),
+            of_tls(&fault, for_doctor(Code::TlsFailed)),
         ),
         // The server gives no reason if the certificate is for another cluster.
-        probe::Error::Refused(fault) => findings.error(
-            code(&fault, Code::WrongCertificate),
+        probe::Error::Refused(fault) => (
             format!("The server at {shown} rejected this node: {}", fault.text()),
-            remedy(&fault, &conf.enrol_command()),
+            of_tls(&fault, (Code::WrongCertificate, conf.enrol_command())),
         ),
-    }
+    };
+    findings.error(code, text, remedy);
 }
 
 /// Cluster and server settings in `corosync.conf`.
@@ -438,12 +404,7 @@ impl NodeConf {
     /// Returns a server in this file that accepts the certificate of the node.
     pub(crate) fn accepting_server(&self, identity: &Identity) -> Option<String> {
         let port = self.port.as_deref().unwrap_or("5403").parse().ok()?;
-        let connector = Connector::new(
-            identity.own.as_ref().ok(),
-            &identity.anchors,
-            &server_name(),
-        )
-        .ok()?;
+        let connector = connector(identity).ok()?;
         let accepts =
             |target: &Target| matches!(probe(target, &connector), Ok(Outcome::Accepted { .. }));
         let mut targets = targets(self.host.as_ref()?, port, self.cluster.as_ref()?).into_iter();

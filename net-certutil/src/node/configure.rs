@@ -3,16 +3,13 @@
 //! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command `join`.
 
 use crate::node::check::NodeConf;
-use crate::node::daemon::{danger_of_other_database, server_name};
+use crate::node::daemon::{danger_of_other_database, identity, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values;
-use chrono::Utc;
 use libqdevice::base::ClusterName;
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Identity, JoinToken, Side, certified_names, host_text,
-};
+use libqdevice::certs::{CertError, JoinToken, Side, certified_names, host_text};
 use libqdevice::corosync_conf::{Conflict, CorosyncConf, device_section};
 use libqdevice::io::corosync_conf;
 use libqdevice::report::phrases::{set_arbiters, with_port};
@@ -29,7 +26,7 @@ pub(crate) fn run(env: &mut Env<'_>, addresses: &[OsString]) -> Result<(), Failu
     let mut hosts = Vec::new();
     let mut ports = BTreeSet::new();
     for address in addresses {
-        let (host, port) = option_values::address(address)?;
+        let (host, port) = option_values::parse(address, option_values::address)?;
         hosts.push(host);
         ports.extend(port);
     }
@@ -61,17 +58,17 @@ fn present_port(env: &Env<'_>) -> Option<u16> {
 /// Checks that the server accepts the certificate of this node.
 fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
     let dir = env.database(Side::Node);
-    let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
+    let identity = identity(&dir)?;
     let own = identity.own?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).ok();
     let name = conf
         .and_then(|conf| conf.cluster)
         .or_else(|| certified_names(&own.certificate).into_iter().next());
-    let target = Target {
-        host: host.to_owned(),
+    let target = Target::new(
+        host,
         port,
-        cluster: ClusterName::new(name.unwrap_or_default().as_slice()),
-    };
+        ClusterName::new(name.unwrap_or_default().as_slice()),
+    );
     let connector = Connector::new(Some(&own), &identity.anchors, &server_name())?;
     let failed = |exit, text: String| {
         let hint =

@@ -1,8 +1,11 @@
 //! Facts about the daemon of this node that matter for a change of its certificates.
 
+use chrono::Utc;
+use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, Side};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::DeviceReport;
+use libqdevice::tls::Connector;
 use std::path::{Path, PathBuf};
 use tool_common::answer::Source;
 use tool_common::doctor::{self, DaemonOptions};
@@ -14,6 +17,17 @@ const DAEMON: &str = "corosync-qdevice";
 /// A test with another name would take a working arbiter for a broken one.
 pub(crate) fn server_name() -> String {
     settings().net_nss_qnetd_cn
+}
+
+/// Loads the certificates as the daemon does.
+pub(crate) fn identity(dir: &Path) -> Result<Identity, CertError> {
+    Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now())
+}
+
+/// Configures TLS as the daemon does. A server that asks for no certificate needs none.
+pub(crate) fn connector(identity: &Identity) -> Result<Connector, CertError> {
+    let own = identity.own.as_ref().ok();
+    Connector::new(own, &identity.anchors, &server_name())
 }
 
 /// Warns if the daemon does not read the database in `dir`, with which this program has tested the arbiter.
@@ -45,7 +59,5 @@ fn settings() -> QdeviceSettings {
 }
 
 fn socket() -> PathBuf {
-    let socket_of = |settings: QdeviceSettings| settings.local_socket_file;
-    let usual = socket_of(QdeviceSettings::default());
-    doctor::socket(Path::new(&usual), DAEMON, socket_of)
+    doctor::qdevice_socket(QdeviceSettings::default().local_socket_file.as_ref())
 }

@@ -88,7 +88,7 @@ pub(crate) fn request(
     name: &CertifiedName,
     kind: KeyKind,
 ) -> Result<(), Failure> {
-    let dir = existing_database(env)?;
+    let dir = env.database_of_script(Side::Node)?;
     env.print("Creating new certificate request");
     let locked = lock(&dir)?;
     let key = generate_key(kind)?;
@@ -106,7 +106,7 @@ pub(crate) fn request(
 /// Imports the signed certificate, and exports it with its key for the other nodes.
 pub(crate) fn import_signed(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     must_exist(file)?;
-    let dir = existing_database(env)?;
+    let dir = env.database_of_script(Side::Node)?;
     env.print("Importing signed cluster certificate");
     let locked = lock(&dir)?;
     let certificate = read_as(file, parse_certificate)?;
@@ -137,7 +137,7 @@ pub(crate) fn import_signed(env: &mut Env<'_>, file: &Path) -> Result<(), Failur
 /// Imports the cluster's certificate and key that another node has exported.
 pub(crate) fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     must_exist(file)?;
-    let dir = existing_database(env)?;
+    let dir = env.database_of_script(Side::Node)?;
     env.print("Importing cluster certificate and key");
     let locked = lock(&dir)?;
     // The script exits with the status of NSS's tool on failure.
@@ -157,18 +157,6 @@ pub(crate) fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failur
     })?;
     env.print("pk12util: PKCS12 IMPORT SUCCESSFUL");
     Ok(())
-}
-
-/// Returns the node's database directory. Fails if it has no database.
-fn existing_database(env: &Env<'_>) -> Result<PathBuf, Failure> {
-    let dir = env.database(Side::Node);
-    if Database::files(&dir).is_some() {
-        return Ok(dir);
-    }
-    let program = &env.program;
-    Err(Failure::failed(format!(
-        "Certificate database doesn't exists. Use {program} -i to create it"
-    )))
 }
 
 /// Returns the CAs in the database that have signed a certificate.

@@ -1,17 +1,16 @@
 //! The exchange in which a node gets a certificate from the server for a token.
 
-use crate::node::daemon::server_name;
+use crate::node::daemon::{identity, server_name};
 use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome};
-use chrono::Utc;
+use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
 use libqdevice::base::{ClusterName, Millis, unhex};
 use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, CertifiedName, Credential, Identity, JoinToken, Key, KeyKind,
-    Request, SERVER_NAME, Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key,
-    host_text, parse_certificate, shell_word,
+    CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME, Side,
+    TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text, parse_certificate,
+    shell_word,
 };
 use libqdevice::io::clock;
 use libqdevice::io::host_name;
@@ -30,8 +29,7 @@ use tokio::time::{sleep, timeout};
 use tokio_openssl::SslStream;
 
 pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
-    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now());
-    identity.is_ok_and(|identity| !identity.anchors.iter().any(|anchor| token.is_of(anchor)))
+    identity(dir).is_ok_and(|own| !own.anchors.iter().any(|anchor| token.is_of(anchor)))
 }
 
 /// Returns the cluster name of this node if the server of the token already accepts the node's
@@ -41,7 +39,7 @@ pub(super) fn accepted_cluster(
     token: &JoinToken,
     configured: Option<&str>,
 ) -> Option<String> {
-    let identity = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
+    let identity = identity(dir).ok()?;
     let own = identity.own.ok()?;
     let authority = identity.anchors.iter().find(|anchor| token.is_of(anchor))?;
     let certified = certified_names(&own.certificate).into_iter().next()?;
@@ -56,11 +54,11 @@ pub(super) fn accepted_cluster(
 }
 
 fn target(token: &JoinToken, cluster: &str) -> Target {
-    Target {
-        host: token.host.clone(),
-        port: token.port,
-        cluster: ClusterName::new(cluster.as_bytes()),
-    }
+    Target::new(
+        &token.host,
+        token.port,
+        ClusterName::new(cluster.as_bytes()),
+    )
 }
 
 /// An enrolment in progress.
@@ -172,12 +170,8 @@ impl Joining {
 
     /// Repeats an attempt while the server is busy.
     fn retry<T>(&self, attempt: impl AsyncFn() -> Result<T, Attempt>) -> Result<T, Failure> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| Failure::failed(format!("Cannot connect: {error}")))?;
         let end = clock::now().after(RETRY_TIME);
-        let result = runtime.block_on(async {
+        let result = run_to_end(async {
             loop {
                 match attempt().await {
                     Ok(value) => return Ok(value),
@@ -192,8 +186,7 @@ impl Joining {
                 }
             }
         });
-        runtime.shutdown_background();
-        result
+        result.map_err(|error| Failure::failed(format!("Cannot connect: {error}")))?
     }
 
     fn unreachable(&self, reason: &str) -> Failure {

@@ -4,15 +4,14 @@
 
 use crate::node::check::{NodeConf, copy_keys};
 use crate::node::configure::{Change, next_steps};
-use crate::node::daemon::{danger_of_other_database, has_kept_vote};
+use crate::node::daemon::{danger_of_other_database, has_kept_vote, identity};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
 use crate::node::token_input::token_of;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values::Existing;
-use chrono::Utc;
-use libqdevice::certs::{CLUSTER_NICKNAME, Identity, JoinToken, Side, host_text};
+use libqdevice::certs::{JoinToken, Side, host_text};
 use libqdevice::report::phrases::set_arbiters;
 use std::ffi::OsString;
 use std::path::Path;
@@ -127,7 +126,7 @@ fn check_no_kept_vote() -> Result<(), Failure> {
 
 /// Fails if the node would give up the CA of a working arbiter for that of the token.
 fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Result<(), Failure> {
-    let Ok(identity) = Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now()) else {
+    let Ok(identity) = identity(dir) else {
         return Ok(());
     };
     if identity.anchors.iter().any(|anchor| token.is_of(anchor)) {

@@ -3,10 +3,10 @@
 //! The daemon keeps its connection, so the administrator would otherwise notice that only at the next failure.
 
 use crate::node::check::NodeConf;
+use crate::node::daemon::identity;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use chrono::Utc;
-use libqdevice::certs::{CLUSTER_NICKNAME, Identity, Side};
+use libqdevice::certs::Side;
 
 /// Makes a change of the database. Warns if an arbiter of the node has accepted it before, and none does now.
 pub(crate) fn watch(
@@ -27,7 +27,7 @@ pub(crate) fn watch(
 
 fn accepting_arbiter(env: &Env<'_>) -> Option<String> {
     let dir = env.database(Side::Node);
-    let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now()).ok()?;
+    let identity = identity(&dir).ok()?;
     // Cluster tools change a database that has no certificate yet, and must not wait for an arbiter then.
     identity.own.as_ref().ok()?;
     let conf =

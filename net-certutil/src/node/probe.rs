@@ -4,16 +4,18 @@
 //! If the server accepts our certificate and cluster name, it replies with an error, because INIT is missing.
 //! Otherwise it closes the connection.
 
+use crate::shared::join_link::run_to_end;
 use libqdevice::base::{ClusterName, NodeId, RingId, TlsSupport};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::os_error;
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::wire::{Echo, Init, InitReply, Message, MsgType, Plain, PreInit, PreInitReply};
-use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+type Link = Framed<Transport>;
 
 /// Server to connect to, and the name of our cluster.
 #[derive(Debug, Clone)]
@@ -21,6 +23,16 @@ pub(crate) struct Target {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) cluster: ClusterName,
+}
+
+impl Target {
+    pub(crate) fn new(host: &str, port: u16, cluster: ClusterName) -> Self {
+        Self {
+            host: host.to_owned(),
+            port,
+            cluster,
+        }
+    }
 }
 
 /// Result of a test connection.
@@ -39,7 +51,8 @@ pub(crate) enum Outcome {
 }
 
 /// Failed step of a test connection, with the reason.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) enum Error {
     /// The host name cannot be resolved.
     Unresolved(String),
@@ -48,28 +61,16 @@ pub(crate) enum Error {
     /// The peer does not speak the protocol.
     NotQnetd(String),
     /// The server has replied to the first, short message only. Certificates need large packets.
+    #[error(
+        "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
+         are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
+        STEP_TIMEOUT.as_secs()
+    )]
     Stalled,
     /// The TLS handshake failed.
     Handshake(TlsFault),
     /// The server rejected this node.
     Refused(TlsFault),
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unresolved(why) | Self::Unreachable(why) | Self::NotQnetd(why) => {
-                f.write_str(why)
-            }
-            Self::Stalled => write!(
-                f,
-                "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
-                 are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
-                STEP_TIMEOUT.as_secs()
-            ),
-            Self::Handshake(fault) | Self::Refused(fault) => fault.fmt(f),
-        }
-    }
 }
 
 /// Checks that the server is reachable and accepts this node. Then disconnects.
@@ -80,9 +81,7 @@ pub(crate) fn probe(target: &Target, connector: &Connector) -> Result<Outcome, E
 /// Checks that the server is reachable, and returns whether it offers or requires TLS.
 pub(crate) fn probe_without_tls(target: &Target) -> Result<TlsSupport, Error> {
     block_on(async {
-        let stream = connect(target).await?;
-        let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
-        let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
+        let (_, reply) = greet(connect(target).await?, target).await?;
         reply
             .tls
             .ok_or_else(|| Error::NotQnetd("unexpected reply".to_owned()))
@@ -111,31 +110,19 @@ pub(crate) fn reply_to(
     connector: Option<&Connector>,
 ) -> Result<Option<InitReply>, Error> {
     block_on(async {
-        let stream = connect(target).await?;
-        let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
-        let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
+        let (mut framed, reply) = greet(connect(target).await?, target).await?;
         if let Some(connector) = connector.filter(|_| reply.tls != Some(TlsSupport::Unsupported)) {
             framed = start_tls(framed, connector).await?.0;
         }
-        queue(&mut framed, &Message::Init(init));
-        let reply = async { framed.next(Reading::On).await.map_err(not_qnetd) };
-        Ok(match with_timeout(reply, silent).await? {
-            Ok(Message::InitReply(reply)) => Some(reply),
-            Ok(_) | Err(_) => None,
+        Ok(match exchange(&mut framed, &Message::Init(init)).await? {
+            Some(Message::InitReply(reply)) => Some(reply),
+            Some(_) | None => None,
         })
     })
 }
 
 fn block_on<T>(steps: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let unreachable = |error: std::io::Error| Error::Unreachable(error.to_string());
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(unreachable)?;
-    let outcome = runtime.block_on(steps);
-    // Does not wait for a thread that is blocked by an unresponsive name server.
-    runtime.shutdown_background();
-    outcome
+    run_to_end(steps).map_err(|error| Error::Unreachable(error.to_string()))?
 }
 
 async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outcome, Error> {
@@ -143,8 +130,7 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
     let address = stream
         .peer_addr()
         .map_err(|error| Error::Unreachable(error.to_string()))?;
-    let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
-    let reply = with_timeout(send_preinit(&mut framed, target), silent).await?;
+    let (framed, reply) = greet(stream, target).await?;
     if reply.tls == Some(TlsSupport::Unsupported) {
         return Ok(Outcome::NoTls { address });
     }
@@ -158,9 +144,9 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
 }
 
 async fn start_tls(
-    mut framed: Framed<Transport>,
+    mut framed: Link,
     connector: &Connector,
-) -> Result<(Framed<Transport>, Option<Misdated>), Error> {
+) -> Result<(Link, Option<Misdated>), Error> {
     let start = Message::StartTls(Plain { seq: Some(2) });
     queue(&mut framed, &start);
     let sent = async { framed.send_all().await.map_err(not_qnetd) };
@@ -205,16 +191,20 @@ async fn connect(target: &Target) -> Result<TcpStream, Error> {
     Err(Error::Unreachable(reasons.join("; ")))
 }
 
-async fn send_preinit(
-    framed: &mut Framed<Transport>,
-    target: &Target,
-) -> Result<PreInitReply, Error> {
+async fn greet(stream: TcpStream, target: &Target) -> Result<(Link, PreInitReply), Error> {
+    let mut framed = Framed::new(Transport::Plain(stream), MAX_MESSAGE_SIZE);
     let preinit = Message::PreInit(PreInit::new(1, target.cluster.clone()));
-    queue(framed, &preinit);
-    match framed.next(Reading::On).await.map_err(not_qnetd)? {
-        Ok(Message::PreInitReply(reply)) => Ok(reply),
-        Ok(_) | Err(_) => Err(Error::NotQnetd("unexpected reply".to_owned())),
+    match exchange(&mut framed, &preinit).await? {
+        Some(Message::PreInitReply(reply)) => Ok((framed, reply)),
+        Some(_) | None => Err(Error::NotQnetd("unexpected reply".to_owned())),
     }
+}
+
+/// Sends a request, and returns the reply. `None` if the reply is malformed.
+async fn exchange(framed: &mut Link, request: &Message) -> Result<Option<Message>, Error> {
+    queue(framed, request);
+    let reply = async { framed.next(Reading::On).await.map_err(not_qnetd) };
+    Ok(with_timeout(reply, silent).await?.ok())
 }
 
 /// Checks that the server accepts this node.
@@ -222,7 +212,7 @@ async fn send_preinit(
 /// With TLS 1.3, the server checks our certificate only after our handshake has succeeded. So this
 /// function first waits for an alert. Sending data at once could reset the connection, and the
 /// alert would be lost.
-async fn check_accepted(framed: &mut Framed<Transport>) -> Result<(), Error> {
+async fn check_accepted(framed: &mut Link) -> Result<(), Error> {
     if let Ok(Err(error)) = timeout(ALERT_TIMEOUT, framed.next(Reading::On)).await {
         return Err(rejected(&error));
     }
@@ -233,7 +223,7 @@ async fn check_accepted(framed: &mut Framed<Transport>) -> Result<(), Error> {
     }
 }
 
-fn queue(framed: &mut Framed<Transport>, message: &Message) {
+fn queue(framed: &mut Link, message: &Message) {
     // Encoding fails only if the cluster name is too long for a node. The missing reply is then reported.
     if let Ok(frame) = message.encode(MAX_MESSAGE_SIZE) {
         framed.queue(frame);

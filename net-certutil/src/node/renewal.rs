@@ -1,13 +1,13 @@
 //! `--renew`: replaces the key. The old one is used until the new certificate is imported.
 
+use crate::node::daemon::identity;
 use crate::node::database;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::newest;
 use crate::shared::option_values::cluster_name;
-use chrono::Utc;
 use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Identity, KeyKind, Side, certified_names, fingerprint, shell_word,
+    CLUSTER_NICKNAME, CertError, KeyKind, Side, certified_names, fingerprint, shell_word,
 };
 use std::ffi::OsString;
 
@@ -20,7 +20,7 @@ pub(crate) fn run(
     let dir = env.existing_database(Side::Node)?;
     let old = newest(&dir, CLUSTER_NICKNAME).or_else(|missing| {
         // A bundle of another program may have another nickname.
-        let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, Utc::now())?;
+        let identity = identity(&dir)?;
         identity.own.map(|own| own.certificate).map_err(|_| missing)
     })?;
     let certified = certified_names(&old).into_iter().next();

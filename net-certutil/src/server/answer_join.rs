@@ -10,7 +10,7 @@ use crate::server::terms;
 use crate::shared::failure::Failure;
 use crate::shared::files::Owner;
 use crate::shared::inventory::{from_nodes, must_not_be_revoked};
-use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
+use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{
@@ -43,17 +43,13 @@ pub(crate) fn run(database: &OsString) -> u8 {
 
 fn serve(database: &Path) -> Result<JoinResult, String> {
     let context = context(database).map_err(|error| error.to_string())?;
+    let text = |error: io::Error| error.to_string();
     let socket = io::stdin()
         .as_fd()
         .try_clone_to_owned()
         .map(std::net::TcpStream::from)
-        .map_err(|error| error.to_string())?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| error.to_string())?;
-    runtime.block_on(async {
-        let text = |error: io::Error| error.to_string();
+        .map_err(text)?;
+    run_to_end(async {
         socket.set_nonblocking(true).map_err(text)?;
         let socket = TcpStream::from_std(socket).map_err(text)?;
         // Strangers get much less time than nodes with a token.
@@ -87,6 +83,7 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
         link.close().await;
         result
     })
+    .map_err(text)?
 }
 
 /// Performs the TLS handshake, and checks that the node has a token.

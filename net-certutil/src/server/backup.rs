@@ -9,7 +9,7 @@ use crate::server::daemon::control;
 use crate::server::database_dir::{self, FILES, beside, is_ours, server_dir};
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
-use crate::shared::files::lock;
+use crate::shared::files::{lock, names_in};
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side,
@@ -269,15 +269,12 @@ pub(super) fn check_usable(dir: &Path) -> Result<(), CertError> {
 fn names(dir: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for (below, prefix) in [("", ""), (JoinedDir::NAME, JoinedDir::PREFIX)] {
-        let files = match fs::read_dir(dir.join(below)) {
+        let files = match names_in(&dir.join(below)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             files => files?,
         };
         for file in files {
-            let name = Path::new(below)
-                .join(file?.file_name())
-                .display()
-                .to_string();
+            let name = Path::new(below).join(file).display().to_string();
             // The user of the daemon could create a link to a file of root.
             let is_file =
                 |path: PathBuf| path.symlink_metadata().is_ok_and(|found| found.is_file());

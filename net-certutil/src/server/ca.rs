@@ -91,13 +91,7 @@ pub(crate) fn sign(
 ) -> Result<(), Failure> {
     must_exist(request)?;
     let name = &cluster?;
-    let dir = env.database(Side::Server);
-    if Database::files(&dir).is_none() {
-        let program = &env.program;
-        return Err(Failure::failed(format!(
-            "Certificate database doesn't exists. Use {program} -i to create it"
-        )));
-    }
+    let dir = env.database_of_script(Side::Server)?;
     env.print("Signing cluster certificate");
     let request = read_as(request, Request::parse)?;
     if request.name() != name {

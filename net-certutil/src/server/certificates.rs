@@ -57,14 +57,16 @@ impl ServerCertificates {
         result.map_err(error)
     }
 
+    /// Makes the checks of `--check`.
+    pub fn check(&self) -> Vec<Finding> {
+        Findings::collect(Side::Server, &self.dir, check::check)
+    }
+
     /// Makes the checks of `--check`, except that of the certificates of the clusters, whose time grows with their number.
     pub fn check_own_files(&self) -> Vec<Finding> {
-        let (findings, _) = Env::capture(Side::Server, &self.dir, |env| {
-            let mut findings = Findings::of(Side::Server);
-            check::check_server(env, Utc::now(), &mut findings);
-            findings.into_list(env)
-        });
-        findings
+        Findings::collect(Side::Server, &self.dir, |env, findings| {
+            check::check_server(env, findings);
+        })
     }
 
     /// Whether the server has signed a certificate for a cluster.

@@ -1,13 +1,13 @@
 use crate::server::ca::AUTHORITY_FILE;
 use crate::shared::check::{
-    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, new_entry, policy_fault,
+    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
 };
 use crate::shared::env::Env;
 use crate::shared::files;
 use crate::shared::findings::Findings;
 use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
-use chrono::{DateTime, Utc};
+use chrono::Utc;
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, CertError, Database, DenyList, Identity, Role, SERVER_NAME,
     SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
@@ -17,26 +17,22 @@ use libqdevice::report::Code;
 use std::path::Path;
 
 /// Checks the database, the server's certificates and those that it has signed.
-pub(crate) fn check(env: &mut Env<'_>, now: DateTime<Utc>, findings: &mut Findings) {
-    if let Some(identity) = check_server(env, now, findings) {
-        check_clusters(&env.database(Side::Server), &identity, now, findings);
+pub(crate) fn check(env: &mut Env<'_>, findings: &mut Findings) {
+    if let Some(identity) = check_server(env, findings) {
+        check_clusters(&env.database(Side::Server), &identity, findings);
     }
 }
 
 /// Checks the database and the server's certificates. Returns them, unless they cannot be loaded.
-pub(super) fn check_server(
-    env: &mut Env<'_>,
-    now: DateTime<Utc>,
-    findings: &mut Findings,
-) -> Option<Identity> {
+pub(super) fn check_server(env: &mut Env<'_>, findings: &mut Findings) -> Option<Identity> {
     let dir = env.database(Side::Server);
     if let Some(text) = check_moved(&dir) {
         findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
         return None;
     }
-    let identity = load_identity(&dir, SERVER_NICKNAME, Side::Server, now, findings)?;
-    check_authority(&dir, &identity, now, findings);
-    check_own(&dir, &identity, now, findings);
+    let identity = load_identity(&dir, SERVER_NICKNAME, Side::Server, findings)?;
+    check_authority(&dir, &identity, findings);
+    check_own(&dir, &identity, findings);
     check_deny_list(&dir, findings);
     Some(identity)
 }
@@ -50,12 +46,9 @@ pub fn check_moved(database: &Path) -> Option<String> {
     ))
 }
 
-fn check_authority(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut Findings) {
+fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
     for anchor in &identity.anchors {
-        match new_entry(Role::Authority, anchor, now) {
-            Ok(entry) => check_dates(&entry, Side::Server, findings),
-            Err(error) => findings.failed(&error),
-        }
+        check_dates(Role::Authority, anchor, Side::Server, findings);
     }
     match can_sign(dir, identity) {
         Ok(true) => findings.ok("The private key of the authority is in the database"),
@@ -100,20 +93,14 @@ fn can_sign(dir: &Path, identity: &Identity) -> Result<bool, CertError> {
     Ok(false)
 }
 
-fn check_own(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut Findings) {
+fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
     let remedy = new_authority_command(dir);
     let own = match &identity.own {
         Ok(own) => own,
         Err(error) => return findings.failed(error),
     };
-    match describe(own) {
-        Ok(text) => findings.ok(format!("The server uses the certificate {text}")),
-        Err(error) => findings.failed(&error),
-    }
-    match new_entry(Role::Server, &own.certificate, now) {
-        Ok(entry) => check_dates(&entry, Side::Server, findings),
-        Err(error) => findings.failed(&error),
-    }
+    describe("The server", own, findings);
+    check_dates(Role::Server, &own.certificate, Side::Server, findings);
     check_chain(own, &identity.anchors, Side::Server, &remedy, findings);
     check_policy(own, &identity.anchors, [&remedy, &remedy], findings);
     let names = names(&own.certificate);
@@ -157,8 +144,8 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
 }
 
 /// Checks the latest certificate of each cluster, if its file still exists.
-fn check_clusters(dir: &Path, identity: &Identity, now: DateTime<Utc>, findings: &mut Findings) {
-    let entries = match from_files(dir, now) {
+fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
+    let entries = match from_files(dir, Utc::now()) {
         Ok(entries) => entries,
         Err(error) => return findings.failed(&error),
     };

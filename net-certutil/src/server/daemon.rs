@@ -25,9 +25,7 @@ pub(crate) struct Daemon {
 
 impl Daemon {
     pub(crate) fn find() -> Self {
-        let socket_of = |settings: QnetdSettings| settings.local_socket_file;
-        let usual = socket_of(QnetdSettings::default());
-        let socket = doctor::socket(Path::new(&usual), NAME, socket_of);
+        let socket = doctor::qnetd_socket(QnetdSettings::default().local_socket_file.as_ref());
         let settings: QnetdSettings = DaemonOptions::of(Source::at(&socket), NAME).settings();
         Self {
             socket,

@@ -5,7 +5,7 @@
 //! while it has the file with the certificates, so that file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;
-use crate::shared::files::Owner;
+use crate::shared::files::{Owner, names_in};
 use crate::shared::other_files::other_file;
 use libqdevice::certs::DenyList;
 use libqdevice::io::durable;
@@ -148,17 +148,11 @@ fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
 ///
 /// A volume may have other files, which stay where they are.
 fn entries(dir: &Path) -> io::Result<Vec<String>> {
-    let listing = match fs::read_dir(dir) {
+    let mut names = match names_in(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        listing => listing?,
+        names => names?,
     };
-    let mut names = Vec::new();
-    for entry in listing {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if is_ours(&name, "") || OTHER_ENTRIES.contains(&name.as_str()) {
-            names.push(name);
-        }
-    }
+    names.retain(|name| is_ours(name, "") || OTHER_ENTRIES.contains(&name.as_str()));
     names.sort_by_key(|name| !["cert9.db", "cert8.db"].contains(&name.as_str()));
     Ok(names)
 }

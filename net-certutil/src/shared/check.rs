@@ -3,10 +3,10 @@
 use crate::shared::findings::{Findings, capitalized};
 use crate::shared::inventory::{Entry, Location, Status, date};
 use crate::shared::listing::renewal;
-use chrono::{DateTime, Utc};
+use chrono::Utc;
 use libqdevice::certs::{
-    Access, AnchorSource, CertError, Credential, Database, Description, Identity, Phase, Role,
-    Side, chain_fault, shell_word,
+    Access, AnchorSource, Credential, Database, Description, Identity, Phase, Role, Side,
+    chain_fault, shell_word,
 };
 use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};
@@ -18,23 +18,11 @@ pub(crate) fn load_identity(
     dir: &Path,
     nickname: &str,
     side: Side,
-    now: DateTime<Utc>,
     findings: &mut Findings,
 ) -> Option<Identity> {
-    match Database::open(dir, Access::Read) {
-        Ok(_) => findings.ok(format!("The database in {} is readable", dir.display())),
-        Err(error) => {
-            findings.failed(&error);
-            return None;
-        }
-    }
-    let identity = match Identity::load(dir, nickname, side, now) {
-        Ok(identity) => identity,
-        Err(error) => {
-            findings.failed(&error);
-            return None;
-        }
-    };
+    findings.or_failed(Database::open(dir, Access::Read))?;
+    findings.ok(format!("The database in {} is readable", dir.display()));
+    let identity = findings.or_failed(Identity::load(dir, nickname, side, Utc::now()))?;
     if identity.anchor_source == AnchorSource::Nickname {
         findings.warning(
             Code::CaNotPublished,
@@ -53,17 +41,21 @@ pub(crate) fn load_identity(
 }
 
 /// Checks the dates of a certificate in use.
-pub(crate) fn check_dates(entry: &Entry, side: Side, findings: &mut Findings) {
+pub(crate) fn check_dates(role: Role, certificate: &X509, side: Side, findings: &mut Findings) {
+    let location = Location::Database(String::new());
+    let Some(entry) = findings.or_failed(Entry::of(role, location, certificate, Utc::now())) else {
+        return;
+    };
     let Some(warning) = entry.date_warning() else {
         return;
     };
     let text = capitalized(&format!("{} {warning}", entry.title()));
-    let expiry = match entry.role {
+    let expiry = match role {
         Role::Authority => Code::CaExpiry,
         Role::Server => Code::ServerCertificateExpiry,
         Role::Cluster => Code::ClusterCertificateExpiry,
     };
-    match renewal(entry, side) {
+    match renewal(&entry, side) {
         Some(remedy) if entry.status == Status::ByDate(Phase::Ended) => {
             findings.error(expiry, text, remedy);
         }
@@ -130,21 +122,12 @@ pub(crate) fn policy_fault(certificate: &X509) -> Option<String> {
 }
 
 /// Describes the certificate in use in one line.
-pub(crate) fn describe(own: &Credential) -> Result<String, CertError> {
-    let description = Description::of(&own.certificate)?;
-    let end = date(description.end);
-    Ok(format!(
-        "{} ({}, {} bits), valid until {end}",
-        description.subject, description.key_type, description.key_bits
-    ))
-}
-
-/// Creates the inventory entry of a certificate that the daemon uses.
-pub(crate) fn new_entry(
-    role: Role,
-    certificate: &X509,
-    now: DateTime<Utc>,
-) -> Result<Entry, CertError> {
-    let location = Location::Database(String::new());
-    Entry::of(role, location, certificate, now)
+pub(crate) fn describe(user: &str, own: &Credential, findings: &mut Findings) {
+    if let Some(description) = findings.or_failed(Description::of(&own.certificate)) {
+        let end = date(description.end);
+        findings.ok(format!(
+            "{user} uses the certificate {} ({}, {} bits), valid until {end}",
+            description.subject, description.key_type, description.key_bits
+        ));
+    }
 }

@@ -1,7 +1,7 @@
 //! Reads a command line of either program. `operation.rs` of each program knows its operations.
 
 use crate::shared::failure::Failure;
-use crate::shared::option_values::{check_value, cluster_name, directory};
+use crate::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
 use crate::shared::options::is_operation;
 use crate::shared::slips::check_slips;
 use clap::Command;
@@ -11,6 +11,7 @@ use libqdevice::io::{help, version};
 use std::ffi::{OsStr, OsString};
 use std::mem::take;
 use std::path::PathBuf;
+pub(crate) use tool_common::cli::Format;
 
 /// Parsed command line.
 #[derive(Debug)]
@@ -28,13 +29,6 @@ pub(crate) enum Invocation<Operation> {
 
 /// A value whose error the operation reports, because other errors take precedence.
 pub(crate) type Deferred<T> = Result<T, Failure>;
-
-/// Output format of `--list`, `--check` and `--token`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
-    Text,
-    Json,
-}
 
 /// The options of a command line. Of several with one name, the last one counts.
 pub(crate) struct Options {
@@ -54,12 +48,8 @@ impl Options {
         self.value(&[name]).is_some()
     }
 
-    pub(crate) fn parsed<T>(
-        &self,
-        name: &str,
-        parse: fn(&OsStr) -> Result<T, Failure>,
-    ) -> Result<Option<T>, Failure> {
-        self.value(&[name]).map(parse).transpose()
+    pub(crate) fn parsed<T>(&self, name: &str, parser: Parser<T>) -> Result<Option<T>, Failure> {
+        self.value(&[name]).map(|it| parse(it, parser)).transpose()
     }
 
     /// Returns the file of `-c`. As in the original scripts, a missing one has an empty name and cannot be opened.
@@ -144,7 +134,7 @@ pub(crate) fn read<Operation>(
         hosts: operands,
     };
     Ok(Invocation::Run {
-        database: options.parsed("--database", directory)?,
+        database: options.value(&["--database"]).map(directory).transpose()?,
         operation: operation_of(&name, options)?,
         ignored,
     })

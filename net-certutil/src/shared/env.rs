@@ -1,3 +1,4 @@
+use crate::shared::failure::Failure;
 use libqdevice::certs::{CertError, Database, Side, with_database};
 use std::ffi::OsString;
 use std::fmt::{self, Display};
@@ -66,6 +67,14 @@ impl<'a> Env<'a> {
     pub(crate) fn existing_database(&self, side: Side) -> Result<PathBuf, CertError> {
         let dir = self.database(side);
         Database::existing_files(&dir)?;
+        Ok(dir)
+    }
+
+    /// Like [`Env::existing_database`], but with the error of the original scripts.
+    pub(crate) fn database_of_script(&self, side: Side) -> Result<PathBuf, Failure> {
+        let (dir, program) = (self.database(side), &self.program);
+        let text = format!("Certificate database doesn't exists. Use {program} -i to create it");
+        Database::files(&dir).ok_or(Failure::failed(text))?;
         Ok(dir)
     }
 

@@ -47,6 +47,13 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, CertError> {
     Ok(bytes)
 }
 
+/// Returns the names in a directory, in the order of the file system.
+pub(crate) fn names_in(dir: &Path) -> io::Result<Vec<String>> {
+    fs::read_dir(dir)?
+        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+        .collect()
+}
+
 /// Reads a file and parses its content. Errors name the file.
 pub(crate) fn read_as<T>(
     file: &Path,

@@ -6,6 +6,7 @@ use libqdevice::report::Code;
 use libqdevice::report::checks::{self, Finding};
 use libqdevice::report::fix::by_hand;
 use serde::Serialize;
+use std::path::Path;
 
 pub(crate) use libqdevice::report::checks::Severity;
 
@@ -32,28 +33,30 @@ impl Findings {
         }
     }
 
+    /// Makes checks of the database in `dir` for a tool.
+    pub(crate) fn collect(
+        side: Side,
+        dir: &Path,
+        checks: impl FnOnce(&mut Env<'_>, &mut Self),
+    ) -> Vec<Finding> {
+        let (findings, _) = Env::capture(side, dir, |env| {
+            let mut findings = Self::of(side);
+            checks(env, &mut findings);
+            findings.into_list(env)
+        });
+        findings
+    }
+
     pub(crate) fn ok(&mut self, text: impl Into<String>) {
         self.found.push(Finding::ok(text));
     }
 
-    pub(crate) fn warning(
-        &mut self,
-        code: Code,
-        text: impl Into<String>,
-        command: impl Into<String>,
-    ) {
-        self.found
-            .push(Finding::warning(code, text, by_hand(command)));
+    pub(crate) fn warning(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
+        self.found.push(Finding::warning(code, text, by_hand(fix)));
     }
 
-    pub(crate) fn error(
-        &mut self,
-        code: Code,
-        text: impl Into<String>,
-        command: impl Into<String>,
-    ) {
-        self.found
-            .push(Finding::error(code, text, by_hand(command)));
+    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
+        self.found.push(Finding::error(code, text, by_hand(fix)));
     }
 
     /// Adds an error, with the command that fixes it if there is one.
@@ -66,6 +69,11 @@ impl Findings {
         });
     }
 
+    /// Returns the value of a result, or adds its error.
+    pub(crate) fn or_failed<T>(&mut self, result: Result<T, CertError>) -> Option<T> {
+        result.inspect_err(|error| self.failed(error)).ok()
+    }
+
     /// Adds the findings of other checks, but none as worse than `limit`.
     pub(crate) fn append_at_most(&mut self, other: Self, limit: Severity) {
         for mut finding in other.found {
@@ -75,7 +83,7 @@ impl Findings {
     }
 
     /// Returns all results. Their commands name the database of `env`.
-    pub(crate) fn into_list(mut self, env: &Env<'_>) -> Vec<Finding> {
+    fn into_list(mut self, env: &Env<'_>) -> Vec<Finding> {
         for finding in &mut self.found {
             if let Some(remedy) = &mut finding.remedy {
                 *remedy = by_hand(env.with_database(remedy));

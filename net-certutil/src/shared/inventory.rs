@@ -11,8 +11,7 @@ use libqdevice::certs::{
 };
 use openssl::pkey::{HasPublic, PKeyRef};
 use openssl::x509::{X509, X509Ref};
-use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// A certificate with its location and status.
@@ -164,33 +163,17 @@ pub(crate) fn certificates(
 /// The latest certificate of a cluster is in `cluster-NAME.crt`. Every other certificate has its
 /// own file.
 pub(crate) fn from_files(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
-    let failed = |error: io::Error| CertError::file(dir, error);
-    let mut names = Vec::new();
-    for file in fs::read_dir(dir).map_err(failed)? {
-        let name = file
-            .map_err(failed)?
-            .file_name()
-            .to_string_lossy()
-            .into_owned();
-        let is_ours = name.starts_with("cluster-") || name.starts_with(REPLACED);
-        if is_ours && name.strip_suffix(".crt").is_some() {
-            names.push(name);
-        }
-    }
+    let mut names = files::names_in(dir).map_err(|error| CertError::file(dir, error))?;
+    names.retain(|name| name.starts_with("cluster-") || name.starts_with(REPLACED));
+    names.retain(|name| name.strip_suffix(".crt").is_some());
     names.sort();
     let mut entries = Vec::new();
     for name in names {
         // Skips other files. The scripts leave empty files when they fail.
-        let Ok(certificate) = files::read(&dir.join(&name)).and_then(|b| parse_certificate(&b))
-        else {
-            continue;
-        };
-        entries.push(Entry::of(
-            Role::Cluster,
-            Location::File(name),
-            &certificate,
-            now,
-        )?);
+        if let Ok(certificate) = files::read_as(&dir.join(&name), parse_certificate) {
+            let location = Location::File(name);
+            entries.push(Entry::of(Role::Cluster, location, &certificate, now)?);
+        }
     }
     entries.extend(from_nodes(dir, now)?);
     Ok(entries)
@@ -199,22 +182,13 @@ pub(crate) fn from_files(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, C
 /// Returns the certificates issued to single nodes. `database` is the server's database.
 pub(crate) fn from_nodes(database: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
     let dir = database.join(JOINED);
-    let failed = |error: io::Error| CertError::file(&dir, error);
-    let files = match fs::read_dir(&dir) {
+    let names = match files::names_in(&dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        files => files.map_err(failed)?,
+        names => names.map_err(|error| CertError::file(&dir, error))?,
     };
     let mut entries = Vec::new();
-    for file in files {
-        let name = file
-            .map_err(failed)?
-            .file_name()
-            .to_string_lossy()
-            .into_owned();
-        if !name.starts_with(JOINED_FILE) {
-            continue;
-        }
-        let Ok(bytes) = files::read(&dir.join(&name)) else {
+    for name in names.iter().filter(|name| name.starts_with(JOINED_FILE)) {
+        let Ok(bytes) = files::read(&dir.join(name)) else {
             continue;
         };
         let Ok(certificate) = parse_certificate(&bytes) else {

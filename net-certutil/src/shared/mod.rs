@@ -10,7 +10,7 @@ pub(crate) mod inventory;
 pub(crate) mod join_link;
 pub(crate) mod listing;
 pub(crate) mod new_database;
-pub(crate) mod option_values;
+pub mod option_values;
 pub(crate) mod options;
 pub(crate) mod other_files;
 mod slips;

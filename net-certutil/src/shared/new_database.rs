@@ -1,10 +1,10 @@
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
+use libqdevice::base::hex;
 use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
 use libqdevice::io::durable;
 use rustix::fs::OFlags;
-use std::fmt::Write as _;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
@@ -30,6 +30,8 @@ pub(crate) struct StagedFile {
     pub(crate) file_owner: FileOwner,
 }
 
+type Filled = Result<Vec<StagedFile>, Failure>;
+
 impl NewDatabase<'_> {
     /// Creates the database. `fill` adds its content and returns additional files.
     ///
@@ -39,12 +41,7 @@ impl NewDatabase<'_> {
     pub(crate) fn create(
         &self,
         env: &mut Env<'_>,
-        fill: impl FnOnce(
-            &mut Env<'_>,
-            &Database,
-            &Staging<'_>,
-            Owner,
-        ) -> Result<Vec<StagedFile>, Failure>,
+        fill: impl FnOnce(&mut Env<'_>, &Database, &Staging<'_>, Owner) -> Filled,
     ) -> Result<(), Failure> {
         if Database::files(self.dir).is_some() {
             return self.already_exists(&lock(self.dir)?);
@@ -68,12 +65,7 @@ impl NewDatabase<'_> {
         &self,
         locked: &LockedDir,
         env: &mut Env<'_>,
-        fill: impl FnOnce(
-            &mut Env<'_>,
-            &Database,
-            &Staging<'_>,
-            Owner,
-        ) -> Result<Vec<StagedFile>, Failure>,
+        fill: impl FnOnce(&mut Env<'_>, &Database, &Staging<'_>, Owner) -> Filled,
     ) -> Result<(), Failure> {
         // Another run may have created it in the meantime.
         if Database::files(self.dir).is_some() {
@@ -94,7 +86,8 @@ impl NewDatabase<'_> {
             ));
         } else {
             env.print(format_args!("Creating new noise file {}", noise.display()));
-            staging.write(NOISE, &random_noise()?)?;
+            // The original scripts use this file as a seed. We only create it.
+            staging.write(NOISE, (hex(&random::<20>()?) + "\n").as_bytes())?;
         }
         let staged_files = fill(env, &database, &staging, owner)?;
         drop(database);
@@ -137,14 +130,3 @@ fn create_dir(dir: &Path, file_owner: impl FnOnce() -> FileOwner) -> Result<(), 
 }
 
 const NOISE: &str = "noise.txt";
-
-/// Returns random text for `noise.txt`. The original scripts use it as a seed, we only create the
-/// file.
-fn random_noise() -> Result<Vec<u8>, CertError> {
-    let mut text = String::with_capacity(41);
-    for byte in random::<20>()? {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text.push('\n');
-    Ok(text.into_bytes())
-}

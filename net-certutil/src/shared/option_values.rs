@@ -28,12 +28,12 @@ impl Existing {
 /// Fails if the value of an option is invalid, even if a later option replaces it or the operation does not use it.
 pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failure> {
     match long.as_deref() {
-        Some("key-type") => key_kind(value).map(drop),
-        Some("days") => days(value).map(drop),
-        Some("host") => host(value).map(drop),
-        Some("ttl") => ttl(value).map(drop),
-        Some("uses") => uses(value).map(drop),
-        Some("fingerprint") => fingerprint(value).map(drop),
+        Some("key-type") => parse(value, key_kind).map(drop),
+        Some("days") => parse(value, days).map(drop),
+        Some("host") => parse(value, host).map(drop),
+        Some("ttl") => parse(value, ttl).map(drop),
+        Some("uses") => parse(value, uses).map(drop),
+        Some("fingerprint") => parse(value, fingerprint).map(drop),
         Some("database") => directory(value).map(drop),
         Some(_) | None => Ok(()),
     }
@@ -61,49 +61,47 @@ pub(crate) fn cluster_name(name: &OsStr) -> Result<CertifiedName, Failure> {
     })
 }
 
-/// Returns a value without the blanks around it.
-fn text(value: &OsStr) -> Option<&str> {
-    value.to_str().map(str::trim)
-}
-
-pub(crate) fn key_kind(value: &OsStr) -> Result<KeyKind, Failure> {
-    let kind = text(value).and_then(KeyKind::named);
-    kind.ok_or_else(|| {
-        let names = KeyKind::NAMES.map(|(name, _)| name).join(", ");
-        Failure::usage(format!("The key type must be one of {names}"))
-    })
-}
-
-pub(crate) fn days(value: &OsStr) -> Result<Days, Failure> {
-    text(value)
-        .and_then(|text| text.parse::<u64>().ok())
-        .filter(|days| (1..=MOST_DAYS).contains(days))
-        .map(Days::new)
-        .ok_or_else(|| Failure::usage(format!("The number of days must be from 1 to {MOST_DAYS}")))
-}
-
-/// Longest lifetime in days: 100 years, which is also the default.
-const MOST_DAYS: u64 = 36525;
-
 /// Returns the absolute path of a directory, so that commands in messages work in every working
 /// directory.
 pub(crate) fn directory(value: &OsStr) -> Result<PathBuf, Failure> {
     std::path::absolute(value).map_err(|_| Failure::usage("The directory of the database is empty"))
 }
 
-pub(crate) fn host(value: &OsStr) -> Result<(String, u16), Failure> {
-    address(value).map(|(host, port)| (host, port.unwrap_or(5403)))
+/// The signature that clap takes, so `corosync-qnetd-tool` has the same parsers.
+pub(crate) type Parser<T> = fn(&str) -> Result<T, String>;
+
+pub(crate) fn parse<T>(value: &OsStr, parser: Parser<T>) -> Result<T, Failure> {
+    parser(&value.to_string_lossy()).map_err(Failure::usage)
+}
+
+pub(crate) fn key_kind(text: &str) -> Result<KeyKind, String> {
+    let names = KeyKind::NAMES.map(|(name, _)| name).join(", ");
+    KeyKind::named(text.trim()).ok_or_else(|| format!("The key type must be one of {names}"))
+}
+
+pub(crate) fn days(text: &str) -> Result<Days, String> {
+    match text.trim().parse() {
+        Ok(days @ 1..=MOST_DAYS) => Ok(Days::new(days)),
+        _ => Err(format!("The number of days must be from 1 to {MOST_DAYS}")),
+    }
+}
+
+/// Longest lifetime in days: 100 years, which is also the default.
+const MOST_DAYS: u64 = 36525;
+
+pub fn host(text: &str) -> Result<(String, u16), String> {
+    address(text).map(|(host, port)| (host, port.unwrap_or(5403)))
 }
 
 /// Like [`host`], but returns a port only if the value has one.
-pub(crate) fn address(value: &OsStr) -> Result<(String, Option<u16>), Failure> {
-    let address = text(value).and_then(parse_address);
-    address.ok_or_else(|| Failure::usage("The address must be HOST, HOST:PORT or [IPV6]:PORT"))
+pub(crate) fn address(text: &str) -> Result<(String, Option<u16>), String> {
+    let address = parse_address(text.trim());
+    address.ok_or_else(|| "The address must be HOST, HOST:PORT or [IPV6]:PORT".to_owned())
 }
 
 /// Parses a duration: a number of seconds, or a number with the unit `s`, `m`, `h` or `d`.
-pub(crate) fn ttl(value: &OsStr) -> Result<Duration, Failure> {
-    let text = text(value).unwrap_or_default();
+pub fn ttl(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
         "" | "s" => Some(1),
@@ -119,16 +117,14 @@ pub(crate) fn ttl(value: &OsStr) -> Result<Duration, Failure> {
             return Ok(Duration::from_secs(seconds));
         }
     }
-    Err(Failure::usage(
-        "The lifetime must be a time such as 30m, 1h or 2d, and at most 30d",
-    ))
+    Err("The lifetime must be a time such as 30m, 1h or 2d, and at most 30d".to_owned())
 }
 
-pub(crate) fn uses(value: &OsStr) -> Result<u32, Failure> {
-    text(value)
-        .and_then(|text| text.parse().ok())
-        .filter(|uses| (1..=MOST_USES).contains(uses))
-        .ok_or_else(|| Failure::usage(format!("The number of nodes must be from 1 to {MOST_USES}")))
+pub fn uses(text: &str) -> Result<u32, String> {
+    match text.trim().parse() {
+        Ok(uses @ 1..=MOST_USES) => Ok(uses),
+        _ => Err(format!("The number of nodes must be from 1 to {MOST_USES}")),
+    }
 }
 
 /// Default lifetime of a token.
@@ -143,38 +139,7 @@ pub(crate) const DEFAULT_USES: u32 = 16;
 /// Largest number of nodes that can use a token.
 const MOST_USES: u32 = 1000;
 
-/// Parses the fingerprint of a certificate.
-pub(crate) fn fingerprint(value: &OsStr) -> Result<Fingerprint, Failure> {
-    value.to_string_lossy().parse().map_err(|_| {
-        Failure::usage("The fingerprint must be the SHA-256 of a certificate, as --list shows it")
-    })
-}
-
-/// The parsers of this module, for the options of `corosync-qnetd-tool token`.
-pub mod token_values {
-    use crate::shared::failure::Failure;
-    use anyhow::Result;
-    use libqdevice::base::Fingerprint;
-    use libqdevice::certs::Side;
-    use std::time::Duration;
-
-    pub fn host(text: &str) -> Result<(String, u16)> {
-        super::host(text.as_ref()).map_err(error)
-    }
-
-    pub fn lifetime(text: &str) -> Result<Duration> {
-        super::ttl(text.as_ref()).map_err(error)
-    }
-
-    pub fn uses(text: &str) -> Result<u32> {
-        super::uses(text.as_ref()).map_err(error)
-    }
-
-    pub fn fingerprint(text: &str) -> Result<Fingerprint> {
-        super::fingerprint(text.as_ref()).map_err(error)
-    }
-
-    fn error(failure: Failure) -> anyhow::Error {
-        failure.for_tool(Side::Server)
-    }
+pub fn fingerprint(text: &str) -> Result<Fingerprint, String> {
+    let rule = "The fingerprint must be the SHA-256 of a certificate, as --list shows it";
+    text.parse().map_err(|_| rule.to_owned())
 }

@@ -1,7 +1,7 @@
 //! Lets the planner and the judge of the commands review each fix that runs one of them, or takes one of their steps.
 
 use crate::refusal::{refusal, refusal_of};
-use crate::setup::{Obstacle, dry_run, join_needs_arbiters, obstacle};
+use crate::setup::{dry_run, join_needs_arbiters, obstacle};
 use crate::site::{Corosync, Node, Site, TWO_NODE};
 use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
@@ -129,21 +129,8 @@ fn with_safe_steps(node: Node<'_>, fix: Fix) -> Fix {
 
 /// Returns the fix, or postpones it if its reload or restart would end the quorum, or let sbd reset the nodes.
 fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
-    let refusal = match obstacle(node, fix.steps()) {
-        Some(Obstacle::Absent(nodes)) => {
-            let start = format!("{nodes}, but only with a working network to this node");
-            refusal(
-                format!("It could end the quorum while this partition is without {nodes}"),
-                Fix::from(Step::StartNodes(start)).or(format!(
-                    "If the services may stop, you need not wait: {fix}"
-                )),
-            )
-        }
-        // The fix of that finding is the preparation itself.
-        Some(Obstacle::Watchdog(found)) if finding.code != Code::Watchdog => {
-            refusal(format!("After a reload, {}", found.harm), found.fix)
-        }
-        Some(Obstacle::Watchdog(_)) | None => return fix,
+    let Some(refusal) = obstacle(node, &fix, finding.code) else {
+        return fix;
     };
     add(finding, &format!("The fix must wait. {}", refusal.reason));
     refusal.fix

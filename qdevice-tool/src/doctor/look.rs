@@ -7,6 +7,7 @@ use crate::site::{
     Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, Site, Unknown,
     Votequorum, corosync_log, is_own_address, known, resolve,
 };
+use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::{Millis, NodeId};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::{self, TestResult};
@@ -41,6 +42,7 @@ impl Situation {
             heuristics: heuristics.answer().ok().flatten(),
             network: Network::default(),
             late: None,
+            is_quorum_shown: false,
         };
         situation.machine.last_versions = last_versions(&situation);
         let (copy, path) = (situation.clone(), socket.to_owned());
@@ -93,12 +95,11 @@ impl Situation {
         }
     }
 
-    /// Resolves the names, connects to the arbiters, and lets a program check the certificates.
-    pub(super) fn test_network(&mut self, certificate_program: &Path) {
+    /// Resolves the names, connects to the arbiters, and checks the certificates.
+    pub(super) fn test_network(&mut self, check: fn(&NodeCertificates) -> Vec<Finding>) {
         if let Some(Ok(config)) = self.config() {
             let nodes = self.ask_for_nodes();
-            let database = &self.site.daemon.settings.net_nss_db_dir;
-            let (servers, tests) = reach::test(&config, certificate_program, database, self.edit());
+            let (servers, tests) = reach::test(&config, &self.site.daemon, self.edit(), check);
             self.store(servers, nodes);
             self.network.tests = tests;
         }

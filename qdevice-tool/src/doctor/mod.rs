@@ -60,8 +60,9 @@ pub(crate) use verdict::{Verdict, is_risk};
 
 use crate::site::{CONF, Corosync, RESTORE_DEVICE, Votequorum};
 use crate::timeouts;
+use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::Protection;
-use libqdevice::client::{ClientConfig, ConfigFault, QdeviceSettings};
+use libqdevice::client::{ClientConfig, ConfigFault};
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::corosync_conf::TestResult;
 use libqdevice::report::checks::{Finding, Severity, worst};
@@ -69,20 +70,19 @@ use libqdevice::report::fix::by_hand;
 use libqdevice::report::phrases::with_port;
 use libqdevice::report::{Code, DeviceReport};
 use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use tool_common::cli::Format;
 use tool_common::tool::Exit;
 use tool_common::{deadline, doctor};
 
 const DAEMON: &str = "corosync-qdevice";
-const CERTIFICATE_PROGRAM: &str = "corosync-qdevice-net-certutil";
 
 pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit {
-    doctor::run_with_verdict("qdevice-doctor", format, || {
+    doctor::run("qdevice-doctor", format, || {
         let mut situation = deadline::within(deadline::DOCTOR_FIRST_PART, || {
-            Situation::look(&daemon_socket(socket), votequorum)
+            Situation::look(&doctor::qdevice_socket(socket), votequorum)
         });
-        situation.test_network(CERTIFICATE_PROGRAM.as_ref());
+        situation.test_network(NodeCertificates::check);
         let Diagnosis { findings, verdict } = diagnose(&situation);
         // A good verdict is among the findings.
         match verdict.survives {
@@ -92,16 +92,13 @@ pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit
     })
 }
 
-/// Returns the socket that the daemon is configured to use, unless the command line names one.
-pub(crate) fn daemon_socket(given: &Path) -> PathBuf {
-    doctor::socket(given, DAEMON, |it: QdeviceSettings| it.local_socket_file)
-}
-
-/// When to wait for the name servers.
+/// The output that a quick diagnosis is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Names {
-    Always,
-    IfSafe,
+pub(crate) enum Purpose {
+    Status,
+    /// Always waits for the name servers.
+    Forecast,
+    Verdict,
 }
 
 /// Diagnoses this node without test connections. They would fill the log of the arbiter if a timer made them.
@@ -110,12 +107,13 @@ pub(crate) enum Names {
 pub(crate) fn diagnose_quickly(
     socket: &Path,
     votequorum: Votequorum,
-    names: Names,
+    purpose: Purpose,
 ) -> (Situation, Diagnosis) {
     let mut situation = Situation::look(socket, votequorum);
+    situation.is_quorum_shown = purpose == Purpose::Status;
     if diagnose(&situation).seems_safe() || situation.fails_only_at_tls() {
         situation.test_without_connecting();
-    } else if names == Names::Always {
+    } else if purpose == Purpose::Forecast {
         situation.look_up_names();
     }
     let diagnosis = diagnose(&situation);
@@ -124,7 +122,7 @@ pub(crate) fn diagnose_quickly(
 
 /// Makes the diagnosis of `status`. If it allows a reboot, the latest votes must confirm that.
 pub(crate) fn diagnose_before_reboot(socket: &Path, votequorum: Votequorum) -> Diagnosis {
-    let (mut situation, diagnosis) = diagnose_quickly(socket, votequorum, Names::IfSafe);
+    let (mut situation, diagnosis) = diagnose_quickly(socket, votequorum, Purpose::Verdict);
     if diagnosis.verdict.can_spare_host != Some(true) {
         return diagnosis;
     }

@@ -44,8 +44,7 @@ pub(crate) fn without_report(
 /// Describes a partition without quorum.
 pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Fix) -> Finding {
     let (has, needs) = (view.total_votes, view.quorum);
-    let text =
-        format!("No quorum. This partition has {has} of {needs} necessary votes, and {cause}");
+    let text = format!("This partition has {has} of {needs} necessary votes, and {cause}");
     Finding::error(code, text, remedy)
 }
 

@@ -3,7 +3,7 @@
 use super::conf::Edit;
 use crate::refusal::{enrol, token_words};
 use crate::site::{Addresses, Daemon, is_of_family, resolve};
-use corosync_net_certutil::Demand;
+use corosync_net_certutil::{Demand, NodeCertificates};
 use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::Remedy;
@@ -13,19 +13,18 @@ use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
-use std::path::Path;
 use std::time::Duration;
 use tool_common::deadline::{ask, unlisted, within};
-use tool_common::doctor::{check_certificates, of_certificate_check};
+use tool_common::doctor::of_certificate_check;
 
 /// Connects to the arbiters, and checks the certificates.
 ///
 /// All connections run at the same time, because each may take seconds if it fails.
 pub(super) fn test(
     config: &ClientConfig,
-    certificate_program: &Path,
-    database: &str,
+    daemon: &Daemon,
     edit: Edit,
+    check: fn(&NodeCertificates) -> Vec<Finding>,
 ) -> (Addresses, Vec<Finding>) {
     let mut questions = Vec::new();
     for server in config.each_server() {
@@ -34,16 +33,14 @@ pub(super) fn test(
             unlisted(|| test_server(&server, edit))
         }));
     }
-    let mut certificates = certificates(config, database, edit, || {
-        check_certificates(certificate_program, database)
-    });
+    let mut certificates = certificates(config, daemon, edit, check);
     let (mut addresses, mut findings) = (Addresses::new(), Vec::new());
     for (found, finding) in questions.into_iter().filter_map(|one| one.answer().ok()) {
         addresses.extend(found);
         findings.push(finding);
     }
     if worst(&findings) == Severity::Error {
-        // The certificate program has found the same.
+        // The check of the certificates has found the same.
         let same = [Code::NameUnresolved, Code::ServerUnreachable];
         certificates.retain(|finding| !same.contains(&finding.code));
     }
@@ -60,12 +57,8 @@ pub(super) fn test_without_connecting(
     let servers = config.each_server();
     let names = servers.iter().map(|one| one.host.clone()).collect();
     let question = ask("the names of the arbiters", || resolve(names));
-    let database = &daemon.settings.net_nss_db_dir;
-    let certificates = certificates(config, database, edit, || {
-        let (files, demand) = (daemon.certificates(), demand(daemon));
-        let checked = ask(database, move || files.check_files(demand)).answer();
-        of_certificate_check(checked.unwrap_or_default(), database)
-    });
+    let demand = demand(daemon);
+    let certificates = certificates(config, daemon, edit, move |it| it.check_files(demand));
     let addresses = question.answer().unwrap_or_default();
     // A late name has a finding of its own. The daemon would wait longer for it.
     let findings = servers
@@ -206,9 +199,9 @@ fn has_route(address: &SocketAddr) -> bool {
 /// Checks the certificates of this node. Returns a warning if TLS is off.
 fn certificates(
     config: &ClientConfig,
-    database: &str,
+    daemon: &Daemon,
     edit: Edit,
-    check: impl FnOnce() -> Vec<Finding>,
+    check: impl FnOnce(&NodeCertificates) -> Vec<Finding> + Send + 'static,
 ) -> Vec<Finding> {
     if config.tls == TlsSupport::Unsupported {
         let require =
@@ -221,7 +214,10 @@ fn certificates(
                 .or("If the server runs the C program, update it first"),
         )];
     }
-    let mut findings = check();
+    let (database, files) = (&daemon.settings.net_nss_db_dir, daemon.certificates());
+    // The late sources have a finding of their own.
+    let checked = ask(database, move || check(&files)).answer();
+    let mut findings = of_certificate_check(checked.unwrap_or_default(), database);
     for finding in &mut findings {
         if let Some(remedy) = remedy_with_tools(finding, config, database) {
             finding.remedy = Some(remedy);

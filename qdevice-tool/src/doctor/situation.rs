@@ -23,6 +23,8 @@ pub(crate) struct Situation {
     pub(crate) network: Network,
     /// Names the sources that did not answer in time. Their facts are unknown, or have the value that raises no finding.
     pub(crate) late: Option<Finding>,
+    /// Whether the output has a line about the quorum, so that no finding must begin with "No quorum".
+    pub(crate) is_quorum_shown: bool,
 }
 
 /// Facts about this machine that need no network.

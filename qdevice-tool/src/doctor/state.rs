@@ -7,7 +7,7 @@ use crate::refusal::enrol;
 use libqdevice::base::{TlsSupport, shell_word};
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::fix::{Place, Step, by_hand};
-use libqdevice::report::{Code, DeviceReport, judge};
+use libqdevice::report::{Code, DeviceReport, diagnose};
 use tool_common::service::Start;
 
 /// Adds the state of the node to the results of the other checks. Leaves it out where one of them says more.
@@ -15,7 +15,8 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
     match situation.report_of_listed_nodes() {
         None => findings.extend(without_report(situation)),
         Some(report) => {
-            let health = judge(&report, situation.view()).finding;
+            let cause = diagnose(&report, situation.view()).finding;
+            let health = with_quorum(situation, report.quorate, cause);
             if (health.code, health.severity) == (Code::ArbiterMissing, Severity::Warning) {
                 excuse_lost_arbiters(&report, findings);
             }
@@ -42,6 +43,14 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
             finding.remedy = Some(by_hand(remedy.as_str()));
         }
     }
+}
+
+/// Names a missing quorum before its cause.
+fn with_quorum(situation: &Situation, is_quorate: bool, mut cause: Finding) -> Finding {
+    if !is_quorate && !situation.is_quorum_shown {
+        cause.text = format!("No quorum. {}", cause.text);
+    }
+    cause
 }
 
 /// Turns failed test connections into warnings, because the other arbiters suffice. `status` does not make these tests.
@@ -123,8 +132,10 @@ fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
 /// Returns what is wrong if the daemon has sent no report: with the daemon itself, then with the quorum.
 fn without_report(situation: &Situation) -> Vec<Finding> {
     let view = situation.view();
-    let of_quorum =
-        view.and_then(|view| quorum::without_report(&situation.names(), view, &situation.absent()));
+    let of_quorum = view.and_then(|view| {
+        let cause = quorum::without_report(&situation.names(), view, &situation.absent())?;
+        Some(with_quorum(situation, view.quorate, cause))
+    });
     let (true, Some(silence)) = (situation.has_device(), &situation.silence) else {
         return Vec::from_iter(of_quorum);
     };
@@ -135,12 +146,8 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
             let cause = format!("{DAEMON} does not run");
-            return vec![quorum::no_quorum(
-                Code::DaemonStopped,
-                view,
-                &cause,
-                START_DAEMON.into(),
-            )];
+            let stopped = quorum::no_quorum(Code::DaemonStopped, view, &cause, START_DAEMON.into());
+            return vec![with_quorum(situation, view.quorate, stopped)];
         }
     }
     [of_daemon].into_iter().chain(of_quorum).collect()

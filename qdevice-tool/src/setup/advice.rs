@@ -4,11 +4,13 @@ use super::judge::{Harm, Stake, judge, new_harms};
 use super::plan::{arbiters_to_ask, lacks_majority, plan};
 use super::step::{Edit, Edits, Step};
 use super::wish::{Address, Answer, Answers, Enrolled, Join, SetArbiters, Wish};
+use crate::refusal::refusal;
 use crate::site::{Node, Site};
-use crate::watchdog::Shortfall;
 use anyhow::Result;
 use libqdevice::client::server_names;
-use libqdevice::report::fix;
+use libqdevice::report::Code;
+use libqdevice::report::fix::{self, Fix};
+use tool_common::problem::Problem;
 
 /// Plans and judges the command of a step as `--dry-run` does, but assumes that every arbiter accepts this node.
 ///
@@ -63,19 +65,12 @@ pub(crate) fn join_needs_arbiters(site: &Site, lost: usize) -> bool {
     lacks_majority(lost, asked)
 }
 
-/// Why the administrator should not take a step now.
-#[derive(Debug)]
-pub(crate) enum Obstacle {
-    /// The step could end the quorum, because these nodes are down.
-    Absent(String),
-    Watchdog(Shortfall),
-}
-
 /// Judges the steps of a fix that the administrator takes by hand. Only those harms count that hardly depend on its other edits.
-pub(crate) fn obstacle(node: Node<'_>, by_hand: &[fix::Step]) -> Option<Obstacle> {
-    let absent = node.absent();
-    let without_nodes =
-        || (!absent.is_empty()).then(|| Obstacle::Absent(node.conf.phrase(&absent)));
+///
+/// `code` is that of the finding. Returns the reason to wait, with the preparation.
+pub(crate) fn obstacle(node: Node<'_>, fix: &Fix, code: Code) -> Option<Problem> {
+    let (by_hand, absent) = (fix.steps(), node.absent());
+    let without_nodes = || (!absent.is_empty()).then(|| wait_for(&node.conf.phrase(&absent), fix));
     if by_hand.contains(&fix::Step::StopCluster) {
         // After its start, corosync or the arbiter may wait for all nodes.
         return without_nodes().filter(|_| node.view().is_some_and(|view| view.quorate));
@@ -94,16 +89,28 @@ pub(crate) fn obstacle(node: Node<'_>, by_hand: &[fix::Step]) -> Option<Obstacle
         }
     }
     let harms = new_harms(node, &Answers::default(), &steps).ok()?;
-    harms.into_iter().find_map(|harm| {
+    for harm in harms {
         if let Harm::Distrust(found) = harm {
-            return Some(Obstacle::Watchdog(found));
+            // The fix of that finding is the preparation itself.
+            let reason = format!("After a reload, {}", found.harm);
+            return (code != Code::Watchdog).then(|| refusal(reason, found.fix));
         }
         let ends_quorum = matches!(
             harm,
             Harm::NoQuorum | Harm::DegradedAtRestart(Stake::Quorum | Stake::CertainlyQuorum, _)
         );
-        without_nodes().filter(|_| ends_quorum)
-    })
+        if ends_quorum && !absent.is_empty() {
+            return without_nodes();
+        }
+    }
+    None
+}
+
+fn wait_for(nodes: &str, fix: &Fix) -> Problem {
+    let reason = format!("It could end the quorum while this partition is without {nodes}");
+    let start = format!("{nodes}, but only with a working network to this node");
+    let at_once = format!("If the services may stop, you need not wait: {fix}");
+    refusal(reason, Fix::from(fix::Step::StartNodes(start)).or(at_once))
 }
 
 const NEW_ARBITER: &str = "HOST";

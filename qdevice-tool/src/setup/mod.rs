@@ -47,5 +47,5 @@ mod tests;
 mod wait;
 mod wish;
 
-pub(crate) use advice::{Obstacle, dry_run, join_needs_arbiters, obstacle};
+pub(crate) use advice::{dry_run, join_needs_arbiters, obstacle};
 pub(crate) use earlier::{NewVote, check_earlier_arbiters};

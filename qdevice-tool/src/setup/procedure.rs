@@ -10,7 +10,6 @@ use super::step::{Edit, Edits, Goal, Plan, Step};
 use super::wait::{State, Wait};
 use super::wish::Wish;
 use super::{answers, conf_file};
-use crate::doctor::daemon_socket;
 use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
 use anyhow::{Context as _, Result, bail};
 use libqdevice::certs::JoinToken;
@@ -18,6 +17,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tool_common::change::Change;
 use tool_common::cli::Context;
+use tool_common::doctor::qdevice_socket;
 use tool_common::problem::Problem;
 
 /// Brings this node to the state that the administrator wishes, and reports what is left to do.
@@ -34,7 +34,7 @@ pub(super) fn run(
         bail!(Problem::by_hand(reason, "run this command as root"));
     }
     let mut procedure = Procedure {
-        socket: daemon_socket(&context.socket),
+        socket: qdevice_socket(&context.socket),
         votequorum,
         change,
         wish,

@@ -121,7 +121,7 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
 
 /// Finds a cluster between its first and its last `join`.
 fn joining(cluster: &ClusterReport) -> Option<Finding> {
-    let missing = words::missing(cluster);
+    let missing = cluster.missing();
     if missing.is_empty() || !cluster.nodes.iter().all(|node| node.joining) {
         return None;
     }
@@ -140,7 +140,7 @@ fn joining(cluster: &ClusterReport) -> Option<Finding> {
 
 /// Finds configured nodes that are not connected.
 fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
-    let missing = words::missing(cluster);
+    let missing = cluster.missing();
     let nodes = words::nodes(&cluster.names(), &missing);
     let text = format!(
         "{} of cluster \"{}\" {} not connected",

@@ -45,16 +45,14 @@ use tool_common::doctor::{self, DaemonOptions};
 use tool_common::program;
 use tool_common::supervisor::Supervisor;
 use tool_common::tool::Exit;
-use tool_common::words;
 
-/// Directories, program and port that the checks of the server use. Tests use other values.
+/// Directories and port that the checks of the server use.
 #[derive(Debug, Clone)]
 struct Places {
     /// Directory of the NSS database. Its parent belongs to the user of the daemon.
     database: PathBuf,
     /// Directory in which the daemon saves votes. `None` if it does not.
     state: Option<PathBuf>,
-    certificate_program: PathBuf,
     /// Directory of the hooks.
     hooks: PathBuf,
     /// Port to check if the daemon is not running.
@@ -72,7 +70,6 @@ impl Places {
         Self {
             database: settings.nss_db_dir.into(),
             state: Path::new(&settings.state_file).parent().map(Path::to_owned),
-            certificate_program: "corosync-qnetd-certutil".into(),
             hooks: settings.event_hook.into(),
             port: port.unwrap_or(5403),
         }
@@ -83,12 +80,8 @@ pub(super) fn run(socket: &Path, format: Format) -> Exit {
     doctor::run("qnetd-doctor", format, || {
         let diagnosis = diagnose(socket, Checks::All);
         let of_clusters = diagnosis.clusters.into_iter().flat_map(|one| one.problems);
-        diagnosis
-            .findings
-            .into_iter()
-            .chain(of_clusters)
-            .chain(diagnosis.late)
-            .collect()
+        let findings = diagnosis.findings.into_iter().chain(of_clusters);
+        (findings.chain(diagnosis.late).collect(), Vec::new())
     })
 }
 
@@ -143,7 +136,7 @@ impl Diagnosis {
 
 /// Runs the checks. `socket` is that of the command line.
 pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
-    let socket = daemon_socket(socket);
+    let socket = doctor::qnetd_socket(socket);
     let daemon = Source::at(&socket);
     let places = Places::of(daemon);
     let reply = match checks {
@@ -183,11 +176,6 @@ fn read(daemon: Source<'_>) -> Result<(ServerReport, ClusterList), Failed> {
         daemon.ask(&QnetdJson::Status)?,
         daemon.ask(&QnetdJson::List(None))?,
     ))
-}
-
-/// Returns the socket that the daemon is configured to use, unless the command line names one.
-fn daemon_socket(given: &Path) -> PathBuf {
-    doctor::socket(given, DAEMON, |it: QnetdSettings| it.local_socket_file)
 }
 
 /// Checks the server. Problems that keep the daemon from starting come before the stopped daemon.
@@ -289,9 +277,7 @@ fn ask_machine(
             .flat_map(|cluster| &cluster.nodes)
             .any(|node| !verdict::is_local(node, is_own_address));
         // An old connection passes a firewall that has been closed since.
-        let lacks_node = clusters
-            .iter()
-            .any(|cluster| !words::missing(cluster).is_empty());
+        let lacks_node = clusters.iter().any(|cluster| !cluster.missing().is_empty());
         questions.push(ask("the firewall", move || {
             Vec::from_iter(firewall::check(port, || has_nodes && !lacks_node))
         }));
@@ -314,22 +300,22 @@ fn check_keys(places: &Places, user: Option<(u32, u32)>, checks: Checks) -> Vec<
     findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
     findings.extend(check_certificates(places, checks));
     if is_unreadable {
-        // The certificate program has read the database with other rights than the daemon has.
+        // This tool has read the database with other rights than the daemon has.
         findings.retain(|finding| finding.severity != Severity::Ok);
     }
     findings
 }
 
-/// Returns the findings of the certificate program. Their fixes use this tool where it has a command.
+/// Returns the findings of `--check`. Their fixes use this tool where it has a command.
 fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
-    let mut findings = match checks {
-        Checks::All => doctor::check_certificates(&places.certificate_program, &database),
-        Checks::OfStatus => {
-            let own = ServerCertificates::at(places.database.clone()).check_own_files();
-            doctor::of_certificate_check(own, &database)
-        }
+    let certificates = ServerCertificates::at(places.database.clone());
+    let checked = match checks {
+        // With many clusters this can be late, and the findings about the files must not wait for it.
+        Checks::All => ask(&database, move || certificates.check()).answer(),
+        Checks::OfStatus => Ok(certificates.check_own_files()),
     };
+    let mut findings = doctor::of_certificate_check(checked.unwrap_or_default(), &database);
     for finding in &mut findings {
         if let (Code::NoDatabase, Some(new_ca)) = (finding.code, &finding.remedy) {
             // The packages create a database, so clusters may trust the CA that is missing.

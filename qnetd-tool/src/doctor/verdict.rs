@@ -6,7 +6,7 @@
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::{ClusterReport, NodeReport};
 use std::net::IpAddr;
-use tool_common::{address, words};
+use tool_common::address;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
@@ -25,7 +25,7 @@ pub(crate) struct Verdict {
 impl Verdict {
     /// `is_own` says whether an address belongs to this machine.
     pub(crate) fn of(cluster: &ClusterReport, is_own: fn(IpAddr) -> bool) -> Self {
-        let all = cluster.nodes.len() + words::missing(cluster).len();
+        let all = cluster.nodes.len() + cluster.missing().len();
         let holders = cluster
             .nodes
             .iter()

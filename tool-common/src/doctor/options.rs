@@ -1,24 +1,33 @@
 use crate::answer::Source;
+use libqdevice::client::QdeviceSettings;
 use libqdevice::io::option_files::OptionFiles;
 use libqdevice::io::options::{Given, flag, parse, program, valued};
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::fix::by_hand;
+use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Settings, split};
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-/// Returns the local socket of a daemon. That is `given`, unless it is the usual one, does not exist, and the daemon is
-/// configured to use another one.
-pub fn socket<S: Settings + Default>(
-    given: &Path,
-    daemon: &'static str,
-    of: fn(S) -> String,
-) -> PathBuf {
+/// Returns the local socket of corosync-qnetd, for the socket that a command line has or implies.
+pub fn qnetd_socket(given: &Path) -> PathBuf {
+    let of = |settings: QnetdSettings| settings.local_socket_file;
+    socket(given, "corosync-qnetd", of)
+}
+
+/// Returns the local socket of corosync-qdevice, for the socket that a command line has or implies.
+pub fn qdevice_socket(given: &Path) -> PathBuf {
+    let of = |settings: QdeviceSettings| settings.local_socket_file;
+    socket(given, "corosync-qdevice", of)
+}
+
+/// Returns `given`, unless it is the usual socket, does not exist, and the daemon is configured to use another one.
+fn socket<S: Settings + Default>(given: &Path, name: &'static str, of: fn(S) -> String) -> PathBuf {
     if given == Path::new(&of(S::default())) && !given.exists() {
-        of(DaemonOptions::in_files(daemon).settings()).into()
+        of(DaemonOptions::in_files(name).settings()).into()
     } else {
         given.to_owned()
     }

@@ -13,12 +13,9 @@ use std::cmp::Reverse;
 use std::io::{self, IsTerminal as _, Write as _};
 
 /// Runs the checks and prints their findings. `name` is that of the JSON report.
-pub fn run(name: &str, format: Format, examine: impl FnOnce() -> Vec<Finding>) -> Exit {
-    run_with_verdict(name, format, || (examine(), Vec::new()))
-}
-
-/// Like [`run`]. The checks also return sentences, which the text shows before its summary.
-pub fn run_with_verdict(
+///
+/// The checks also return sentences, which the text shows before its summary.
+pub fn run(
     name: &str,
     format: Format,
     examine: impl FnOnce() -> (Vec<Finding>, Vec<String>),

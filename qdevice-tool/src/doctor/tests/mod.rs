@@ -7,6 +7,7 @@ use super::situation::{Machine, Network};
 use super::*;
 use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
 use libqdevice::base::{NodeId, NodeState};
+use libqdevice::client::QdeviceSettings;
 use libqdevice::report::checks::text;
 use libqdevice::report::fix::{Place, Step, by_hand};
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
@@ -42,6 +43,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
         },
         network: Network::default(),
         late: None,
+        is_quorum_shown: false,
     }
 }
 
@@ -74,10 +76,6 @@ impl Node {
     fn new(conf: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("conf"), conf).unwrap();
-        let answer = r#"{"schema":1,"side":"node","result":"error","findings":[
-            {"severity":"error","text":"It has ended","remedy":"renew"}]}"#;
-        let script = format!("#!/bin/sh\ncat <<'END'\n{answer}\nEND\n");
-        test_support::script::install(&dir.path().join("certutil"), 0o755, &script);
         Self(dir)
     }
 
@@ -89,7 +87,13 @@ impl Node {
 
     fn findings(&self) -> Vec<Finding> {
         let mut situation = self.stopped();
-        situation.test_network(&self.0.path().join("certutil"));
+        situation.test_network(|_| {
+            vec![Finding::error(
+                Code::Unknown,
+                "It has ended",
+                by_hand("renew"),
+            )]
+        });
         diagnose(&situation).findings
     }
 
@@ -207,11 +211,9 @@ fn stalled_tls_names_the_mtu() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let conf = conf_with_port(listener.local_addr().unwrap().port());
     let node = Node::new(&conf.replace("tls: off", "tls: on"));
-    let script = fs::read_to_string(node.0.path().join("certutil"))
-        .unwrap()
-        .replace(r#""text""#, r#""code":"tls-stalls","text""#);
-    test_support::script::install(&node.0.path().join("certutil"), 0o755, &script);
-    let (text, _) = node.examined();
+    let mut situation = node.stopped();
+    situation.test_network(|_| vec![Finding::error(Code::TlsStalls, "Late", by_hand("doctor"))]);
+    let text = text(&diagnose(&situation).findings, "Fix");
     assert!(text.contains("Fix: lower the MTU"), "{text}");
 }
 
@@ -369,18 +371,13 @@ fn reports_servers_that_fail_together() {
 }
 
 #[test]
-fn tls_includes_findings_of_certificate_program() {
+fn tls_includes_findings_of_certificates() {
     let node = Node::new(&conf().replace("tls: off", "tls: required"));
     let (text, _) = node.examined();
     assert!(
         text.contains("ERROR    It has ended\n         Fix: run renew"),
         "{text}"
     );
-    let usage = "#!/bin/sh\necho usage\n";
-    test_support::script::install(&node.0.path().join("certutil"), 0o755, usage);
-    assert!(node.examined().0.contains("does not support --check"));
-    fs::remove_file(node.0.path().join("certutil")).unwrap();
-    assert!(node.examined().0.contains("No such file"));
 }
 
 #[test]

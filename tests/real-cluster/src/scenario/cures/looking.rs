@@ -140,8 +140,7 @@ impl Trial<'_> {
         self.hang("server", "systemctl", &[KEEPS_VOTE, "Code: check-failed"])?;
         if self.mode == Mode::Benchmark {
             // Only the doctors run these.
-            self.hang("n1", "corosync-qdevice-net-certutil", &[SURVIVES])?;
-            for program in ["corosync-qnetd-certutil", "nft", "timedatectl"] {
+            for program in ["nft", "timedatectl"] {
                 self.hang("server", program, &[KEEPS_VOTE])?;
             }
         }
