@@ -117,7 +117,7 @@ with_pvecm() {
         on $name 'dpkg -P corosync-qdevice; rm -f /root/give/*.deb' >/dev/null 2>&1
         machine=$name check "$name gets the C package" install_debs "$(theirs qdevice)"
     done
-    machine=node1 give "$here/pvecm" "$here/../../net-certutil/tests/callers/pvecm.sh"
+    machine=node1 give "$here/pvecm"
     on node1 'install -m 755 /root/give/pvecm /usr/local/bin/; cat /root/.ssh/id_*.pub' | on server 'cat >/root/give/id_rsa.pub'
     # Between the commands of the guide, only that key may log in.
     on node1 'mv /usr/local/bin/pvecm /usr/local/bin/real-pvecm; cat >/usr/local/bin/pvecm; chmod 755 /usr/local/bin/pvecm' <<'SCRIPT'

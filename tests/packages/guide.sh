@@ -16,6 +16,8 @@ online() {
 # Starts the server and a running cluster of two nodes. The server's network namespace has the switch.
 lan_up() {
     local n=0 name
+    # A trial that has failed early has left its machines.
+    lan_down
     trap lan_down EXIT
     cat >"$work/names" <<'HOOK'
 printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.2 node1' '10.0.0.3 node2' '10.0.0.4 node3' \
@@ -63,10 +65,13 @@ loses_power() { # NODE NUMBER
     plugs_in "$@"
 }
 
+# Lists the machines that have a namespace. $machines can be local to a trial that has ended.
+plugged_in() { ip netns list | sed -n "s/^$lan-\([^ ]*\).*/\1/p" | sort -r; }
+
 lan_down() {
     local name
     trap - EXIT
-    for name in $machines; do
+    for name in $(plugged_in); do
         "$here/sysboot.sh" down "$name" --wipe
         ip netns delete "$lan-$name"
     done

@@ -58,8 +58,8 @@ is_removed() { # COMMAND
 is_without_device() { on node1 'corosync-quorumtool -s | grep "Flags:.*Quorate" | grep -v Qdevice'; }
 
 # Starts pcsd everywhere, and creates the cluster with pcs.
-pcs_cluster() {
-    local name
+pcs_cluster() { # [NODE...]
+    local members=${*:-node1 node2} name
     for name in $machines; do
         # Both programs ask for the password.
         on "$name" 'for program in bin/passwd sbin/pcs; do
@@ -68,8 +68,8 @@ pcs_cluster() {
             done
             systemctl start pcsd; passwd hacluster' >/dev/null 2>&1
     done
-    check "pcs creates a cluster" on node1 'pcs host auth node1 node2 -u hacluster &&
-        pcs cluster setup trial node1 node2 --force --start --wait'
+    check "pcs creates a cluster" on node1 "pcs host auth $members -u hacluster &&
+        pcs cluster setup trial $members --force --start --wait"
 }
 
 guide_pcs() {
@@ -199,7 +199,7 @@ guide_proxmox() {
     say "Proxmox VE"
     SHARED_PVE=$(shared_pve) cluster_conf=proxmox_conf fresh_machines || return
     start_pmxcfs
-    machine=node1 give "$here/pvecm" "$here/../../net-certutil/tests/callers/pvecm.sh"
+    machine=node1 give "$here/pvecm"
     on node1 'install -m 755 /root/give/pvecm /usr/local/bin/'
     leads_to_vote $tools 'Proxmox VE'
     is_removed 'pvecm qdevice remove'

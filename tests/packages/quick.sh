@@ -13,6 +13,7 @@ programs=$(readlink -f "$1")
 . "$here/mail.sh"
 . "$here/guides.sh"
 . "$here/compose.sh"
+. "$here/callers.sh"
 packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
@@ -43,6 +44,12 @@ quick_root() {
     "$here/mkroot.sh" "$work/quick-root" bookworm corosync,libnss3-tools && touch "$work/quick-root.made"
 }
 
+aborted_trial() { # ROOT
+    say "A trial that ends early"
+    (machines="server node3" cluster_conf=none server_root=$1 node_root=$1 lan_up) || return
+    check "leaves no namespace" test -z "$(ip netns list | grep "^$lan-")"
+}
+
 skip() { echo "skip  installed packages: $1"; exit 0; }
 unshare -m -p -f -C true 2>/dev/null || skip "no permission to create namespaces"
 [ -w "$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)" ] || skip "no permission to create cgroups"
@@ -58,7 +65,8 @@ for machine in installed unusual; do
     down
 done
 trap down EXIT
-for trial in ${TRIALS:-as_installed unusual_machines commands_plain commands_proxmox}; do
+for trial in ${TRIALS:-as_installed unusual_machines commands_plain commands_proxmox callers_pvecm \
+    callers_pvecm_other_server callers_crmsh aborted_trial}; do
     "$trial" "$work/quick-root" || check "the machine of $trial boots" false
 done
 summary

@@ -62,8 +62,6 @@ enum Task {
         #[arg(allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Install pcs, and test it and crmsh with our certificate programs
-    Callers,
     /// Regenerate the manual pages and completions from options and settings
     Man,
     /// Create the release tarball of the last commit, with all crates, in target/dist
@@ -123,7 +121,6 @@ fn main() -> ExitCode {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
         }
         Task::Cluster { words } => cluster(&root, &words),
-        Task::Callers => callers(&root),
         Task::Man => cargo(&root, &["run", "-q", "-p", "manuals"]),
         Task::Dist => dist(&root),
         Task::Packages { kind, build_only } => packages(&root, kind, build_only),
@@ -160,18 +157,6 @@ fn conclude(mut results: Results) -> ExitCode {
         }
     }
     results.conclude()
-}
-
-/// Tests the certificate programs with pcs, crmsh and Proxmox's commands.
-///
-/// `cargo xtask test --all` skips the tests with pcs, because they take some minutes.
-fn callers(root: &Path) -> Outcome {
-    setup::install_or_name(&setup::ALL)?;
-    setup::install_or_name(&[setup::CALLERS])?;
-    testing::build_programs(root)?;
-    let package = ["test", "--workspace", "--test", "programs"];
-    let tests = ["callers", "--", "--include-ignored"];
-    cargo(root, &[&package[..], &tests].concat())
 }
 
 /// Creates the tarball and prints its path.

@@ -7,12 +7,6 @@ use std::process::Command;
 
 /// Test scripts that are older than the check with shellcheck, and do not pass it. Never add one.
 pub(crate) const OLD_TEST_SCRIPTS: &[&str] = &[
-    "net-certutil/tests/callers/crmsh.sh",
-    "net-certutil/tests/callers/pcs.sh",
-    "net-certutil/tests/callers/proxmox.sh",
-    "net-certutil/tests/callers/proxmox_new_server.sh",
-    "net-certutil/tests/callers/pvecm.sh",
-    "net-certutil/tests/callers/systemctl",
     "tests/packages/advice.sh",
     "tests/packages/agent.sh",
     "tests/packages/commands.sh",
@@ -27,7 +21,6 @@ pub(crate) const OLD_TEST_SCRIPTS: &[&str] = &[
     "tests/packages/machines.sh",
     "tests/packages/mail.sh",
     "tests/packages/processors.sh",
-    "tests/packages/pvecm",
     "tests/packages/quick.sh",
     "tests/packages/repository.sh",
     "tests/packages/rpm.sh",

@@ -28,7 +28,6 @@ const PROGRAMS: &[&str] = &[
 /// They repeat an operation many times, or wait for NSS's `pk12util`, which needs seconds for each file.
 const SLOW: &[&str] = &[
     "beside_the_scripts::",
-    "callers::",
     "daemons::",
     "found_databases::",
     "interop::",

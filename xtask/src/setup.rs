@@ -103,7 +103,6 @@ const OTHER_TESTS: &[Need] = &[
     program("mmdebstrap", "mmdebstrap"),
     program("pacemakerd", "pacemaker"),
     program("cibadmin", "pacemaker-cli-utils"),
-    program("crm", "crmsh"),
     program("promtool", "prometheus"),
 ];
 
@@ -115,9 +114,6 @@ pub(crate) const ALL: [&[Need]; 4] = [BUILD, CLUSTER, QUICK_TESTS, OTHER_TESTS];
 
 /// Packages that only the fuzzer needs. libFuzzer is written in C++.
 pub(crate) const FUZZER: &[Need] = &[program("c++", "g++")];
-
-/// Packages that only `cargo xtask callers` needs.
-pub(crate) const CALLERS: &[Need] = &[program("pcs", "pcs")];
 
 /// Packages needed to build the Debian packages.
 pub(crate) const DEB: &[Need] = &[

@@ -8,7 +8,6 @@ const EXPECTED: &[&str] = &[
     // `cargo xtask nightly` runs these.
     "COCKPIT_PICTURES is not set",
     "beside.sh",
-    "cargo xtask callers runs it",
     // No package provides these.
     "IPv6 is not available",
     "this version of NSS no longer knows the old format",

@@ -5,7 +5,6 @@
 mod arbiter;
 mod beside_the_scripts;
 mod bundle;
-mod callers;
 mod checking;
 mod configuring;
 mod daemons;
