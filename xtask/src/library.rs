@@ -1,8 +1,7 @@
 //! `cargo xtask library`: compares the public items of `libqdevice` with a release, by cargo-semver-checks.
 
 use crate::machine::succeeds;
-use crate::run::{Outcome, lines_of};
-use std::fs;
+use crate::run::{Outcome, lines_of, output};
 use std::path::Path;
 use std::process::Command;
 
@@ -45,11 +44,8 @@ pub(crate) fn check(root: &Path, release: Option<&str>) -> Outcome {
                 .into(),
         );
     }
-    let changelog =
-        fs::read_to_string(root.join("CHANGELOG.md")).map_err(|e| format!("CHANGELOG.md: {e}"))?;
-    let release = release
-        .or_else(|| latest_release(&changelog))
-        .ok_or("CHANGELOG.md: the table of the releases is missing")?;
+    let latest = latest_release(root)?;
+    let release = release.unwrap_or(&latest);
     let mut command = Command::new(env!("CARGO"));
     command
         .current_dir(root)
@@ -82,11 +78,8 @@ pub(crate) fn check(root: &Path, release: Option<&str>) -> Outcome {
     ))
 }
 
-/// Returns the commit in the first row of the table of releases.
-fn latest_release(changelog: &str) -> Option<&str> {
-    let (_, table) = changelog.split_once("| Release | Commit |")?;
-    let row = table.lines().nth(2)?;
-    row.split('|').nth(2).map(str::trim)
+fn latest_release(root: &Path) -> Result<String, String> {
+    output(root, "sh", &["tests/released/latest.sh"])
 }
 
 /// Reads the output of the tool. The places of a lint are the indented lines after "Failed in:".
@@ -171,8 +164,7 @@ Failed in:
     #[test]
     fn latest_release_has_its_names() {
         let root = crate::workspace_root();
-        let changelog = fs::read_to_string(root.join("CHANGELOG.md")).unwrap();
-        let release = latest_release(&changelog).unwrap();
+        let release = latest_release(&root).unwrap();
         let list = root.join(format!("tests/released/names/{release}.txt"));
         assert!(list.exists(), "{release}");
     }

@@ -1,6 +1,6 @@
 //! Decides whether two states of the repository are the same code for a part.
 //!
-//! The code is every file that git does not ignore, except the documents that the part does not read. If git fails, as for a
+//! The code is every file that git does not ignore, except those that the part does not read. If git fails, as for a
 //! commit that no longer exists, the code counts as different.
 
 use super::parts::Part;
@@ -23,11 +23,30 @@ pub(super) const WITHOUT_DOCUMENTS: [&str; 12] = [
     "differential",
     "planner",
     "advice",
-    "cost",
+    "many-clients",
     "certutil",
     "fuzz",
     "advisories",
 ];
+
+/// The programs, their packages, and the tests that start them.
+const PROGRAMS: [&str; 12] = [
+    ":!qnetd",
+    ":!qdevice",
+    ":!qnetd-tool",
+    ":!qdevice-tool",
+    ":!tool-common",
+    ":!net-certutil",
+    ":!debian",
+    ":!rpm",
+    ":!tests/real-cluster",
+    ":!tests/released",
+    ":!tests/e2e",
+    ":!xtask",
+];
+
+/// Groups of parts that build only the library and tests of it.
+pub(super) const WITHOUT_PROGRAMS: [&str; 4] = ["sim", "model", "server-guard", "mutants"];
 
 /// Returns the last commit.
 pub(super) fn head(root: &Path) -> Result<String, String> {
@@ -47,11 +66,16 @@ pub(super) fn is_checked_out(root: &Path, part: &Part<'_>, commit: &str) -> bool
 
 /// Returns whether a command of git lists no file of the code.
 fn lists_nothing(root: &Path, part: &Part<'_>, command: &[&str]) -> bool {
-    let ignored = if WITHOUT_DOCUMENTS.iter().any(|name| part.is_named(name)) {
-        DOCUMENTS
-    } else {
-        UNREAD
-    };
-    let words = [command, &["--", "."], &ignored].concat();
+    let is_among = |groups: &[&str]| groups.iter().any(|name| part.is_named(name));
+    let mut words = [command, &["--", "."], &UNREAD].concat();
+    if is_among(&WITHOUT_DOCUMENTS) {
+        words.extend(DOCUMENTS);
+    }
+    if is_among(&WITHOUT_PROGRAMS) {
+        words.extend(PROGRAMS);
+    }
+    if !part.is_named("packages") {
+        words.push(":!tests/packages");
+    }
     output(root, "git", &words).is_ok_and(|files| files.is_empty())
 }

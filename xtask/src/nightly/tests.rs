@@ -139,7 +139,7 @@ fn newest_result_decides_whether_part_repeats() {
 }
 
 #[test]
-fn record_survives_only_unread_documents() {
+fn record_survives_only_unread_files() {
     let Some(repository) = Repository::with(&[("model", "true"), ("packages", "true")]) else {
         return;
     };
@@ -147,6 +147,9 @@ fn record_survives_only_unread_documents() {
         ("ARCHITECTURE.md", ""),
         ("docs/guide/picture.svg", "packages"),
         ("bench/README.md", "packages"),
+        ("qdevice/src/main.rs", "packages"),
+        ("tests/packages/deb.sh", "packages"),
+        ("libqdevice/src/lib.rs", "model packages"),
         ("tests/data/table.txt", "model packages"),
     ] {
         repository.nightly(&[]);
@@ -230,4 +233,5 @@ fn tools_and_groups_name_existing_parts() {
     let all = parts::parse(include_str!("../../../tests/README.md")).unwrap();
     parts::select(&all, &tools::ALL.map(|tool| tool.part)).unwrap();
     parts::select(&all, &code::WITHOUT_DOCUMENTS).unwrap();
+    parts::select(&all, &code::WITHOUT_PROGRAMS).unwrap();
 }
