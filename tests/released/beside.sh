@@ -5,4 +5,5 @@ set -eu
 cd "$(dirname "$0")/../.."
 RELEASE_PROGRAMS=$(tests/released/build.sh "$1" --package e2e)
 export RELEASE="$1" RELEASE_PROGRAMS
-cargo test --locked --package released --test older_programs -- --ignored "${2:-beside}"
+cargo xtask build
+cargo test --locked --workspace --test older_programs -- --ignored "${2:-beside}"

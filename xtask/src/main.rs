@@ -47,6 +47,8 @@ enum Task {
     Test(testing::Options),
     /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
     Nightly(nightly::Options),
+    /// Build all programs as the tests do, in target/debug
+    Build,
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
     /// Compare the public items of libqdevice with a release (needs cargo-semver-checks)
@@ -115,6 +117,7 @@ fn main() -> ExitCode {
             Ok(code) => return code,
             Err(why) => Err(why),
         },
+        Task::Build => testing::build_programs(&root),
         Task::Gates => return conclude(gates::run(&root)),
         Task::Library { release } => library::check(&root, release.as_deref()),
         Task::OldestRust => {
