@@ -10,9 +10,11 @@ caller_machines() { # MAKE
     deliver "$1"
     for name in $machines; do
         check "$name: installs" on "$name" 'DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb'
-        # The C package gives the folder to root, so its daemon cannot read a new database.
-        [[ $name != server* ]] || on "$name" 'systemctl disable -q --now corosync-qnetd; cd /etc/corosync/qnetd
-            rm -r nssdb; chown coroqnetd: .'
+        # Debian's C packages give the server's folder to root, and lack the node's. pcs and crmsh fail with that.
+        case $name in
+        server*) on "$name" 'systemctl disable -q --now corosync-qnetd; cd /etc/corosync/qnetd && rm -r nssdb && chown coroqnetd: .' ;;
+        *) on "$name" 'mkdir -p /etc/corosync/qdevice/net' ;;
+        esac
     done
     ssh_access
     on node1 'echo "LogLevel ERROR" >>/root/.ssh/config'
