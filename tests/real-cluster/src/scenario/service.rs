@@ -184,7 +184,11 @@ fn shutdown(stage: &Stage<'_>) -> Result<Outcome> {
                 .is_some_and(|s| s.has(Flag::Quorate))
         });
         let early = lost.map_or(Duration::ZERO, |lost| stopped.since(lost.at));
-        ensure!(early.is_zero(), "quorum ended {early:?} before the service");
+        match service.cluster().node(1)?.side() {
+            Side::Ours => ensure!(early.is_zero(), "quorum ended {early:?} before the service"),
+            // The difference D71: the C unit stops beside Pacemaker.
+            Side::C => ensure!(!early.is_zero(), "the C unit has kept the quorum"),
+        }
         Ok(())
     })
 }
