@@ -102,7 +102,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         bail!(Problem::by_hand(
             "The server must stop for this, which would end this container",
             format!(
-                "on the host, run {stop} && {} {restore} && {start}",
+                "on the host, run {stop} && {} {restore}; {start}",
                 engine()
             )
         ));

@@ -104,6 +104,8 @@ backup_and_restore() {
     container_serves
     refuses server "$engine exec -i qnetd corosync-qnetd-tool restore - --yes </root/give/qnetd.tar" 'The server must stop'
     fix=$(on server "sed -e 's/.*on the host, run //' -e s/CONTAINER/qnetd/g -e 's#IMAGE#$image#' -e s/FILE/qnetd.tar/ /run/refusal")
+    step server "${fix/qnetd.tar/missing.tar}"
+    check "after a wrong name of the file, the arbiter runs again" on server "$engine exec qnetd sh -c :"
     step server "$fix"
     container_serves
     follow $container_guide 'Back up and restore'
