@@ -192,6 +192,23 @@ fn proof_needs_delivery_of_later_announcement() {
     }
 }
 
+/// The old quorum of the other node lasts 6.6 s and 30 s, and 2 % more for the clocks. No echo is due at that time.
+#[test]
+fn proof_begins_without_another_event() {
+    let mut bench = voting_with_lms(Some(3));
+    bench.config_mut().ring_time = Millis(6_600);
+    bench.hear_waits_for_all(WaitForAll::Yes);
+    bench.wait_with_server(10_000);
+    bench.deliver_own_announcement();
+    bench.membership(OTHER_RING, &[1]);
+    bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
+    bench.quorum(Quorate::Yes);
+    bench.wait_with_server(37_331);
+    assert_eq!(bench.report().keeps_vote, Some(false));
+    bench.wait_with_server(1);
+    assert_eq!(bench.report().keeps_vote, Some(true));
+}
+
 #[test]
 fn vote_has_a_lease_while_two_nodes_are_absent() {
     for (members, is_kept) in [(&[1, 2][..], true), (&[1], false)] {
