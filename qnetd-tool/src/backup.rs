@@ -101,10 +101,7 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         let [stop, start] = ["stop", "start"].map(|action| supervisor.command(action, QNETD.0));
         bail!(Problem::by_hand(
             "The server must stop for this, which would end this container",
-            format!(
-                "on the host, run {stop} && {} {restore}; {start}",
-                engine()
-            )
+            format!("on the host, run {stop} && {} {restore}; {start}", engine())
         ));
     }
     let backup = server.certificates.check_restore(file)?;

@@ -146,6 +146,17 @@ impl Arbiters {
     }
 }
 
+/// Waits until a node has reported its membership to one of our arbiters.
+pub fn wait_for_client(cluster: &Cluster, index: usize, node: u32) -> Result<()> {
+    let (socket, heading) = (socket(index), format!("Node ID {node}:"));
+    let goal = format!("node {node} at arbiter {index}");
+    interrupt::until(&goal, EVENT_TIMEOUT, || {
+        let list = cluster.qnetd_tool(Side::Ours, &["-l", "-p", &socket])?;
+        let details = list.stdout.split(&heading).nth(1).unwrap_or_default();
+        Ok(details.contains("Membership node list").then_some(()))
+    })
+}
+
 /// Returns the path of an arbiter's local socket.
 #[must_use]
 pub fn socket(index: usize) -> String {

@@ -3,7 +3,7 @@
 use super::doctor::wait_until_both_are_apart;
 use super::random_changes::reload;
 use super::{Outcome, Scenario, Stage, only_ours, total_overlap};
-use crate::arbiters::{Arbiters, addresses, socket};
+use crate::arbiters::{Arbiters, addresses, socket, wait_for_client};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Tls};
@@ -103,6 +103,10 @@ fn arbiter_returns(stage: &Stage<'_>) -> Result<Outcome> {
             Ok((done.code == Some(0)).then_some(()))
         })?;
         wait_for_node_1(cluster)?;
+        // If node 2 reached the old arbiter first, it would serve: the limit `other-agreement`.
+        cluster.reconnect(Place::Node(1))?;
+        cluster.reconnect(Place::Qnetd)?;
+        wait_for_client(cluster, 0, 1)?;
         cluster.heal()?;
         interrupt::pause(OBSERVED)?;
         cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;

@@ -7,7 +7,7 @@ use super::random_faults::{
     cause_fault, expect_no_overlap, millis, restart_ended_qdevices, running_nodes, split,
 };
 use super::{Outcome, Scenario, Stage};
-use crate::arbiters::{Arbiters, addresses, socket};
+use crate::arbiters::{Arbiters, addresses, socket, wait_for_client};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{CLUSTER, Conf, Device, Tls};
@@ -212,9 +212,13 @@ impl List {
         cluster.note(format!("{new} takes over"));
         wait_for_service(cluster)?;
         cluster.note("the old arbiters return");
-        let mut old = old.into_iter();
-        old.try_for_each(|index| arbiters.start_again(cluster, index))?;
-        // While the others can reach the old arbiters. Otherwise the node does not hear of the new one.
+        for &index in &old {
+            arbiters.start_again(cluster, index)?;
+        }
+        // A node that reaches the old arbiters first does not hear of the new one: the limit `other-agreement`.
+        for &index in &old {
+            wait_for_client(cluster, index, running[0])?;
+        }
         interrupt::pause(millis(rng, 50, 10_000))?;
         start_killed_nodes(cluster)?;
         interrupt::pause(Duration::from_secs(2))
