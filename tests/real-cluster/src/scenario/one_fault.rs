@@ -259,8 +259,11 @@ fn node_lists_differ(stage: &Stage<'_>) -> Result<Outcome> {
         interrupt::pause(Duration::from_secs(1))?;
         for (id, has_sixth) in [(3, true), (4, false)] {
             let host = cluster.node(id)?.host();
-            let sixth = host.succeed("corosync-cmapctl", &["nodelist.node.5."])?;
-            ensure!(sixth.contains("nodeid") == has_sixth, "node {id}: {sixth}");
+            let list = host.succeed("corosync-cmapctl", &["nodelist."])?;
+            ensure!(
+                list.contains("node.5.nodeid") == has_sixth,
+                "node {id}: {list}"
+            );
         }
         let (left, right) = ([1, 2, 3].map(Place::Node), [4, 5].map(Place::Node));
         let began = cluster.cut(&left, &right)?;

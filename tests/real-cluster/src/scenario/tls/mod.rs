@@ -154,6 +154,8 @@ fn play(stage: &Stage<'_>, cases: &[Case]) -> Result<Outcome> {
         let mut made = None;
         for case in cases {
             if made != Some(case.source) {
+                // Our program makes no new CA while a node uses the old one.
+                stop(cluster)?;
                 enrol(cluster, case.source)?;
                 made = Some(case.source);
             }
