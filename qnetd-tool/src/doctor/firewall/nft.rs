@@ -203,9 +203,8 @@ fn action(kind: &str, content: &Value) -> Option<Action> {
     })
 }
 
+/// Several flags are a list in nft 1.0, and the operands of `|` in nft 1.1.
 fn contains(flags: &Value, flag: &str) -> bool {
-    flags == flag
-        || flags
-            .as_array()
-            .is_some_and(|flags| flags.iter().any(|one| one == flag))
+    let several = flags.get("|").unwrap_or(flags).as_array();
+    flags == flag || several.is_some_and(|all| all.iter().any(|one| contains(one, flag)))
 }
