@@ -6,4 +6,4 @@ cd "$(dirname "$0")/../.."
 RELEASE_PROGRAMS=$(tests/released/build.sh "$1" --package e2e)
 export RELEASE="$1" RELEASE_PROGRAMS
 cargo xtask build
-cargo test --locked --workspace --test older_programs -- --ignored "${2:-beside}"
+cargo test --locked --workspace --all-features --test older_programs -- --ignored "${2:-beside}"
