@@ -6,6 +6,7 @@
 use differential::plan::{Malformed, ScenarioOptions, scenario};
 use differential::run::{Fault, Programs, ServerPool, Statistics, shrink};
 use differential::servers::{InjectedError, Program};
+use differential::trace::Scenario;
 use libqdevice::base::Algorithm;
 use test_support::servers::{self, CServer};
 
@@ -163,4 +164,68 @@ fn rejects_c_server_as_ours() {
         return;
     };
     assert!(matches!(fault, Fault::Invariant(_)), "{fault:?}");
+}
+
+/// Returns a scenario in which node 1 wins, reports the list `nodes` and disconnects. Then node 2 is alone.
+fn after_list_of_winner(algorithm: Algorithm, nodes: &str) -> Scenario {
+    let settings = format!(
+        "algorithm={} heartbeat=60000 tie=highest ring=1.4",
+        algorithm.word()
+    );
+    let text = format!(
+        "servers plain
+connect A1
+A1: preinit seq=1 cluster=A
+A1: init seq=2 node=1 {settings}
+A1: node-list seq=3 list=initial version=1 sees=1 sees=2
+A1: node-list seq=4 list=membership ring=1.4 sees=1 sees=2
+settle
+connect A2
+A2: preinit seq=5 cluster=A
+A2: init seq=6 node=2 {settings}
+A2: node-list seq=7 list=initial version=1 sees=1 sees=2
+A2: node-list seq=8 list=membership ring=1.4 sees=1 sees=2
+settle
+A1: node-list seq=9 list=changed version=2 {nodes}
+close A1
+A2: node-list seq=10 list=membership ring=2.8 sees=2
+settle
+"
+    );
+    text.parse().expect("the scenario is valid")
+}
+
+/// The C server gives node 2 the vote in all these cases. [V4 in tests/differences.md]
+#[test]
+fn demands_refusal_only_if_other_list_has_a_majority_outside() {
+    let Some(theirs) = Program::theirs() else {
+        return;
+    };
+    let [mut with_ours, mut with_c] = [ours(), theirs.twin()].map(|ours| {
+        ServerPool::new(Programs {
+            theirs: theirs.clone(),
+            ours,
+            twins: false,
+        })
+    });
+    for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
+        for (nodes, must_refuse) in [
+            ("sees=1", true),
+            ("sees=1 sees=2 sees=3", true),
+            ("sees=1 sees=2", false),
+        ] {
+            let scenario = after_list_of_winner(algorithm, nodes);
+            let failure_of = |pool: &mut ServerPool| {
+                let outcome = pool.run(&scenario, &mut Statistics::default());
+                outcome
+                    .expect("servers start")
+                    .err()
+                    .map(|it| it.to_string())
+            };
+            assert_eq!(failure_of(&mut with_ours), None, "{scenario}");
+            let is_wrong_vote =
+                failure_of(&mut with_c).map(|it| it.contains("wrong votes of nodes [2]"));
+            assert_eq!(is_wrong_vote, must_refuse.then_some(true), "{scenario}");
+        }
+    }
 }

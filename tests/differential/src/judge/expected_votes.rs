@@ -1,5 +1,6 @@
 use super::accepted_state::{AcceptedState, ClusterEvent, Trigger};
 use super::ffsplit::{ClusterState, Outcome, Quirk};
+use super::node_lists::NodeLists;
 use super::votes::Vote;
 use crate::trace::Slot;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ pub struct ExpectedVotes {
 struct Case {
     /// Nodes that won the last decision.
     active: BTreeSet<u32>,
+    lists: NodeLists,
     /// Known differences of the C server that changed the last decision.
     active_differences: BTreeSet<&'static str>,
     /// Known differences of the C server that have changed a decision since the last check.
@@ -112,6 +114,7 @@ impl ExpectedVotes {
             Trigger::Left => Some(event.before.as_ref().clone()),
             Trigger::Config { initial: true } if self.rules == Rules::Theirs => {
                 case.delayed |= complete;
+                case.lists.record(&members, None);
                 return;
             }
             Trigger::Config { .. } | Trigger::Membership | Trigger::Heuristics if complete => None,
@@ -127,6 +130,7 @@ impl ExpectedVotes {
         };
         case.decide(
             ClusterState {
+                barred: case.lists.barred(&members),
                 members,
                 reporter,
                 leaving,
@@ -188,6 +192,7 @@ impl Case {
         };
         let outcome = cluster_state.decide(quirks);
         let Outcome::Winners(winners) = &outcome else {
+            self.lists.record(&cluster_state.members, None);
             self.decision = None;
             if rules == Rules::Theirs {
                 self.active_differences = find_differences(&cluster_state, &outcome);
@@ -195,6 +200,7 @@ impl Case {
             }
             return;
         };
+        self.lists.record(&cluster_state.members, Some(winners));
         self.delayed = false;
         self.count += 1;
         self.active.clone_from(winners);

@@ -4,6 +4,7 @@
 //! decision. [C: qnetd-algo-ffsplit.c]
 
 use super::accepted_state::{Member, Tie};
+use super::node_lists::set;
 use super::serving::Serving;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -19,6 +20,8 @@ pub(super) struct ClusterState {
     pub(super) reporter: Option<(u32, i32)>,
     /// Nodes that won the previous decision.
     pub(super) active: BTreeSet<u32>,
+    /// Nodes that must not win, because others may be quorate by another list.
+    pub(super) barred: BTreeSet<u32>,
 }
 
 /// Result of a decision.
@@ -51,10 +54,12 @@ pub(super) enum Quirk {
     DifferentLists,
     /// Connections or the tie-breaker take the vote from the partition that serves. [V13 in tests/differences.md]
     RanksAnew,
+    /// A partition wins although other nodes may be quorate by another list. [V4 in tests/differences.md]
+    ForgetsLists,
 }
 
 impl Quirk {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::OldHeuristics,
         Self::LeaverCounts,
         Self::RawSizes,
@@ -62,6 +67,7 @@ impl Quirk {
         Self::LastMajority,
         Self::DifferentLists,
         Self::RanksAnew,
+        Self::ForgetsLists,
     ];
 
     /// Returns the number of this difference in `tests/differences.md`.
@@ -74,6 +80,7 @@ impl Quirk {
             Self::LastMajority => "Q61",
             Self::DifferentLists => "Q66",
             Self::RanksAnew => "V13",
+            Self::ForgetsLists => "V4",
         }
     }
 }
@@ -94,7 +101,23 @@ impl ClusterState {
             return Outcome::Unsettled;
         }
         let mut candidates: Vec<&Member> = self.members.iter().collect();
-        let best = if quirks.contains(&Quirk::RanksAnew) {
+        let is_barred = |member: &Member| self.barred.contains(&member.node);
+        let mut best = self.winner(candidates.clone(), quirks);
+        if best.is_some_and(is_barred) && !quirks.contains(&Quirk::ForgetsLists) {
+            candidates.retain(|candidate| !is_barred(candidate));
+            best = self.winner(candidates, quirks);
+        }
+        let winners = best.map(|best| set(&best.membership));
+        Outcome::Winners(winners.unwrap_or_default())
+    }
+
+    /// Returns a node of the partition that wins among the candidates.
+    fn winner<'a>(
+        &'a self,
+        mut candidates: Vec<&'a Member>,
+        quirks: &[Quirk],
+    ) -> Option<&'a Member> {
+        if quirks.contains(&Quirk::RanksAnew) {
             self.best_of(&candidates, quirks)
         } else {
             candidates.retain(|candidate| self.is_better(candidate, None, quirks));
@@ -107,9 +130,7 @@ impl ClusterState {
                 |candidate| self.may_displace(candidate, quirks),
                 |some| self.best_of(some, quirks),
             )
-        };
-        let winners = best.map(|best| best.membership.iter().copied().collect());
-        Outcome::Winners(winners.unwrap_or_default())
+        }
     }
 
     fn best_of<'a>(&self, candidates: &[&'a Member], quirks: &[Quirk]) -> Option<&'a Member> {
@@ -236,10 +257,6 @@ impl ClusterState {
     fn keeps_active(&self, quirks: &[Quirk]) -> bool {
         self.connected(quirks).all(|member| member.kap)
     }
-}
-
-fn set(list: &[u32]) -> BTreeSet<u32> {
-    list.iter().copied().collect()
 }
 
 /// Compares the size of a node's ring with half the number of configured nodes.

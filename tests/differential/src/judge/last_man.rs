@@ -2,6 +2,7 @@
 
 use super::accepted_state::{Member, Tie};
 use super::ffsplit::Outcome;
+use super::node_lists::NodeLists;
 use super::serving::Serving;
 use std::collections::BTreeSet;
 
@@ -12,6 +13,7 @@ pub(super) struct LmsRules {
     active: BTreeSet<u32>,
     /// Nodes that have taken part in a decision since they connected. Other nodes count as new.
     established: BTreeSet<u32>,
+    lists: NodeLists,
 }
 
 /// Ring with its connected nodes.
@@ -33,9 +35,18 @@ impl LmsRules {
             .iter()
             .filter(|p| !self.keeps_out(p, &parts))
             .collect();
-        let Some(winner) = self.winner(&parts, members) else {
+        let Some(preferred) = self.winner(&parts, members) else {
             return Outcome::Unsettled;
         };
+        let barred = self.lists.barred(members);
+        let mut competing = parts.clone();
+        if !barred.is_disjoint(&preferred.ids) {
+            competing.retain(|part| barred.is_disjoint(&part.ids));
+        }
+        let Some(winner) = self.winner(&competing, members) else {
+            return Outcome::Winners(BTreeSet::new());
+        };
+        self.lists.record(members, Some(&winner.ids));
         self.established
             .extend(winner.nodes.iter().map(|member| member.node));
         self.active = winner.nodes.iter().map(|member| member.node).collect();
@@ -65,6 +76,11 @@ impl LmsRules {
             },
         )?;
         part_of(node)
+    }
+
+    /// Records the lists of configured nodes after an event.
+    pub(super) fn record_lists(&mut self, members: &[Member]) {
+        self.lists.record(members, None);
     }
 
     /// Removes a disconnected node. It counts as new after a reconnect.

@@ -7,7 +7,7 @@ use crate::trace::Slot;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rows of `tests/differences.md` with the rules of lms and 2nodelms. The model of the C server has them all.
-pub(super) const OTHER_RULES: &str = "Q24, Q25, Q26, Q27, Q28, Q29, Q30, Q31, Q32, Q33";
+pub(super) const OTHER_RULES: &str = "Q24, Q25, Q26, Q27, Q28, Q29, Q30, Q31, Q32, Q33, V4";
 
 /// Correct votes and votes of the C server, for all lms and 2nodelms clusters.
 #[derive(Debug, Default)]
@@ -54,6 +54,7 @@ impl LmsExpectedVotes {
             .entry(cluster.clone())
             .or_insert_with(|| Case::new(algorithm == 2));
         case.handle_event(event, &after);
+        case.rules.record_lists(&after);
     }
 
     /// Returns the nodes that should have ACK once all votes are confirmed. `None` if there is no

@@ -8,6 +8,7 @@ mod guard;
 mod last_man;
 mod lms_expected_votes;
 mod named;
+mod node_lists;
 mod serving;
 mod votes;
 
