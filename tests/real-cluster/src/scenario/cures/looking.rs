@@ -184,12 +184,13 @@ impl Trial<'_> {
         ] {
             self.machines
                 .run(machine, &format!("kill -STOP $(cat /run/{file}.pid)"))?;
-            self.expect(machine, daemon, &["Code: "])?;
+            // This comes first: when the vote of the daemon has expired, `wait` gives that as its reason.
             if daemon == "corosync-qdevice" {
                 let wait = "timeout 30 corosync-qdevice-tool wait --safe 1 || echo status $?";
                 let words = ["corosync-qdevice sends no report", "status 1\n"];
                 until_printed(self.machines, machine, wait, &words)?;
             }
+            self.expect(machine, daemon, &["Code: "])?;
             self.machines
                 .run(machine, &format!("kill -CONT $(cat /run/{file}.pid)"))?;
         }
