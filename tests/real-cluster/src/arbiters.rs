@@ -148,12 +148,18 @@ impl Arbiters {
 
 /// Waits until a node has reported its membership to one of our arbiters.
 pub fn wait_for_client(cluster: &Cluster, index: usize, node: u32) -> Result<()> {
-    let (socket, heading) = (socket(index), format!("Node ID {node}:"));
+    let socket = socket(index);
     let goal = format!("node {node} at arbiter {index}");
     interrupt::until(&goal, EVENT_TIMEOUT, || {
-        let list = cluster.qnetd_tool(Side::Ours, &["-l", "-p", &socket])?;
-        let details = list.stdout.split(&heading).nth(1).unwrap_or_default();
-        Ok(details.contains("Membership node list").then_some(()))
+        let list = cluster.qnetd_tool(Side::Ours, &["-l", "--json", "-p", &socket])?;
+        // An arbiter that is still starting gives no list.
+        let list: serde_json::Value = serde_json::from_str(&list.stdout).unwrap_or_default();
+        let mut nodes = list["clusters"][0]["nodes"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let has_reported = nodes.any(|it| it["id"] == node && it["membership"][0].is_number());
+        Ok(has_reported.then_some(()))
     })
 }
 
