@@ -8,10 +8,24 @@ use crate::run::output;
 use serde_json::Value;
 use std::path::Path;
 
-/// Test programs of the quick run that only compute. They run with the unit tests of the libraries.
-const COMPUTING: &[&str] = &["captured_frames", "decisions", "log_wording", "sample"];
+/// Packages that only test or document the product. The quick run leaves out their own unit tests.
+const TEST_TOOLS: &[&str] = &[
+    "conformance",
+    "differential",
+    "e2e",
+    "fuzzed",
+    "manuals",
+    "model",
+    "real-cluster",
+    "released",
+    "sim",
+    "votequorum",
+];
 
-/// Test programs of the quick run that start our programs. A name selects the test programs of all packages.
+/// Test programs of the library. They only compute, and run with the unit tests.
+const COMPUTING: &[&str] = &["captured_frames", "decisions", "log_wording"];
+
+/// Test programs of the quick run that start or simulate our programs. A name selects the test programs of all packages.
 ///
 /// Cargo builds the programs of a package only for such a test. So the list also provides all that the scenarios start.
 const PROGRAMS: &[&str] = &[
@@ -21,6 +35,7 @@ const PROGRAMS: &[&str] = &[
     "loopback",
     "programs",
     "same_as_c",
+    "sample",
 ];
 
 /// Tests in [`PROGRAMS`] that the quick run leaves out, as parts of their names.
@@ -50,14 +65,23 @@ pub(crate) fn workspace(words: &[&str]) -> Selection {
     owned(&[&["--workspace", "--all-features"], words].concat())
 }
 
-/// Returns all targets of the quick run.
-pub(crate) fn quick_targets() -> Selection {
-    [quick_computing(), each("--test", PROGRAMS)].concat()
+/// Returns the unit tests of the product, and [`COMPUTING`].
+pub(crate) fn quick_computing() -> Selection {
+    [
+        workspace(&["--lib"]),
+        each("--exclude", TEST_TOOLS),
+        each("--test", COMPUTING),
+    ]
+    .concat()
 }
 
-/// Returns the unit tests of the libraries, and [`COMPUTING`].
-pub(crate) fn quick_computing() -> Selection {
-    [workspace(&["--lib"]), each("--test", COMPUTING)].concat()
+/// Returns the unit tests of [`TEST_TOOLS`].
+pub(crate) fn test_tools() -> Selection {
+    // Excluding the product would change the features. So a runner passes over its unit tests.
+    let names = TEST_TOOLS.join("|");
+    let script = format!(r#"case $CARGO_PKG_NAME in {names}) exec "$0" "$@";; esac"#);
+    let runner = format!("--config=target.'cfg(unix)'.runner=['sh', '-c', '{script}']");
+    workspace(&["--lib", &runner])
 }
 
 /// Returns [`PROGRAMS`] without [`SLOW`].
@@ -135,6 +159,25 @@ fn owned(words: &[&str]) -> Selection {
 mod tests {
     use super::*;
     use serde_json::json;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn quick_run_compiles_each_dependency_once() {
+        let features = |excluded: Selection| -> BTreeSet<String> {
+            let options = workspace(&["--locked", "--prefix=none", "--format={p} {f}"]);
+            let mut words = vec!["tree"];
+            words.extend(options.iter().chain(&excluded).map(String::as_str));
+            let tree = output(Path::new("."), env!("CARGO"), &words).unwrap();
+            tree.lines()
+                .map(|line| line.replace(" (*)", "").trim().to_owned())
+                .collect()
+        };
+        let changed = &features(each("--exclude", TEST_TOOLS)) - &features(Vec::new());
+        assert!(
+            changed.is_empty(),
+            "these lack a feature of the test tools; add it in test-support: {changed:?}"
+        );
+    }
 
     #[test]
     fn rest_has_every_target_that_is_not_listed() {

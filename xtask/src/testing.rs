@@ -46,7 +46,7 @@ This was the quick run. `cargo xtask test --all` adds:
     formatting, lints, the types of the Cockpit pages, and the other gates
     the slow tests of certificates, and the long comparisons with the C programs
     D-Bus, Cockpit, monitoring, manual pages, and the files of earlier releases
-    all other tests of the simulator and the model checker
+    all other tests of the simulator and the model checker, and those of the test tools
     all other scenarios on real corosync, Pacemaker, and the installed packages";
 
 /// Least number of tests that run at a time. Most tests wait for daemons, so one per processor leaves a small machine idle.
@@ -90,7 +90,8 @@ fn named(root: &Path, arguments: &[&str], results: &mut Results) -> Outcome {
 
 fn quick(root: &Path, results: &mut Results) -> Outcome {
     setup::install_or_name(&setup::QUICK)?;
-    let build = || build_tests(root, &selection::quick_targets());
+    let (programs, computing) = (selection::quick_programs(), selection::quick_computing());
+    let build = || build_tests(root, &computing).and_then(|()| build_tests(root, &programs));
     if !results.check("build of programs and tests", build) {
         return Ok(());
     }
@@ -98,11 +99,15 @@ fn quick(root: &Path, results: &mut Results) -> Outcome {
     // Some unit tests have timeouts, so they get fewer threads instead of a low priority.
     let mut units = cargo_command(root, &["test"]);
     let threads = processors().div_ceil(2);
-    prepare_tests(&mut units, &selection::quick_computing(), threads);
-    let name = "unit tests, decision tables and simulated samples";
+    prepare_tests(&mut units, &computing, threads);
+    let name = "unit tests and decision tables";
     let started = Background::start(name, units, beside_xtask("unit-tests.log")?);
-    let programs = selection::quick_programs();
-    run_tests(root, "daemons and certificate programs", &programs, results);
+    run_tests(
+        root,
+        "daemons, certificate programs and simulated samples",
+        &programs,
+        results,
+    );
     results.check_many(
         "chosen scenarios on real corosync",
         scenarios,
@@ -120,6 +125,12 @@ fn rest(root: &Path, results: &mut Results) -> Outcome {
     if !results.check("build of the other tests", build) {
         return Ok(());
     }
+    run_tests(
+        root,
+        "unit tests of the test tools",
+        &selection::test_tools(),
+        results,
+    );
     let mut scenarios = scenarios("usual")?;
     scenarios.args(["--idle-jobs", "12"]);
     let mut trial = package_script(root, "quick")?;

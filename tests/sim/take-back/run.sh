@@ -8,7 +8,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 work=${CARGO_TARGET_DIR:-$root/target}/take-back
-export CARGO_TARGET_DIR=$work/target CARGO_PROFILE_CAMPAIGN_INCREMENTAL=true
+export CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=1
 time_limit=600 step=250
 
 build_sim() { cargo build --quiet --profile campaign -p sim 2>"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }; }
