@@ -57,6 +57,8 @@ struct Stage<'a> {
     /// Numbers of the faults that have begun and not ended.
     active: Vec<usize>,
     arbiters: Vec<Option<Daemon>>,
+    /// Whether each arbiter is kept down. As in the simulator, one start ends all earlier stops.
+    is_stopped: Vec<bool>,
     /// Commands of the administrator that may still wait for corosync.
     commands: Vec<Daemon>,
 }
@@ -78,6 +80,7 @@ impl<'a> Stage<'a> {
                 .collect(),
             active: Vec::new(),
             arbiters: (0..plan.all_servers()).map(|_| None).collect(),
+            is_stopped: vec![false; plan.all_servers()],
             commands: Vec::new(),
             cluster,
             plan,
@@ -129,10 +132,10 @@ impl<'a> Stage<'a> {
 
     fn start_arbiters(&mut self) -> Result<()> {
         for (index, address) in addresses(self.arbiters.len()).into_iter().enumerate() {
-            let is_stopped = self.arbiter_has(index, |kind| {
-                matches!(kind, FaultKind::KillServer | FaultKind::RestartServer)
-            });
-            if self.arbiters[index].is_some() || is_stopped || self.is_arbiter_off(index) {
+            if self.arbiters[index].is_some()
+                || self.is_stopped[index]
+                || self.is_arbiter_off(index)
+            {
                 continue;
             }
             let side = if self.plan.c_servers.contains(&index) {
@@ -207,6 +210,12 @@ impl<'a> Stage<'a> {
     }
 
     fn change_arbiter(&mut self, step: Step, index: usize, kind: &FaultKind) -> Result<()> {
+        if matches!(
+            kind,
+            FaultKind::KillServer | FaultKind::RestartServer | FaultKind::CrashServer
+        ) {
+            self.is_stopped[index] = step == Step::Begin;
+        }
         let Some(daemon) = self.arbiters[index].take() else {
             return Ok(());
         };

@@ -6,7 +6,8 @@ use crate::conf::{Conf, Device};
 use crate::program::Side;
 use crate::replay::{play, playable, simulated};
 use anyhow::{Context as _, Result, anyhow};
-use sim::{Limit, Plan};
+use libqdevice::base::Algorithm;
+use sim::{Fault, FaultKind, Limit, Plan};
 use std::collections::BTreeSet;
 
 /// Limits whose worlds have two partitions that serve, and need nothing that a replay lacks.
@@ -40,13 +41,35 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         "the simulated world of --seed, with all its steps, ends in the same way on real nodes",
         |stage| replay(stage, &chosen_world(stage)?),
     );
+    let stopped_twice = Scenario::new(
+        "replay-stopped-twice",
+        "an arbiter that is stopped twice and started once runs, on real nodes as in the simulator",
+        |stage| replay(stage, &world_with_two_stops()),
+    );
     let mut all = vec![
+        stopped_twice.by_name_only(),
         of_limit(Limit::CNodeIgnoresVotes),
         reduced.against_c().by_name_only(),
         whole.against_c().by_name_only(),
     ];
     all.extend(LIMITS.map(|limit| of_limit(limit).by_name_only()));
     all
+}
+
+/// Returns a world in which a node needs the vote after two stops of the arbiter. Only the second stop ends.
+fn world_with_two_stops() -> Plan {
+    let faults = [
+        (10_000, u64::MAX, FaultKind::RestartServer),
+        (12_000, 2_000, FaultKind::RestartServer),
+        (20_000, u64::MAX, FaultKind::Crash(1)),
+    ];
+    Plan {
+        faults: faults
+            .map(|(at, duration, kind)| Fault { at, duration, kind })
+            .into(),
+        faults_end: 20_000,
+        ..Plan::quiet(0, Algorithm::FfSplit, 2)
+    }
 }
 
 /// Returns the world of the seed. Without a seed, it is a random world that can be played in a few minutes.
