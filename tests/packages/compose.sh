@@ -53,6 +53,8 @@ base_image() {
 # Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is a bridge of this machine.
 starts_engine() {
     if [ "$engine" = podman ]; then
+        # A build would raise these limits, which not every test machine permits.
+        on server 'echo "default_ulimits = [\"nofile=4096:4096\", \"nproc=4096:4096\"]" >>/etc/containers/containers.conf'
         on server 'mkdir -p /var/lib/containers && mount -t tmpfs tmpfs /var/lib/containers && sed -i s/vfs/overlay/ /etc/containers/storage.conf'
     else
         on server 'systemctl stop docker.socket docker; mount -t tmpfs tmpfs /var/lib/docker && systemctl reset-failed && systemctl start docker &&
