@@ -197,7 +197,7 @@ settle
 
 /// The C server gives node 2 the vote in all these cases. [V4 in tests/differences.md]
 #[test]
-fn demands_refusal_only_if_other_list_has_a_majority_outside() {
+fn demands_refusal_only_beside_other_list() {
     let Some(theirs) = Program::theirs() else {
         return;
     };
