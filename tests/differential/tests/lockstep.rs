@@ -229,3 +229,23 @@ fn demands_refusal_only_beside_other_list() {
         }
     }
 }
+
+/// In this scenario, a node reports a membership without any connected node.
+#[test]
+fn membership_without_sender_bars_nobody() {
+    let Some(theirs) = Program::theirs() else {
+        return;
+    };
+    let mut pool = ServerPool::new(Programs {
+        theirs,
+        ours: ours(),
+        twins: false,
+    });
+    let options = ScenarioOptions {
+        algorithm: Algorithm::TwoNodeLms,
+        malformed: Malformed::No,
+    };
+    let outcome = pool.run(&scenario(1197, options), &mut Statistics::default());
+    let failure = outcome.expect("servers start").err();
+    assert_eq!(failure.map(|it| it.to_string()), None);
+}

@@ -45,7 +45,9 @@ impl NodeLists {
 
     /// Returns the connected nodes whose partition must not get the vote.
     pub(super) fn barred(&self, members: &[Member]) -> Nodes {
-        let rings = members.iter().map(|member| set(&member.membership));
+        // A membership that omits its sender is no ring.
+        let in_ring = members.iter().filter(|it| it.membership.contains(&it.node));
+        let rings = in_ring.map(|member| set(&member.membership));
         let complete: Vec<Nodes> = rings
             .filter(|ring| lists_in(ring, members).all(|list| list == *ring))
             .collect();
