@@ -45,7 +45,7 @@ impl NodeLists {
 
     /// Returns the connected nodes whose partition must not get the vote.
     pub(super) fn barred(&self, members: &[Member]) -> Nodes {
-        // A membership that omits its sender is no ring.
+        // A membership that omits its sender does not count.
         let in_ring = members.iter().filter(|it| it.membership.contains(&it.node));
         let rings = in_ring.map(|member| set(&member.membership));
         let complete: Vec<Nodes> = rings

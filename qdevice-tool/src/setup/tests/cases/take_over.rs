@@ -92,7 +92,7 @@ fn change_does_not_end_the_quorum_in_vain() {
 }
 
 #[test]
-fn survivor_asks_before_it_loads_a_written_device() {
+fn survivor_asks_before_loading_device() {
     let joined = without_node_2().nodes.remove(0);
     let mut world = cluster(2, "two_node: 1\n", None);
     let without_device = world.nodes[0].clone();
