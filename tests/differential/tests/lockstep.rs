@@ -16,6 +16,22 @@ fn ours() -> Program {
     Program::ours().expect("the server has been built")
 }
 
+/// Returns a pool that checks the second server by the rules of ours.
+fn pool_of(theirs: Program, ours: Program) -> ServerPool {
+    ServerPool::new(Programs {
+        theirs,
+        ours,
+        twins: false,
+    })
+}
+
+/// Runs one scenario. Returns the text of its failure, if any.
+fn failure_of(pool: &mut ServerPool, scenario: &Scenario) -> Option<String> {
+    let outcome = pool.run(scenario, &mut Statistics::default());
+    let failure = outcome.expect("servers start").err()?;
+    Some(failure.to_string())
+}
+
 /// Compares both servers for the first `seeds` seeds. Returns the first failure with its shortened scenario, if any.
 fn first_failure(
     programs: &Programs,
@@ -130,11 +146,7 @@ fn detects_errors_with_every_algorithm() {
     let Some(theirs) = Program::theirs() else {
         return;
     };
-    let mut pool = ServerPool::new(Programs {
-        theirs,
-        ours: ours(),
-        twins: false,
-    });
+    let mut pool = pool_of(theirs, ours());
     for algorithm in Algorithm::ALL {
         for injected_error in [InjectedError::FlipVote(2), InjectedError::DropMessage(4)] {
             pool.inject_error(Some(injected_error));
@@ -143,11 +155,7 @@ fn detects_errors_with_every_algorithm() {
                 malformed: Malformed::No,
             };
             let noticed = (0..12)
-                .filter(|&seed| {
-                    pool.run(&scenario(seed, options), &mut Statistics::default())
-                        .expect("servers start")
-                        .is_err()
-                })
+                .filter(|&seed| failure_of(&mut pool, &scenario(seed, options)).is_some())
                 .count();
             // Some errors have no effect, for example on a vote that is replaced at once.
             assert!(
@@ -201,13 +209,8 @@ fn demands_refusal_only_beside_other_list() {
     let Some(theirs) = Program::theirs() else {
         return;
     };
-    let [mut with_ours, mut with_c] = [ours(), theirs.twin()].map(|ours| {
-        ServerPool::new(Programs {
-            theirs: theirs.clone(),
-            ours,
-            twins: false,
-        })
-    });
+    let [mut with_ours, mut with_c] =
+        [ours(), theirs.twin()].map(|ours| pool_of(theirs.clone(), ours));
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
         for (nodes, must_refuse) in [
             ("sees=1", true),
@@ -215,16 +218,9 @@ fn demands_refusal_only_beside_other_list() {
             ("sees=1 sees=2", false),
         ] {
             let scenario = after_list_of_winner(algorithm, nodes);
-            let failure_of = |pool: &mut ServerPool| {
-                let outcome = pool.run(&scenario, &mut Statistics::default());
-                outcome
-                    .expect("servers start")
-                    .err()
-                    .map(|it| it.to_string())
-            };
-            assert_eq!(failure_of(&mut with_ours), None, "{scenario}");
-            let is_wrong_vote =
-                failure_of(&mut with_c).map(|it| it.contains("wrong votes of nodes [2]"));
+            assert_eq!(failure_of(&mut with_ours, &scenario), None, "{scenario}");
+            let is_wrong_vote = failure_of(&mut with_c, &scenario)
+                .map(|it| it.contains("wrong votes of nodes [2]"));
             assert_eq!(is_wrong_vote, must_refuse.then_some(true), "{scenario}");
         }
     }
@@ -236,16 +232,10 @@ fn membership_without_sender_bars_nobody() {
     let Some(theirs) = Program::theirs() else {
         return;
     };
-    let mut pool = ServerPool::new(Programs {
-        theirs,
-        ours: ours(),
-        twins: false,
-    });
+    let mut pool = pool_of(theirs, ours());
     let options = ScenarioOptions {
         algorithm: Algorithm::TwoNodeLms,
         malformed: Malformed::No,
     };
-    let outcome = pool.run(&scenario(1197, options), &mut Statistics::default());
-    let failure = outcome.expect("servers start").err();
-    assert_eq!(failure.map(|it| it.to_string()), None);
+    assert_eq!(failure_of(&mut pool, &scenario(1197, options)), None);
 }

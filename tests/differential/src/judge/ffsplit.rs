@@ -263,8 +263,8 @@ impl ClusterState {
 ///
 /// Duplicate and unconfigured nodes count only with [`Quirk::RawSizes`].
 fn share(member: &Member, quirks: &[Quirk]) -> Ordering {
-    let config: BTreeSet<u32> = member.config.iter().copied().collect();
-    let membership: BTreeSet<u32> = member.membership.iter().copied().collect();
+    let config = set(&member.config);
+    let membership = set(&member.membership);
     let (present, configured) = if quirks.contains(&Quirk::RawSizes) {
         (member.membership.len(), member.config.len())
     } else {

@@ -2,7 +2,7 @@
 
 use super::accepted_state::{Member, Tie};
 use super::ffsplit::Outcome;
-use super::node_lists::NodeLists;
+use super::node_lists::{NodeLists, set};
 use super::serving::Serving;
 use std::collections::BTreeSet;
 
@@ -35,17 +35,18 @@ impl LmsRules {
             .iter()
             .filter(|p| !self.keeps_out(p, &parts))
             .collect();
-        let Some(preferred) = self.winner(&parts, members) else {
+        let Some(mut winner) = self.winner(&parts, members) else {
             return Outcome::Unsettled;
         };
         let barred = self.lists.barred(members);
         let mut competing = parts.clone();
-        if !barred.is_disjoint(&preferred.ids) {
+        if !barred.is_disjoint(&winner.ids) {
             competing.retain(|part| barred.is_disjoint(&part.ids));
+            let Some(other) = self.winner(&competing, members) else {
+                return Outcome::Winners(BTreeSet::new());
+            };
+            winner = other;
         }
-        let Some(winner) = self.winner(&competing, members) else {
-            return Outcome::Winners(BTreeSet::new());
-        };
         self.lists.record(members, Some(&winner.ids));
         self.established
             .extend(winner.nodes.iter().map(|member| member.node));
@@ -105,15 +106,14 @@ pub(super) fn omits_itself(member: &Member) -> bool {
 
 /// Groups the nodes by ring. `None` while nodes of one ring report different memberships.
 fn parts(members: &[Member]) -> Option<Vec<Part<'_>>> {
-    let set = |member: &Member| member.membership.iter().copied().collect::<BTreeSet<u32>>();
     let mut parts: Vec<Part<'_>> = Vec::new();
     for one in members
         .iter()
         .filter(|member| member.membership.contains(&member.node))
     {
-        let ids = set(one);
+        let ids = set(&one.membership);
         for other in members.iter().filter(|other| ids.contains(&other.node)) {
-            if other.ring != one.ring || set(other) != ids {
+            if other.ring != one.ring || set(&other.membership) != ids {
                 return None;
             }
         }

@@ -1,6 +1,7 @@
 //! Independent implementation of the rule that the partition that serves keeps the vote. [V13 in tests/differences.md]
 
 use super::accepted_state::Member;
+use super::node_lists::set;
 use std::collections::BTreeSet;
 
 /// Connected nodes of a cluster, and those that have won the previous decision.
@@ -54,7 +55,7 @@ impl<'a> Serving<'a> {
 
     /// Returns the average result of the heuristics in a node's partition. Disconnected nodes have the result `assumed`.
     fn average(self, node: &Member, assumed: f64) -> f64 {
-        let ids: BTreeSet<u32> = node.membership.iter().copied().collect();
+        let ids = set(&node.membership);
         let (mut sum, mut count) = (0.0, 0.0);
         for id in ids {
             let connected = self.members.iter().find(|member| member.node == id);
