@@ -185,7 +185,8 @@ impl World {
         if self.has_c_server_refused_all() {
             return Some(Difference::EarlyAtCServer);
         }
-        if self.expects_votes_of_larger_device() {
+        let has_device_exited = self.nodes.iter().any(|node| node.has_device_exited);
+        if has_device_exited && self.expects_votes_of_larger_device() {
             return Some(Difference::PollAtStop);
         }
         if self.lacks_newly_expected_vote() {

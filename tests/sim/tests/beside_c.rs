@@ -207,6 +207,22 @@ fn poll_at_stop_passes_expected_votes_on() {
     assert_ne!(without_vote.end.difference, Some(Difference::PollAtStop));
 }
 
+/// During a split, only node 1 lists a third node for a while. The arbiter hangs while the rings merge, and no daemon stops.
+#[test]
+fn end_of_lease_is_no_poll_at_stop() {
+    let faults = [
+        (8_000, 7_500, FaultKind::Partition(vec![0, 1])),
+        (13_800, 1_800, FaultKind::AddNode(0)),
+        (18_000, 24_000, FaultKind::StopServer),
+    ];
+    let plan = Plan {
+        wait_for_all: true,
+        token: 6_600,
+        ..world(Lms, 2, &faults)
+    };
+    assert_shows(&plan, Difference::LeaseEnded);
+}
+
 /// The nodes get two arbiters while they are apart. Node 2 has had the vote of only one when its daemon restarts.
 #[test]
 fn arbiter_is_new_until_first_agreement() {
