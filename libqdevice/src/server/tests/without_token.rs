@@ -127,7 +127,7 @@ fn goodbye_counts_at_once_only_without_quorum() {
 }
 
 #[test]
-fn single_node_always_has_the_token() {
+fn single_node_gets_no_time_for_a_new_ring() {
     let mut bench = Bench::new();
     for node in [1, 2] {
         bench.admit_with(node.into(), "K", leased(node));

@@ -16,7 +16,7 @@ pub struct VoteExpiry {
     earlier: Option<Time>,
     /// Time that the client's corosync needs for a new ring. `None` for C nodes, and for releases that announce no end.
     ring_time: Option<Millis>,
-    /// Whether the client's ring has other nodes. A single node always has the token.
+    /// Whether the client's ring has other nodes. A single node lacks the token only during a merge, which is a listed limit.
     shares_token: bool,
 }
 
