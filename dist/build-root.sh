@@ -30,7 +30,7 @@ with_progress() {
 
 # A clean Debian root that builds packages, made once.
 build_root() {
-    local list=ca-certificates,debhelper,cargo-web,rustc-web,libssl-dev,pkgconf,fakeroot,libnss3,rpm,umoci,jq
+    local list=ca-certificates,debhelper,cargo-web,rustc-web,libssl-dev,pkgconf,fakeroot,libnss3,rpm,umoci,jq,tini
     local architectures arm
     architectures=$(dpkg --print-architecture)
     if [ -n "${ARM:-}" ]; then
@@ -45,7 +45,7 @@ build_root() {
     bootstrap bookworm "$work/build-root" --variant=buildd --architectures="$architectures" --include="$list" || return
     # The container needs these programs, which cannot be installed for two processors.
     for arm in ${ARM:+$arms}; do
-        bootstrap bookworm "$work/build-root/opt/$arm" --variant=extract --architectures="$arm" --include=dash,coreutils,util-linux || return
+        bootstrap bookworm "$work/build-root/opt/$arm" --variant=extract --architectures="$arm" --include=dash,coreutils,tini,util-linux || return
     done
     echo "$list" >"$work/build-root.made"
 }

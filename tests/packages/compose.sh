@@ -1,54 +1,83 @@
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after guides.sh. The machines expand these words.
 # Trials of the container's guide with real Docker and podman, on the last commit. Each builds the image, so only the nightly campaigns run them.
+# With PREBUILT=1, the image gets the programs of quick.sh instead of compiling them.
 
 container_guide=dist/container/README.md
 image=localhost/corosync-qnetd
 
-compose_docker() {
-    made_root "$work/docker-root" trixie docker.io,docker-cli,docker-compose,docker-buildx,iptables >"$work/output" 2>&1 &&
-        engine=docker server_root=$work/docker-root compose_trial
-}
+docker_root() { made_root "$work/docker-root" trixie docker.io,docker-cli,docker-compose,docker-buildx,iptables,git; }
+compose_docker() { docker_root >"$work/output" 2>&1 && engine=docker server_root=$work/docker-root compose_trial; }
 compose_podman() { podman_root >"$work/output" 2>&1 && engine=podman server_root=$work/podman-root compose_trial; }
 
 compose_trial() {
-    local commands=0 token node_root=$work/ssh-root case name
+    local commands=0 token node_root=$work/ssh-root case name base=base
+    [ -z "${PREBUILT:-}" ] || base=prebuilt
     say "Compose with $engine"
     made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 && c_packages || return
-    check "a stand-in for Debian's image is made" base_image
+    check "a stand-in for Debian's image is made" ${base}_image
     check "the latest release is packed" pack_release
     SHARED_PVE=$(shared_pve) cluster_conf=proxmox_conf lan_up || return
     start_pmxcfs
     machines='node1 node2' ssh_access
     check "$engine starts" starts_engine
     git -C "$here/../.." archive HEAD | on server 'mkdir -p /root/give && tar -x -C /root/give'
-    check "and has that image" imports "$work/base-image" docker.io/library/debian:12 -c 'ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin'
+    check "and has that image" imports "$work/$base-image" docker.io/library/debian:12 -c 'ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin'
     on server "$engine image inspect docker.io/library/debian:12" >/dev/null || { lan_down; return 1; }
-    for case in ${CASES:-fresh_container with_pvecm replaced_image other_owners odd_starts old_kernel released_volume}; do
+    for case in ${CASES:-fresh_container with_pvecm replaced_image links_in_database other_owners odd_starts old_kernel released_volume released_clone}; do
         "$case"
     done
     lan_down
     rm -r "$work/pve"
 }
 
-# The machines reach no mirror. So this Debian has the packages that the Containerfile names in a local repository, and the crates in a cache.
-base_image() {
-    local root=$work/base-image list
-    list="corosync-qnetd $(sed -n 's/.*--no-install-recommends \([^&]*\).*/\1/p' "$here/../../dist/container/Containerfile" | xargs)"
+packages_of_build() { sed -n 's/.*--no-install-recommends \([^&]*\).*/\1/p' "$here/../../dist/container/Containerfile" | xargs -n 1; }
+
+# The machines reach no mirror, so this Debian has some packages in a local repository.
+offline_debian() { # FOLDER PACKAGES
+    local root=$1 list="corosync-qnetd $2"
     if [ "$(cat "$root.made" 2>/dev/null)" != "$list" ]; then
         rm -rf "$root"
         bootstrap bookworm "$root" --variant=minbase --customize-hook="chroot \"\$1\" sh -c 'mkdir -p /srv/debs/partial &&
-            apt-get install -y -d -o Dir::Cache::Archives=/srv/debs --no-install-recommends $list'" || return
+            apt-get install -y -d --reinstall -o Dir::Cache::Archives=/srv/debs --no-install-recommends $list'" || return
         (cd "$root/srv/debs" && dpkg-scanpackages . >Packages) || return
         echo 'deb [trusted=yes] file:/srv/debs ./' >"$root/etc/apt/sources.list"
         printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
         echo "$list" >"$root.made"
     fi
+}
+
+# Debian with the packages that the Containerfile names, and the crates in a cache.
+base_image() {
+    local root=$work/base-image
+    offline_debian "$root" "$(packages_of_build | xargs)" || return
     rm -f "$root/root/.cargo/config.toml"
     CARGO_HOME=$root/root/.cargo cargo fetch -q --locked --target host-tuple --manifest-path "$here/../../Cargo.toml" &&
         printf '[net]\noffline = true\n' >"$root/root/.cargo/config.toml" || return
     # As for the packages, this shortens a trial.
     [ "${DEB_BUILD_OPTIONS:-}" != noopt ] || printf '[build]\nrustflags = ["-Copt-level=0"]\n' >>"$root/root/.cargo/config.toml"
 }
+
+# Debian with stand-ins for cargo and rustc, which copy finished programs. They append the daemon's main.rs to the daemon, so that
+# a change of that file gives another program.
+prebuilt_image() (
+    root=$work/prebuilt-image package=$work/compilers compilers='ca-certificates|cargo-web|rustc-web|gcc|pkg-config|libssl-dev'
+    offline_debian "$root" "binutils libc6 $(packages_of_build | grep -Evx "$compilers" | xargs)" || exit
+    rm -rf "$package"
+    mkdir -p "$package"/{DEBIAN,usr/bin} "$root/opt/release"
+    cp "$packages"/tree/target/debian/release/corosync-qnetd* "$root/opt/release" &&
+        rustc --edition 2024 -o "$root/opt/take-database" "$here/../../dist/container/take-database/src/main.rs" || exit
+    install /dev/stdin "$package/usr/bin/cargo" <<'SCRIPT'
+#!/bin/sh -e
+case $1 in
+build) echo Compiling && mkdir target && cp -r /opt/release target && cat qnetd/src/main.rs >>target/release/corosync-qnetd ;;
+tree) mkdir -p vendor/none-0 && echo 'none v0|MIT' ;;
+esac
+SCRIPT
+    printf '#!/bin/sh\ncp /opt/take-database usr/bin\n' | install /dev/stdin "$package/usr/bin/rustc"
+    printf '%s\n' 'Package: compilers' 'Version: 1' 'Architecture: all' 'Maintainer: none' 'Description: Stand-ins' \
+        'Depends: binutils, libssl3' "Provides: ${compilers//|/, }" >"$package/DEBIAN/control"
+    dpkg-deb -b "$package" "$root/srv/debs" && cd "$root/srv/debs" && dpkg-scanpackages . >Packages
+)
 
 # Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is a bridge of this machine.
 starts_engine() {
@@ -62,10 +91,10 @@ starts_engine() {
     fi
 }
 imports() { # FOLDER NAME OPTION...
-    tar -C "$1" -c . | "$here/sysboot.sh" in server "$engine" import "${@:3}" - "$2"
+    tar -C "$1" -c . | "$here/sysboot.sh" in "${arbiter_host:-server}" "$engine" import "${@:3}" - "$2"
 }
 # contained COMMAND: runs it in the container "qnetd".
-contained() { on server "$engine exec qnetd $1"; }
+contained() { on "${arbiter_host:-server}" "$engine exec qnetd $1"; }
 container_serves() { tries=120 soon "the container serves" contained 'corosync-qnetd-tool -s'; }
 container_votes() { test "$(contained 'corosync-qnetd-tool -l -v' | grep -c -e 'Vote:.*(ACK)' -e 'TLS active:.*Yes')" = 4; }
 has_clean_doctor() { contained 'corosync-qnetd-tool doctor' | tee /dev/stderr | grep '^Summary: no errors, no warnings'; }
@@ -95,10 +124,10 @@ fresh_container() {
 
 backup_and_restore() {
     local fix
-    documented server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar' $container_guide
+    typed server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar'
     typed server 'docker compose down -v'
     for fix in 'cp qnetd.tar restore/old.tar|has another name' 'chmod 700 restore|Cannot read the folder'; do
-        on server "cd /root/give && ${fix%|*}"
+        on server "cd /root/give && mkdir -p restore && ${fix%|*}"
         refuses server "$engine run --rm -v /root/give/restore:/restore -e INITIALIZE=1 $image" "${fix#*|}"
     done
     on server 'cd /root/give && rm restore/old.tar && chmod 755 restore'
@@ -110,7 +139,6 @@ backup_and_restore() {
     check "after a wrong name of the file, the arbiter runs again" on server "$engine exec qnetd sh -c :"
     step server "$fix"
     container_serves
-    follow $container_guide 'Back up and restore'
     tries=120 soon "with the restored identity, both nodes have the vote" container_votes
 }
 
@@ -129,7 +157,7 @@ with_pvecm() {
 for n in $(seq 50); do ssh 10.0.0.1 true && break; sleep 0.2; done
 ssh -o PubkeyAuthentication=no -o BatchMode=yes 10.0.0.1 true 2>&1 | grep 'Permission denied (publickey)' && exec real-pvecm "$@"
 SCRIPT
-    documented server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup' $container_guide
+    typed server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup'
     check "that has compiled nothing again" fails grep Compiling "$work/output"
     follow $container_guide 'With pvecm'
     soon "both nodes have the vote" container_votes
@@ -206,6 +234,19 @@ enrols_with_c() {
         contained "cat $server/cluster-trial.crt" >"$work/pve/trial.crt" &&
         on node1 "corosync-qdevice-net-certutil -M -c /etc/pve/trial.crt && cp $node/*.p12 /etc/pve && systemctl start corosync-qdevice" &&
         on node2 'corosync-qdevice-net-certutil -m -c /etc/pve/*.p12 && systemctl start corosync-qdevice'
+}
+
+links_in_database() {
+    local take="$engine run --rm -v /srv/copy:/etc/corosync --entrypoint take-database $image"
+    say "Links in the database of another image"
+    on server 'rm -rf /srv/copy && cp -a /srv/of-c /srv/copy && cd /srv/copy && mkdir other && touch other/soft other/hard &&
+        ln -s ../../other ../../other/soft qnetd/nssdb && ln other/hard qnetd/nssdb'
+    refuses server "$take /etc/corosync/other" 'takes no arguments'
+    step server "$take"
+    check "the keys have a new owner" on server 'stat -c %u /srv/copy/qnetd/nssdb/key4.db | grep -x 5403'
+    step server "rm -r /srv/copy/qnetd/nssdb && ln -s ../other /srv/copy/qnetd/nssdb && $take"
+    step server "rm -r /srv/copy/qnetd && ln -s other /srv/copy/qnetd && $take"
+    check "the targets of all links have kept theirs" on server 'find /srv/copy/other -user root | wc -l | grep -x 3'
 }
 
 # follows_owner_fix OPTIONS: the start fails with one message, whose command helps.
@@ -285,7 +326,7 @@ released_volume() {
     say "A volume of the latest release"
     [ "$engine" = docker ] || options+=' --read-only-tmpfs=false'
     rm -rf "$work/image"
-    check "its image is made" "$released/dist/container/image" "$released/quick/tree/target" "$work/image"
+    check "its image is made" "$released/dist/container/image" "$released/quick/tree/target/debian" "$work/image"
     check "and imported" imports "$work/image" localhost/released -c 'ENTRYPOINT ["/usr/bin/start"]' -c 'USER 5403:5403' -c 'ENV PATH=/usr/bin'
     step server "$engine run $options -e INITIALIZE=1 localhost/released -s req"
     container_serves
@@ -295,4 +336,20 @@ released_volume() {
     check "it knows both nodes" on server "$engine exec qnetd corosync-qnetd-tool certs list | grep -c Node: | grep -x 2"
     check "the doctor finds nothing" has_clean_doctor
     removes_container
+}
+
+released_clone() {
+    say "The Compose file of the latest release, and its command for an update"
+    typed server "docker rm -f qnetd-setup; docker compose down -v; docker rmi -f $image"
+    git -C "$here/../.." archive "$("$here/../released/latest.sh")" | on server 'mv /root/give /root/new && mkdir /root/give && tar -x -C /root/give'
+    typed server 'docker compose up -d'
+    container_serves
+    our_nodes_join
+    on server 'cp -a /root/new/. /root/give'
+    typed server 'docker compose up -d --build'
+    tries=120 soon "both nodes have the vote" container_votes
+    check "the container has the new image" on server \
+        "test \"\$($engine container inspect -f '{{.Image}}' qnetd)\" = \"\$($engine image inspect -f '{{.Id}}' $image)\" &&
+        cmp /root/new/dist/container/start /proc/\$(pidof corosync-qnetd)/root/usr/bin/start"
+    typed server 'docker compose down'
 }

@@ -1,126 +1,181 @@
-#!/bin/bash
-# container.sh TARGET: makes the container's file system from TARGET/release and runs it as an unprivileged
-# user: own user, mount, process, network and IPC namespaces, read-only but for /data and /run/corosync-qnetd.
-set -u
-target=$(readlink -f "$1")
-. "$(dirname "$0")/lib.sh"
-image=$work/image
-nobody=65534
-
-# contained COMMAND...: in a new container, whose volume is $work/volume.
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after compose.sh. The machines expand these words.
+# The life of a container from its first start to its removal, with the commands of its guide and the files of the last commit.
 #
-# The outer namespaces stand for the container's runtime; the inner one has no capability left.
-contained() {
-    setpriv --reuid $nobody --regid $nobody --clear-groups \
-        env -i PATH=/usr/bin:/bin:/usr/sbin:/sbin ${INITIALIZE:+INITIALIZE=$INITIALIZE} \
-        unshare --user --map-root-user --mount --pid --net --ipc --uts --fork --kill-child \
-        sh -c 'set -e
-            image=$1 volume=$2
-            shift 2
-            ip link set lo up
-            mount --rbind "$image" "$image"
-            cd "$image"
-            mount -t proc proc proc
-            for node in null urandom; do mount --bind /dev/$node dev/$node; done
-            mount -t tmpfs -o mode=0777 tmpfs run/corosync-qnetd
-            mount --bind "$volume" data
-            [ ! -d "$volume/../restore" ] || mount --bind "$volume/../restore" restore
-            mount -o remount,bind,ro "$image"
-            exec unshare --user --map-user=5403 --map-group=5403 --root=. --wd=/ "$@"' \
-        container "$image" "$work/volume" "$@"
+# The image is built several times, so it gets the programs of quick.sh. The trials in compose.sh compile them.
+
+container_docker_12() {
+    made_root "$work/docker-12-root" bookworm docker.io,docker-compose,iptables,git >"$work/output" 2>&1 &&
+        engine=docker compose_command=docker-compose container_life "$1" "$work/docker-12-root"
 }
-server_pid() {
-    pgrep -x -u $nobody corosync-qnetd | while read -r pid; do
-        [ "$(readlink "/proc/$pid/root")" = "$image" ] && echo "$pid" && break
+container_docker_13() { docker_root >"$work/output" 2>&1 && engine=docker container_life "$1" "$work/docker-root"; }
+container_podman() { podman_root >"$work/output" 2>&1 && engine=podman container_life "$1" "$work/podman-root"; }
+
+# The arbiter moves from server2 to server3. The machine "server" has only the switch and a mirror for updates.
+container_life() { # ROOT ROOT_WITH_ENGINE
+    local node_root=$1 server_root=$1 arbiter_host=server2 address=10.0.0.5 commands=0 token stage
+    say "The life of a container, with ${2##*/}"
+    check "a stand-in for Debian's image is made" prebuilt_image
+    lan_up || return
+    deliver ours
+    rm -rf "$work/updates" && mkdir "$work/updates" && touch "$work/updates/Packages"
+    # It ends with the machine, because it is among its processes.
+    nsenter -t "$(cat "$SB_DIR/server/init.pid")" -n -p setsid -f python3 -m http.server -d "$work/updates" 80 >/dev/null 2>&1
+    server_root=$2
+    # The storage of an engine must survive a reboot, and cannot be on the overlay of the machine.
+    echo 'for it in docker containers; do mkdir -p ../$it var/lib/$it; mount --bind ../$it var/lib/$it; done' >>"$work/names"
+    check "the first machine has a clone" engine_machine server2 5
+    for stage in life_start life_process life_setup life_backup life_reboot life_update life_move life_further_arbiter life_removal; do
+        "$stage" || return
     done
+    lan_down
 }
-# joined COMMAND...: in the container that runs, as its user.
-joined() {
-    local pid
-    pid=$(server_pid)
-    [ -n "$pid" ] && nsenter -t "$pid" -U -m -p -n --preserve-credentials --setuid 5403 -r -w -- "$@"
+
+# Boots a machine, and gives it Debian's image and a clone that only root can read.
+engine_machine() { # MACHINE NUMBER
+    plugs_in "$@" && boots "$1" || return
+    if [ "$engine" = podman ]; then
+        # A build would raise these limits, which not every test machine permits.
+        on "$1" 'echo "default_ulimits = [\"nofile=4096:4096\", \"nproc=4096:4096\"]" >>/etc/containers/containers.conf &&
+            rm -rf /var/lib/containers/* && sed -i s/vfs/overlay/ /etc/containers/storage.conf && systemctl enable podman-restart' || return
+    fi
+    echo 'deb [trusted=yes] http://10.0.0.1 ./' | install -D -m 644 /dev/stdin "$work/mirror/etc/apt/sources.list.d/updates.list"
+    tar -c -C "$work/prebuilt-image" . -C "$work/mirror" ./etc/apt/sources.list.d/updates.list |
+        on "$1" "$engine import -c 'ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin' - docker.io/library/debian:12" || return
+    git -C "$here/../.." archive HEAD | on "$1" 'set -e; mkdir /root/project; cd /root/project; tar -x
+        git config --global user.name trial; git config --global user.email trial@example.org
+        git init -q; git add -f .; git commit -q -m first; umask 077; git clone -q . /root/give'
 }
-enrols_node() {
+# As after a real reboot, the machine has no bridges and no firewall rules of its last run.
+boots_again() { # MACHINE NUMBER
+    "$here/sysboot.sh" down "$1" && ip -n "$lan-server" link delete "$1" && ip netns delete "$lan-$1" && plugs_in "$@" && boots "$1"
+}
+daemon_on() { on "$1" "cd /proc/\$(pidof corosync-qnetd) && $2"; }
+regain_votes() { tries=120 soon "both nodes have the vote" container_votes; }
+
+life_start() {
+    say "Start and join"
+    typed server2 'umask 077 && docker compose up -d'
+    container_serves
+    # The guide would wait without a limit.
+    contained 'corosync-qnetd-tool -s' >/dev/null || return
+    follow "$container_guide" 'With Compose'
+    regain_votes
+    check "the doctor finds nothing" has_clean_doctor
+}
+
+life_process() {
+    say "The process and its files"
+    check "the daemon has no capabilities" daemon_on server2 'grep -x "CapEff:.0*" status'
+    check "no command in the container can gain rights" contained \
+        "sh -c 'while read -r key value; do [ \$key\$value != NoNewPrivs:1 ] || exit 0; done </proc/self/status; exit 1'"
+    check "only take-database is setuid" daemon_on server2 'test "$(find root/ -xdev -type f -perm /6000)" = root/usr/bin/take-database'
+    check "the image is read-only" daemon_on server2 'touch root/usr/x 2>&1 | grep Read-only'
+    check "it has no library of corosync, D-Bus or systemd" daemon_on server2 \
+        'find root/usr -name "lib*" >/run/libraries && grep libc.so /run/libraries && ! grep -E "cmap|quorum|dbus|systemd" /run/libraries'
+    check "a command leaves a process behind" contained "sh -c '(while [ -e /proc/\$\$ ]; do :; done) & echo \$! >/data/orphan'"
+    tries=10 soon "which process 1 reaps" contained "sh -c 'read -r id </data/orphan && [ ! -e /proc/\$id ]'"
+    refuses server2 "$engine exec qnetd corosync-qnetd-certutil --move /data/moved.tar" 'main process of this container'
+    check "SIGTERM ends the daemon in order" on server2 "$engine stop qnetd && $engine wait qnetd | grep -x 0 && $engine start qnetd"
+    check "and also the first start" on server2 "$engine run -d --name early -e INITIALIZE=1 $image && $engine stop -t 60 early &&
+        $engine wait early | grep -vx 137 && $engine rm -v early"
+    refuses server2 "$engine run --rm $image" 'start once with INITIALIZE=1'
+}
+
+has_sshd() { on node1 "nc -w 1 $address 2222 </dev/null | grep SSH"; }
+life_setup() {
+    local start='SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d --build setup'
+    say "The login for pvecm"
+    on server2 'echo ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB >/root/give/id_rsa.pub'
+    typed server2 "SETUP_TIME_LIMIT=15s $start"
+    soon "it answers" has_sshd
+    soon "and ends after its time limit" fails has_sshd
+    typed server2 'docker rm -f qnetd-setup'
+    documented server2 "$start" "$container_guide"
+    soon "it answers" has_sshd
+    typed server2 'docker compose down'
+    soon "and ends with the arbiter" fails has_sshd
+    typed server2 'docker compose up -d'
+    regain_votes
+}
+
+life_backup() {
     local command
-    command=$(joined /usr/bin/corosync-qnetd-certutil --token -n c --host 127.0.0.1) &&
-        nsenter -t "$(server_pid)" -n unshare -m sh -c 'mount -t tmpfs none /etc && exec "$@"' node \
-            "$target/release/corosync-qdevice-net-certutil" --join "${command##* }"
-}
-moves() {
-    contained /usr/bin/corosync-qnetd-certutil --move - >"$work/qnetd.tar" && tar -tf "$work/qnetd.tar" | grep cert9.db
-}
-refuses() { ! contained /usr/bin/start >"$work/refused" 2>&1 && grep -q "${1:-INITIALIZE=1}" "$work/refused"; }
-# A check that finds nothing wrong has to have found the thing itself.
-has_none_of_these() {
-    find "$image" -name 'libc.so*' | grep -q . &&
-        ! find "$image" -name 'libcmap*' -o -name 'libvotequorum*' -o -name 'libdbus*' -o -name 'libsystemd*' | grep .
-}
-is_read_only() { test -d "$1/tmp" && ! touch "$1/tmp/x"; }
-certificates() { sha256sum "$work/volume/qnetd/nssdb/cert9.db"; }
-has_kept() { test -n "$1" && test "$1" = "$(certificates)"; }
-privileges() { joined /bin/sh -c 'while read -r key value; do [ "$key" != CapEff: ] || echo "$value"; done </proc/self/status'; }
-
-say "File system"
-rm -rf "$image" "$work/restore" "$work/volume" "$work/qnetd.log"
-mkdir "$work/volume"
-chown $nobody:$nobody "$work/volume"
-chmod a+rx "$work"
-# The folder is named as the Containerfile names it.
-check "is made" sh -c 'cd "$1/.." && "$2" "${1##*/}" "$3"' image "$target" "$here/../../dist/container/image" "$image"
-chmod -R go+rX "$image"
-du -sh --apparent-size "$image"
-ls -l "$image/usr/bin"
-for program in corosync-qnetd corosync-qnetd-tool corosync-qnetd-certutil; do
-    echo "$program: $(ldd "$image/usr/bin/$program" | awk '{print $1}' | xargs)"
-done
-check "has no library of corosync, D-Bus or systemd" has_none_of_these
-
-# Ends the daemon, and with it the container and its runtime.
-ends() {
-    kill -TERM "$(server_pid)"
-    wait $runtime
+    say "Backup"
+    follow "$container_guide" 'Back up and restore'
+    check "only root can read it" runs server2 'stat -c %a qnetd.tar | grep -x 600'
+    command=$(sed -n "/--backup/s/docker/$engine/p" "$here/../../$container_guide")
+    step server2 "$engine stop qnetd"
+    check "the backup of a stopped container fails" fails runs server2 "$command"
+    check "and keeps the previous file" runs server2 'tar -tf qnetd.tar | grep key4.db'
+    step server2 "$engine start qnetd"
 }
 
-say "As user $nobody"
-check "without certificates it refuses and says why" refuses
-INITIALIZE=1 contained /usr/bin/start -s req >"$work/qnetd.log" 2>&1 &
-runtime=$!
-soon "asked to, it makes them and serves" joined /usr/bin/corosync-qnetd-tool -s
-joined /usr/bin/corosync-qnetd-tool -s
-check "as a user without capabilities" test "$(privileges)" = 0000000000000000
-check "its file system is read-only" is_read_only "/proc/$(pgrep -n -P $runtime)/root$image"
-check "a node joins with a token" enrols_node
-before=$(certificates)
-ends
-check "SIGTERM ends it in order" test $? = 0
-contained /usr/bin/start -s req >>"$work/qnetd.log" 2>&1 &
-runtime=$!
-soon "started again it serves" joined /usr/bin/corosync-qnetd-tool -s
-check "with the certificates of before" has_kept "$before"
-ends
-chown -R root:root "$work/volume/qnetd/nssdb"
-check "certificates of another user stop it, and it does not propose new ones" refuses 'chown -R 5403 '
-INITIALIZE=1 check "nor does it make new ones when asked to" refuses 'chown -R 5403 '
-# On the host, the user 5403 of this container is nobody.
-chown -R $nobody:$nobody "$work/volume"
-contained /usr/bin/start -s req >>"$work/qnetd.log" 2>&1 &
-runtime=$!
-soon "after that fix it serves" joined /usr/bin/corosync-qnetd-tool -s
-check "with the certificates of before" has_kept "$before"
-ends
-check "its identity moves to a file" moves
-check "and then it does not start" refuses 'has moved'
+life_reboot() {
+    say "Reboot, after the clone has been renamed"
+    on server2 'mv /root/give /root/renamed'
+    check "the machine reboots" boots_again server2 5
+    regain_votes
+    on server2 'rm -rf /root/give && ln -s renamed /root/give'
+}
 
-say "A further arbiter, from a backup"
-rm -rf "$work"/volume/*
-install -D -m 400 "$work/qnetd.tar" "$work/restore/qnetd.tar"
-check "a backup that it cannot read stops it" refuses 'chown 5403'
-chown $nobody "$work/restore/qnetd.tar"
-contained /usr/bin/start -s req >>"$work/qnetd.log" 2>&1 &
-runtime=$!
-soon "it serves" joined /usr/bin/corosync-qnetd-tool -s
-check "with the authority of the first" sh -c 'tar -xOf "$1/qnetd.tar" --wildcards "*qnetd-cacert.crt" |
-    cmp - "$1/volume/qnetd/nssdb/qnetd-cacert.crt"' same "$work"
-ends
-rm -rf "$work/qnetd.tar" "$work/restore"
-summary
+# Puts a newer C library on the mirror. Debian's image already has that package, so only an upgrade installs it.
+publishes_libc() ( # NUMBER
+    cd "$work/updates" && rm -rf ./* && dpkg-deb -R "$work"/prebuilt-image/srv/debs/libc6_*.deb libc || exit
+    sed -i "s/^Version: .*/&+$1/" libc/DEBIAN/control
+    echo "update $1 of the trial" | tee -a libc/lib/*/libc.so.6
+    dpkg-deb -Z none -b libc . && dpkg-scanpackages . >Packages
+)
+life_update() {
+    say "Update of a library"
+    check "Debian has a new C library" publishes_libc 1
+    follow "$container_guide" Update
+    regain_votes
+    check "the container has that library" daemon_on server2 'grep "update 1 of the trial" root/usr/lib/*/libc.so.6'
+    say "Update of the program"
+    on server2 'cd /root/project && echo "// changed by the trial" >>qnetd/src/main.rs && git commit -q -a -m second'
+    follow "$container_guide" Update
+    regain_votes
+    check "the changed program runs" daemon_on server2 'grep "changed by the trial" exe'
+    check "the machine reboots" boots_again server2 5
+    regain_votes
+}
+
+life_move() {
+    local node=server3 name
+    say "Move to another machine"
+    check "the second machine has a clone" engine_machine server3 6
+    typed server3 'docker compose build qnetd'
+    follow "$container_guide" 'Move to another machine'
+    on server2 'cat /root/give/qnetd.tar' | on server3 'cat >/root/give/qnetd.tar'
+    follow "$container_guide" Restore
+    arbiter_host=server3 address=10.0.0.6
+    container_serves
+    for name in node1 node2; do typed $name 'corosync-qdevice-tool arbiters set ADDRESS'; done
+    regain_votes
+    check "the old machine reboots" boots_again server2 5
+    check "and starts no container" on server2 "running=\$($engine ps -q) && test -z \"\$running\""
+    typed server2 'docker compose up -d'
+    soon "its arbiter also refuses a start by hand" on server2 "$engine logs qnetd 2>&1 | grep 'has moved'"
+    check "and does not answer" on node1 '! nc -z -w 1 10.0.0.5 5403'
+    arbiter_host=server2 follow "$container_guide" Remove
+}
+
+life_further_arbiter() {
+    local node=server2 arbiter_host=server2
+    say "A further arbiter, from the backup"
+    runs server2 'install -D -m 400 qnetd.tar restore/qnetd.tar'
+    refuses server2 "$engine run --rm -v /root/give/restore:/restore $image" 'chown 5403'
+    follow "$container_guide" 'A second and third arbiter'
+    container_serves
+    check "with the CA of the first" daemon_on server2 \
+        'tar -xOf /root/give/qnetd.tar qnetd-cacert.crt | cmp - root/data/qnetd/nssdb/qnetd-cacert.crt'
+}
+
+life_removal() {
+    say "Removal"
+    follow "$tasks" 'Remove the device'
+    follow "$container_guide" Remove
+    check "no container and no key is left" on server3 "all=\$($engine ps -a -q) && test -z \"\$all\" &&
+        ! find /var/lib -path '*/qnetd/nssdb*/key4.db' | grep ."
+    soon "the cluster is quorate without a device" is_without_device
+}

@@ -137,6 +137,7 @@ typed() {
         command=${command/docker compose/podman-compose}
         command=${command//docker /podman }
     fi
+    command=${command/docker compose/${compose_command:-docker compose}}
     # The files of a release have a version in their names.
     command=${command/.\/corosync-qnetd.deb/./corosync-qnetd*.deb}
     command=${command/.\/corosync-qdevice.deb/./corosync-qdevice*.deb}

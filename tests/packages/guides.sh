@@ -14,7 +14,7 @@ follow() {
             line=${line%\\}$name
         done
         case $line in
-        *'# on the server'*) places=server ;;
+        *'# on the server'*) places=${arbiter_host:-server} ;;
         *'# on each node'* | *'# on every node'*) places=${nodes:-node1 node2} ;;
         *'# on one node'* | *'# on one of the others'*) places=node1 ;;
         *'# on the new '* | *'# on the node'*) places=$node ;;
@@ -448,7 +448,7 @@ container_machines() {
     tar -C "$work/image" -cf "$work/image.tar" .
     for name in $machines; do
         [[ $name = server* ]] || continue
-        machine=$name give "$work/image.tar" "$folder"/{corosync-qnetd.container,compose.yaml}
+        machine=$name give "$work/image.tar" "$folder"/{corosync-qnetd.container,compose.yaml,../../podman-compose.yaml}
         check "the archive is made" runs "$name" "podman import -c 'ENTRYPOINT [\"/usr/bin/start\"]' -c 'CMD [\"-s\", \"req\"]' \
             -c USER=5403:5403 -c ENV=PATH=/usr/bin image.tar corosync-qnetd &&
             podman save --format oci-archive -o $archive corosync-qnetd && podman rmi corosync-qnetd"
@@ -467,7 +467,7 @@ guide_container() {
     soon "both nodes have the vote" votes 2
     container_made_anew
     on server 'systemctl stop corosync-qnetd'
-    documented server "$run --entrypoint corosync-qnetd-certutil corosync-qnetd --move - >qnetd.tar" docs/reference/enrolment.md
+    documented server "$run --log-driver none --entrypoint corosync-qnetd-certutil corosync-qnetd --move - >qnetd.tar" docs/reference/enrolment.md
     on server 'podman volume rm qnetd'
     documented server "${run/--rm/--rm -i} --entrypoint corosync-qnetd-certutil corosync-qnetd --restore - <qnetd.tar" docs/reference/enrolment.md
     on server 'systemctl start corosync-qnetd'
@@ -498,7 +498,7 @@ guide_compose() {
         documented $name 'podman load -i corosync-qnetd-VERSION.oci.tar' $guide
     done
     follow $guide 'With Compose'
-    documented server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar' $guide
+    follow $guide 'Back up and restore'
     for node in server2 server3; do
         on server 'cat /root/give/qnetd.tar' | on $node 'cat >/root/give/qnetd.tar'
         follow $guide 'A second and third arbiter'

@@ -74,7 +74,7 @@ trial_root() {
 #
 # Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
 podman_root() {
-    local packages=podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools
+    local packages=git,podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools
     [ "$(cat "$work/podman-root.made" 2>/dev/null)" = "$packages" ] && return
     rm -rf "$work/podman-root" "$work/podman-root.made"
     "$here/mkroot.sh" "$work/podman-root" trixie $packages || return

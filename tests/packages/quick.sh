@@ -13,6 +13,7 @@ programs=$(readlink -f "$1")
 . "$here/mail.sh"
 . "$here/guides.sh"
 . "$here/compose.sh"
+. "$here/container.sh"
 . "$here/callers.sh"
 packages=$work/quick
 
@@ -24,7 +25,7 @@ pack() (
     tree=$packages/tree
     built=$tree/target/debian
     mkdir -p "$built/release"
-    tar -c debian dist man completions cockpit docs examples ./*.md LICENSE compose.yaml | tar -x -C "$tree"
+    tar -c debian dist man completions cockpit docs examples ./*.md LICENSE ./*compose.yaml | tar -x -C "$tree"
     for name in corosync-qnetd{,-tool,-certutil} corosync-qdevice{,-tool,-net-certutil}; do
         strip -o "$built/release/$name" "$programs/$name"
     done

@@ -175,7 +175,7 @@ fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
         PackageKind::Deb if build_only => ("deb", &[setup::DEB]),
         PackageKind::Deb => ("deb", &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING]),
         PackageKind::Rpm => ("rpm", &[setup::BUILD, setup::RUNNING, setup::RPM]),
-        PackageKind::Container => ("container", &[setup::BUILD, setup::RUNNING]),
+        PackageKind::Container => ("quick", &setup::ALL),
         PackageKind::Clone => ("clone", &[setup::BUILD, setup::DEB, setup::RELEASE_TRIALS]),
     };
     require_namespaces("packages")?;
@@ -187,16 +187,17 @@ fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
         }
         return run::status_of(trial, name);
     }
+    let mut trial = package_script(root, name)?;
     let subject = if kind == PackageKind::Container {
-        let mut build = vec!["build", "--release"];
-        build.extend(["-p", "corosync-qnetd", "-p", "corosync-qnetd-tool"]);
-        build.extend(["-p", "corosync-net-certutil"]);
-        cargo(root, &build)?;
-        root.join("target")
+        testing::build_programs(root)?;
+        trial.env(
+            "TRIALS",
+            "container_docker_12 container_docker_13 container_podman",
+        );
+        root.join("target/debug")
     } else {
         dist::make(root)?.path
     };
-    let mut trial = package_script(root, name)?;
     trial
         .arg(subject)
         .env("BUILD_ONLY", if build_only { "1" } else { "0" });

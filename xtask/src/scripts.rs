@@ -10,7 +10,6 @@ pub(crate) const OLD_TEST_SCRIPTS: &[&str] = &[
     "tests/packages/advice.sh",
     "tests/packages/agent.sh",
     "tests/packages/commands.sh",
-    "tests/packages/container.sh",
     "tests/packages/crmsh.sh",
     "tests/packages/deb.sh",
     "tests/packages/fips.sh",

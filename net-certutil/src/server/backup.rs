@@ -338,7 +338,9 @@ fn find_server() -> Result<Option<UnixStream>, Failure> {
     let Ok(server) = ipc_client::connect(Path::new(&settings.local_socket_file)) else {
         return Ok(None);
     };
-    if fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1") {
+    let is_first =
+        fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1");
+    if is_first || Supervisor::find() == Supervisor::Container {
         return Err(Failure::failed(
             "corosync-qnetd is the main process of this container, and stopping it would end this command too. Stop \
              the container, then run this command in a new container with the same volume",
