@@ -7,21 +7,125 @@
 #
 # For an odd number of nodes, add --algorithm lms to the command join below.
 #
-# The C package has no tokens, so put our packages into a repository that the nodes use.
-- hosts: cluster
-  become: true
+# Further variables:
+#   qnetd_address       the address at which the nodes reach the server, if that is not qnetd
+#   qdevice_packages    a directory on this machine, with the files that dist/build-deb or dist/build-rpm has written
+#   qdevice_repository  the URL of your signed repository. Put a copy of its key.asc beside this file
+#
+# Without the last two, the hosts must already have our packages, or a repository with them. They replace the C packages.
+# With --check, "changed" shows the hosts that lack a package or have not joined.
+- name: Find the server
+  hosts: cluster
+  gather_facts: false
+  tags: install
   tasks:
-    - name: Install the server
-      ansible.builtin.package:
-        name: corosync-qnetd
-      delegate_to: "{{ qnetd }}"
-      run_once: true
-      tags: install
+    - name: Add the server to the hosts
+      ansible.builtin.add_host:
+        name: "{{ qnetd }}"
+        groups: qnetd_server
+      changed_when: false
 
-    - name: Install the device
+- name: Install the packages
+  hosts: qnetd_server:cluster
+  become: true
+  tags: install
+  # An update restarts the daemon.
+  serial: 1
+  vars:
+    package: "{{ 'corosync-qdevice' if 'cluster' in group_names else 'corosync-qnetd' }}"
+    has_apt: "{{ ansible_facts.pkg_mgr == 'apt' }}"
+    package_file: "{{ package }}.{{ 'deb' if has_apt else 'rpm' }}"
+    key_file: "{{ '/etc/apt/keyrings' if has_apt else '/etc/pki/rpm-gpg' }}/corosync-qdevice.asc"
+  tasks:
+    # Only our tools have commands.
+    - &look_for_ours
+      name: Look for our package
+      ansible.builtin.command: "{{ package }}-tool doctor --help"
+      register: ours
+      check_mode: false
+      changed_when: false
+      failed_when: false
+
+    - name: Use the package file
+      when: qdevice_packages is defined
+      block:
+        - name: Copy the file
+          ansible.builtin.copy:
+            src: "{{ qdevice_packages }}/{{ package_file }}"
+            dest: /var/cache/{{ package_file }}
+            mode: "644"
+          register: copied
+
+        - name: Install the file with apt
+          ansible.builtin.apt:
+            deb: /var/cache/{{ package_file }}
+          when: has_apt and not (ansible_check_mode and copied.changed)
+
+        - name: Install the file with dnf
+          ansible.builtin.dnf:
+            name: /var/cache/{{ package_file }}
+            disable_gpg_check: true
+          when: not has_apt and not (ansible_check_mode and copied.changed)
+
+    - name: Add the repository
+      when: qdevice_repository is defined
+      block:
+        - name: Copy its key
+          ansible.builtin.copy:
+            src: key.asc
+            dest: "{{ key_file }}"
+            mode: "644"
+
+        - name: Add it to apt
+          ansible.builtin.apt_repository:
+            repo: deb [signed-by={{ key_file }}] {{ qdevice_repository }}/apt ./
+            filename: corosync-qdevice
+          when: has_apt
+
+        - name: Add it to dnf
+          ansible.builtin.yum_repository:
+            name: corosync-qdevice
+            description: Quorum arbiter for corosync
+            baseurl: "{{ qdevice_repository }}/rpm"
+            gpgkey: file://{{ key_file }}
+            gpgcheck: true
+            repo_gpgcheck: true
+          when: not has_apt
+
+    - name: Report a missing package
+      ansible.builtin.debug:
+        msg: Would install {{ package }}
+      changed_when: true
+      when: ansible_check_mode and ours.rc != 0
+
+    - name: Install from a repository
       ansible.builtin.package:
-        name: corosync-qdevice
-      tags: install
+        name: "{{ package }}"
+        state: latest
+      when: not ansible_check_mode and ours.rc != 0 and qdevice_packages is not defined
+
+    - *look_for_ours
+
+    - name: Refuse the C package
+      ansible.builtin.fail:
+        msg: This host has the C package {{ package }}, which has no tokens. Set qdevice_packages or qdevice_repository.
+      when: not ansible_check_mode and ours.rc != 0
+
+- name: Set up the device
+  hosts: cluster
+  become: true
+  gather_facts: false
+  vars:
+    arbiter_address: "{{ qnetd_address | default(qnetd) }}"
+  tasks:
+    - name: Report a node that has not joined
+      ansible.builtin.command:
+        argv: [corosync-qdevice-tool, arbiters, set, "{{ arbiter_address }}", --dry-run, --json]
+      register: planned
+      check_mode: false
+      failed_when: false
+      changed_when: planned.rc != 0 or (planned.stdout | from_json).steps | length > 0
+      when: ansible_check_mode
 
     - name: End a run with --check, which can create no token
       ansible.builtin.meta: end_play
@@ -30,7 +134,7 @@
     # If the package has not done so, the command also creates the CA and starts the server.
     - name: Create a token on the server
       ansible.builtin.command:
-        argv: [corosync-qnetd-tool, token, --add, --json, "{{ cluster_name }}", --host, "{{ qnetd }}",
+        argv: [corosync-qnetd-tool, token, --add, --json, "{{ cluster_name }}", --host, "{{ arbiter_address }}",
                --uses, "{{ ansible_play_hosts | length }}", --ttl, 10m]
       delegate_to: "{{ qnetd }}"
       run_once: true
@@ -45,6 +149,12 @@
         msg: "{{ created.stderr | default('', true) or created.msg }} (The C package has no tokens.)"
       when: created.rc != 0
 
+    - name: Say why the token may not work
+      ansible.builtin.debug:
+        msg: "{{ item }}"
+      loop: "{{ (created.stdout | from_json).notes | select('match', 'Warning') | list }}"
+      run_once: true
+
     # The token is on standard input, so that it is not in the process list.
     - name: Set up the device
       ansible.builtin.command:
@@ -53,12 +163,12 @@
       no_log: true
       register: joined
       failed_when: false
-      changed_when: (joined.stdout | from_json).steps | length > 0
+      changed_when: joined.rc == 0 and (joined.stdout | from_json).steps | length > 0
 
     # The task above hides its output, because it has the token.
     - name: Say why a node could not join
       ansible.builtin.fail:
-        msg: "{{ joined.stderr }}"
+        msg: "{{ joined.stderr | default('', true) or 'This node needs our package corosync-qdevice. The C package has no tokens.' }}"
       when: joined.rc != 0
 
     - name: Wait until all nodes have the vote
