@@ -53,7 +53,8 @@ jobs:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
         run: |
           [ -n "$SIGNING_KEY" ] || { echo "Add the secret SIGNING_KEY, as docs/design/release.md says."; exit 1; }
-          export GNUPGHOME="$(mktemp -d)"
+          GNUPGHOME=$(mktemp -d)
+          export GNUPGHOME
           trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
           printenv SIGNING_KEY | gpg --batch --import
           dist/sign corosync-qdevice site
