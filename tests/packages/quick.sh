@@ -14,6 +14,8 @@ programs=$(readlink -f "$1")
 . "$here/guides.sh"
 . "$here/compose.sh"
 . "$here/container.sh"
+. "$here/signatures.sh"
+. "$here/build_scripts.sh"
 . "$here/callers.sh"
 packages=$work/quick
 

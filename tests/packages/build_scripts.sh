@@ -1,0 +1,184 @@
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after guides.sh. The machines expand these words.
+# Trials of dist/build-rpm, of the search for Rust, and of the playbook, on the last commit.
+#
+# A stand-in for Rust copies the programs of quick.sh. clone.sh and rpm.sh compile them.
+
+# Debian 12 with both package managers.
+dnf_root() {
+    local list=corosync,libnss3-tools,openssh-server,openssh-client,git,gpg,wget,binutils,xz-utils,dnf,rpm
+    made_root "$work/dnf-root" bookworm $list,ansible-core,python3-apt,firewalld,nftables,ufw >"$work/output" 2>&1 &&
+        chroot "$work/dnf-root" systemctl disable --quiet firewalld ufw
+}
+
+# Gives a machine the project in /root/project, and the stand-in for Rust in /opt/rust/bin.
+gets_project() { # MACHINE
+    git -C "$here" bundle create -q - HEAD | on "$1" 'mkdir -p /root/give /opt/rust/bin && cat >/root/project'
+    tar -C "$packages/tree/target/debian" -c release | on "$1" 'tar -C /opt -x'
+    on "$1" 'cd /opt/rust/bin && cat >cargo && chmod 755 cargo && cp cargo rustc' <<'SCRIPT'
+#!/bin/sh -e
+case $1 in
+--version) echo "${0##*/} 1.100.0 (stand-in)" ;;
+--print) dirname "${0%/*}" ;;
+build) mkdir -p "$CARGO_TARGET_DIR" && cp -r /opt/release "$CARGO_TARGET_DIR" ;;
+tree) mkdir -p "${CARGO_HOME:-$HOME/.cargo}/registry/src/all/some-1.0-beta" && echo 'some v1.0-beta|MIT' ;;
+esac
+SCRIPT
+}
+
+empty_rpm() { # NAME VERSION LINE...
+    printf '%s\n' "Name: $1" "Version: $2" 'Release: 1' 'Summary: Stand-in' 'License: MIT' "${@:3}" %description %files >"$work/empty.spec"
+    [ "$1" != rust ] || printf '%s\n' %post 'cp /opt/rust/bin/* /usr/bin' >>"$work/empty.spec"
+    rpmbuild --quiet --define "_topdir $work/distribution" -bb "$work/empty.spec"
+}
+# Debian's dnf does not know what dpkg has installed. So it gets a repository of packages without files, with the names of RHEL.
+gets_distribution() { # VERSION_OF_RUST
+    local name base
+    rm -rf "$work/distribution"
+    base=$(/usr/lib/rpm/elfdeps --requires "$packages"/tree/target/debian/release/* | sort -u | xargs)
+    empty_rpm base 1 "Provides: $base /bin/bash /bin/sh /usr/bin/certutil /usr/bin/systemd-sysusers /usr/bin/pkg-config systemd libsoftokn3.so()(64bit)" &&
+        empty_rpm corosync 3.1.9 'Provides: libcmap.so.4()(64bit) libcpg.so.4()(64bit) libvotequorum.so.8()(64bit)' &&
+        empty_rpm tools 1 'Provides: git gcc rpm-build systemd-rpm-macros' &&
+        empty_rpm openssl-libs 1 && empty_rpm openssl-libs 2 &&
+        empty_rpm openssl-devel 2 'Provides: pkgconfig(openssl)' 'Requires: openssl-libs = 2' &&
+        empty_rpm rust "$1" && empty_rpm cargo "$1" && createrepo_c -q "$work/distribution/RPMS" || return
+    for name in $machines; do
+        tar -C "$work/distribution" -c RPMS | on "$name" 'set -e; tar -C /srv -x; mkdir -p /root/give /etc/yum.repos.d /etc/dnf/vars
+            echo 9 >/etc/dnf/vars/releasever; printf "[base]\nname=base\nbaseurl=file:///srv/RPMS\ngpgcheck=0\n" >/etc/yum.repos.d/base.repo
+            dnf -q clean all; dnf -y install openssl-libs-1' || return
+    done
+}
+
+clone_with_dnf() {
+    local node_root=$work/dnf-root server_root=$work/dnf-root commands=0 lines line command name token
+    say "From a clone to the vote, with dnf"
+    dnf_root && lan_up || return
+    ssh_access
+    gets_project node1
+    check "the distribution has an old Rust" gets_distribution 1.84.1
+    refuses node1 '(git clone -q /root/project /tmp/clone && /tmp/clone/dist/build-rpm)' 'needs Rust 1.85 or newer. Fix: '
+    check "and then a newer one" gets_distribution 1.88.0
+    # The firewall must not filter the switch, which is a bridge of the server.
+    on server 'sysctl -q -e net.bridge.bridge-nf-call-iptables=0'
+    check "firewalld runs on the server" on server 'systemctl start firewalld && firewall-cmd --state'
+    mapfile -t lines < <(sed -n '/^## Fedora and RHEL$/,/^#/s/^    //p' "$here/../../docs/guide/install.md")
+    check "the guide has ${#lines[@]} commands, beside that for the firewall" test "${#lines[@]}" -ge 1 -a "${#lines[@]}" -le 8
+    for line in "${lines[@]}"; do
+        command=$(sed -e 's/  *# .*//' -e 's#URL#/root/project#' -e 's/^dnf/dnf -y/' <<<"$line")
+        case $command in
+        *git*) step node1 "umask 077; $command" ;;
+        */build-rpm) step node1 "$command" && says 'will also upgrade these packages: openssl-libs' ;;
+        scp\ *) for name in server node2; do step node1 "${command/HOST:/$name:give}"; done ;;
+        *' token '*) typed server "$command" && token=$(token_in_output) && opens_firewall 10.0.0.0/24 ;;
+        *qnetd*) step server "$command" ;;
+        *) for name in node1 node2; do typed $name "$command"; done ;;
+        esac
+    done
+    soon "the cluster has three votes" on node2 'corosync-quorumtool -s | grep "^Total votes: *3"'
+    check "the clone has no new file" runs node1 'cd corosync-qdevice && ! git status --porcelain | grep .'
+    check "the package names its crates" on server 'rpm -q --provides corosync-qnetd | grep -Fx "bundled(crate(some)) = 1.0~beta"'
+    check "everybody can read its guides" on server 'cd /usr/share/doc/corosync-qnetd && ! find . ! -perm -4 | grep .'
+    rm -rf "$work/rpms" && mkdir "$work/rpms" && on node1 'cd /root/give && tar -c *.rpm' | tar -C "$work/rpms" -x
+    step server 'mv /usr/sbin/nft /root && corosync-qnetd-tool token trial --add && mv /root/nft /usr/sbin'
+    says 'firewalld may block port 5403'
+    tokens_over_ipv6
+    lan_down
+}
+# Runs the first command of the fix in the last output.
+opens_firewall() { # NETWORK
+    step server "$(sed -n "s#.*Fix: run \([^,]*\)ADDRESS\([^,]*\),.*#\1$1\2#p" "$work/output" | grep . || echo false)"
+}
+tokens_over_ipv6() {
+    local firewall
+    on server 'systemctl stop firewalld; ip address add fd00::1/64 dev lan nodad'
+    on node1 'ip address add fd00::2/64 dev lan nodad'
+    for firewall in firewalld ufw; do
+        check "$firewall starts" on server "$(starts $firewall)"
+        soon "and blocks the port over IPv6" on node1 '! nc -z -w 1 fd00::1 5403'
+        step server 'corosync-qnetd-tool token trial --add --host [fd00::1]'
+        opens_firewall fd00::2
+        soon "which opens it" on node1 'nc -z -w 1 fd00::1 5403'
+        on server "$(stops $firewall)"
+    done
+}
+
+# Each of these packages conflicts with the Rust that dist/build-deb would install.
+beside_other_rust() { # ROOT
+    local machines=server cluster_conf=none build='cd /root/give && clone/dist/build-deb' toolchain=/root/.rustup/toolchains/stable
+    say "dist/build-deb beside the rustup of Debian 13"
+    made_root "$work/trixie-root" trixie git >"$work/output" 2>&1 && server_root=$work/trixie-root machine_with rustup || return
+    says 'Fix: rustup toolchain install stable'
+    on server "mkdir -p $toolchain && cp -r /opt/rust/bin $toolchain"
+    check "it builds with a toolchain of rustup" online server "$build && ls corosync-qnetd.deb corosync-qdevice.deb /usr/bin/rustup"
+
+    say "dist/build-deb beside the cargo of Debian 12"
+    server_root=$1 machine_with cargo || return
+    check "the proposed command works" online server "$(tail -n 1 "$work/output" | sed 's/.*Fix: //') -y --no-install-recommends"
+    # dpkg now reports an old OpenSSL, and the build ends before it compiles.
+    on server 'sed -i "/^Package: libssl3$/,/^$/s/^Version: .*/&~old/" /var/lib/dpkg/status; ln -s /bin/false /usr/local/bin/dpkg-buildpackage'
+    online server "$build" >"$work/output" 2>&1
+    says 'will also upgrade these packages: libssl3'
+    says 'in /usr/bin, and pack'
+    lan_down
+}
+machine_with() { # PACKAGE
+    lan_up && gets_project server || return
+    check "the machine has $1" online server "apt-get update && apt-get install -y --no-install-recommends git $1 &&
+        git clone /root/project /root/give/clone"
+    online server "$build" >"$work/output" 2>&1
+    check "the last line asks for a newer Rust" sh -c 'tail -n 1 "$0" | tee /dev/stderr | grep "needs Rust 1.85"' "$work/output"
+}
+
+playbook='ansible-playbook -i INVENTORY -e cluster_name=trial -e qnetd=server -e qnetd_address=10.0.0.1 qdevice.yml'
+
+# Ansible runs on node1, and node2 has the C package.
+playbook_machines() {
+    local node_root=$work/dnf-root server_root=$work/dnf-root name
+    dnf_root && c_packages && lan_up || return
+    ssh_access
+    machine=node1 give "$here/../../examples/ansible/qdevice.yml" "$(ours qnetd)" "$(ours qdevice)"
+    runs node1 'for file in *.deb; do mv $file ${file%%_*}.deb; done; printf "[cluster]\nnode1\nnode2\n" >INVENTORY
+        printf "[privilege_escalation]\nbecome_method=su\n" >ansible.cfg'
+    for name in $machines; do on "$name" ': >/etc/apt/sources.list'; done
+    machine=node2 check "node2 has the C package" install_debs "$(theirs qdevice)"
+}
+
+# It needs the rpm packages of clone_with_dnf.
+playbook_other_sources() {
+    local play="$playbook --tags install --limit node2" source
+    say "The playbook with a repository, and with dnf"
+    rm -rf "$site" && mkdir -p "$site/apt" && cp -r "$work/rpms" "$site/rpm" && cp "$(ours qdevice)" "$site/apt"
+    check "a repository is signed" signs "$site"
+    playbook_machines || return
+    publishes server "$site"
+    machine=node1 give "$site/key.asc" "$work"/rpms/*
+    step node1 "$play -e qdevice_repository=http://10.0.0.1"
+    check "apt has replaced the C package" on node2 'dpkg -s corosync-qdevice | grep "^Version: 4" && dpkg -P corosync-qdevice'
+    machines=node2 check "dnf knows a distribution" gets_distribution 1.88.0
+    # Ansible takes the package manager from the name of the distribution.
+    on node2 'rm /etc/debian_version; printf "NAME=\"Fedora\"\nID=fedora\nVERSION_ID=38\n" >/etc/os-release; mkdir -p /etc/pki/rpm-gpg'
+    for source in qdevice_packages=. qdevice_repository=http://10.0.0.1; do
+        step node1 "$play -e $source"
+        check "dnf has installed our package" on node2 'rpm -e corosync-qdevice'
+    done
+    lan_down
+}
+
+playbook_with_files() {
+    local play="$playbook -e qdevice_packages=."
+    say "The playbook with package files"
+    playbook_machines || return
+    refuses node1 "(cd /root/give && $playbook --limit node2)" 'This host has the C package'
+    changes 3 "$play --check"
+    check "which installs nothing" on node1 '! command -v corosync-qdevice'
+    changes 3 "$play --tags install"
+    changes 2 "$play --check"
+    changes 2 "$play"
+    soon "both nodes have the vote" votes 2
+    check "from the given address" on node2 'grep "host: 10.0.0.1" /etc/corosync/corosync.conf'
+    changes 0 "$play --check"
+    lan_down
+}
+changes() { # HOSTS COMMAND
+    step node1 "$2"
+    check "it reports changes on $1 hosts" test "$(grep -c 'changed=0 ' "$work/output")" = $((3 - $1))
+}
