@@ -135,7 +135,6 @@ pub(crate) const DEB_TRIALS: &[Need] = &[
     program("python3", "python3"),
     program("ip", "iproute2"),
     program("readelf", "binutils"),
-    program("tini", "tini"),
 ];
 
 /// Packages needed to build and test the rpm packages.

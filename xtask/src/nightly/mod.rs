@@ -75,6 +75,9 @@ fn install_for(part: &Part<'_>) -> Outcome {
     if part.is_named("fuzz") {
         setup::install_or_name(&[setup::FUZZER])?;
     }
+    if part.is_named("packages") {
+        setup::install_or_name(&[setup::SIGNING])?;
+    }
     tools::install(&tools::ALL, part)
 }
 
