@@ -22,7 +22,7 @@ enter_clone() {
     [ -w "$destination" ] || fail "cannot write the packages to $destination. Run this in another directory"
     cd "$(dirname "$0")/.." || exit
     case $PWD in
-    *[[:space:]]*) fail "the packaging tools cannot build in a path with a space. Move the clone: $PWD" ;;
+    *[[:space:]]*) fail "the packaging tools cannot build in a path that contains spaces. Move the clone: $PWD" ;;
     esac
     oldest_rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 }
@@ -57,7 +57,7 @@ fail_without_rust() { # COMMAND_OF_DISTRIBUTION [TARGET]
     else
         fix=${1:-install it from https://rustup.rs}
     fi
-    fail "this needs Rust $oldest_rust or newer${2:+ for $2}. Fix: $fix"
+    fail "the build needs Rust $oldest_rust or newer${2:+ for $2}. Fix: $fix"
 }
 
 # The headers of a library need its exact version, so they can bring an update of OpenSSL or the C library.

@@ -1,25 +1,25 @@
-# Sets up the server, and the quorum device on all nodes of a running corosync cluster:
+# Sets up the arbiter, and the quorum device on all nodes of a running corosync cluster:
 #
 #   ansible-playbook -i INVENTORY -e cluster_name=hacluster -e qnetd=qnetd.example.org qdevice.yml
 #
-# The nodes are the group "cluster". cluster_name is totem.cluster_name in corosync.conf. Ansible must reach the server
+# The nodes are the group "cluster". cluster_name is totem.cluster_name in corosync.conf. Ansible must reach the arbiter
 # as the host qnetd. Run it again after you have added a node: the other nodes stay as they are.
 #
 # For an odd number of nodes, add --algorithm lms to the command join below.
 #
 # Further variables:
-#   qnetd_address       the address at which the nodes reach the server, if that is not qnetd
+#   qnetd_address       the address at which the nodes reach the arbiter, if that is not qnetd
 #   qdevice_packages    a directory on this machine, with the files that dist/build-deb or dist/build-rpm has written
 #   qdevice_repository  the URL of your signed repository. Put a copy of its key.asc beside this file
 #
 # Without the last two, the hosts must already have our packages, or a repository with them. They replace the C packages.
 # With --check, "changed" shows the hosts that lack a package or have not joined.
-- name: Find the server
+- name: Find the arbiter
   hosts: cluster
   gather_facts: false
   tags: install
   tasks:
-    - name: Add the server to the hosts
+    - name: Add the arbiter to the hosts
       ansible.builtin.add_host:
         name: "{{ qnetd }}"
         groups: qnetd_server
@@ -108,7 +108,7 @@
 
     - name: Refuse the C package
       ansible.builtin.fail:
-        msg: This host has the C package {{ package }}, which has no tokens. Set qdevice_packages or qdevice_repository.
+        msg: This host has the C package {{ package }}, which does not support tokens. Set qdevice_packages or qdevice_repository.
       when: not ansible_check_mode and ours.rc != 0
 
 - name: Set up the device
@@ -127,12 +127,12 @@
       changed_when: planned.rc != 0 or (planned.stdout | from_json).steps | length > 0
       when: ansible_check_mode
 
-    - name: End a run with --check, which can create no token
+    - name: Stop here in check mode, which cannot create a token
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
-    # If the package has not done so, the command also creates the CA and starts the server.
-    - name: Create a token on the server
+    # If the package has not done so, the command also creates the CA and starts the arbiter.
+    - name: Create a token on the arbiter
       ansible.builtin.command:
         argv: [corosync-qnetd-tool, token, --add, --json, "{{ cluster_name }}", --host, "{{ arbiter_address }}",
                --uses, "{{ ansible_play_hosts | length }}", --ttl, 10m]
@@ -144,12 +144,12 @@
       no_log: true
 
     # The task above hides its output, because it has the token.
-    - name: Say why the server has created no token
+    - name: Report why no token was created
       ansible.builtin.fail:
-        msg: "{{ created.stderr | default('', true) or created.msg }} (The C package has no tokens.)"
+        msg: "{{ created.stderr | default('', true) or created.msg }} (Note that the C version does not support tokens.)"
       when: created.rc != 0
 
-    - name: Say why the token may not work
+    - name: Report why the token may not work
       ansible.builtin.debug:
         msg: "{{ item }}"
       loop: "{{ (created.stdout | from_json).notes | select('match', 'Warning') | list }}"
@@ -166,9 +166,9 @@
       changed_when: joined.rc == 0 and (joined.stdout | from_json).steps | length > 0
 
     # The task above hides its output, because it has the token.
-    - name: Say why a node could not join
+    - name: Report why a node could not join
       ansible.builtin.fail:
-        msg: "{{ joined.stderr | default('', true) or 'This node needs our package corosync-qdevice. The C package has no tokens.' }}"
+        msg: "{{ joined.stderr | default('', true) or 'This node needs our package corosync-qdevice. The C version does not support tokens.' }}"
       when: joined.rc != 0
 
     - name: Wait until all nodes have the vote

@@ -79,7 +79,7 @@ clone_with_dnf() {
     check "everybody can read its guides" on server 'cd /usr/share/doc/corosync-qnetd && ! find . ! -perm -4 | grep .'
     rm -rf "$work/rpms" && mkdir "$work/rpms" && on node1 'cd /root/give && tar -c *.rpm' | tar -C "$work/rpms" -x
     step server 'mv /usr/sbin/nft /root && corosync-qnetd-tool token trial --add && mv /root/nft /usr/sbin'
-    says 'firewalld may block port 5403'
+    says 'firewalld may be blocking port 5403'
     tokens_over_ipv6
     lan_down
 }

@@ -126,7 +126,7 @@ backup_and_restore() {
     local fix
     typed server 'docker exec qnetd corosync-qnetd-certutil --backup - >qnetd.tar'
     typed server 'docker compose down -v'
-    for fix in 'cp qnetd.tar restore/old.tar|has another name' 'chmod 700 restore|Cannot read the folder'; do
+    for fix in 'cp qnetd.tar restore/old.tar|has an unexpected name' 'chmod 700 restore|Cannot read the directory'; do
         on server "cd /root/give && mkdir -p restore && ${fix%|*}"
         refuses server "$engine run --rm -v /root/give/restore:/restore -e INITIALIZE=1 $image" "${fix#*|}"
     done
