@@ -14,6 +14,7 @@ mod event_publisher;
 mod health_log;
 mod heuristics;
 mod hub;
+mod idle;
 mod ipc;
 mod joining;
 mod keys;

@@ -9,6 +9,7 @@ use crate::event_publisher::{self, EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::Heuristics;
 use crate::hub::{Ended, Hub, Order};
+use crate::idle::Idle;
 use crate::joining;
 use crate::keys::{KeySource, Keys};
 use crate::last_servers::LastServers;
@@ -171,6 +172,7 @@ impl Start<'_> {
             health_log: HealthLog::default(),
             health_file,
             vote_log: VoteLog::default(),
+            idle: Idle::default(),
             stalls: Stalls::default(),
             links,
             heuristics: Heuristics::new(settings),

@@ -73,6 +73,9 @@ pub struct Alarm {
     armed: Option<Time>,
 }
 
+/// A timer that would fire this much too early is set again, which is cheaper than waking an idle process.
+const MAX_EARLY_MS: u64 = 250;
+
 impl Alarm {
     /// Creates an unset timer. Must be called within a Tokio runtime.
     pub fn new() -> io::Result<Self> {
@@ -94,9 +97,10 @@ impl Alarm {
             return future::pending().await;
         };
         while now() < deadline {
-            // An earlier timer stays armed, because almost every message postpones the deadline. It then
-            // fires once too early instead of being set again for each message.
-            if self.armed.is_none_or(|armed| armed > deadline) {
+            // On a busy server, almost every message postpones the deadline a little. The timer then fires once too
+            // early instead of being set again for each message.
+            let is_close = |armed| armed <= deadline && deadline.since(armed) < MAX_EARLY_MS;
+            if !self.armed.is_some_and(is_close) {
                 self.arm(deadline)?;
             }
             let mut ready = self.timer.readable().await?;
@@ -173,6 +177,20 @@ mod tests {
         }
         alarm.reached(Some(late)).await.unwrap();
         assert!(now() >= late);
+    }
+
+    #[tokio::test]
+    async fn only_long_postponement_moves_the_timer() {
+        let mut alarm = Alarm::new().unwrap();
+        let first = now().after(Millis(60_000));
+        for (delay, expected) in [(0, 0), (100, 0), (900, 900)] {
+            tokio::select! {
+                biased;
+                _ = alarm.reached(Some(first.after(Millis(delay)))) => panic!("fired too early"),
+                () = tokio::task::yield_now() => {}
+            }
+            assert_eq!(alarm.armed, Some(first.after(Millis(expected))));
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::{Heuristics, RunRequest};
+use crate::idle::Idle;
 use crate::joining::end_joining;
 use crate::keys::Keys;
 use crate::last_servers::LastServers;
@@ -24,7 +25,7 @@ use crate::vote_log::VoteLog;
 use libqdevice::base::{self, Millis, NodeId, Time};
 use libqdevice::client::{
     Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote,
-    Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport, unresolved_names, vote_text,
+    Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport, unresolved_names,
 };
 use libqdevice::events::NodeProblems;
 use libqdevice::io::clock::{self, Alarm};
@@ -52,6 +53,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) health_log: HealthLog,
     pub(crate) health_file: HealthFile<NodeProblems>,
     pub(crate) vote_log: VoteLog,
+    pub(crate) idle: Idle,
     pub(crate) stalls: Stalls,
     pub(crate) links: Links,
     pub(crate) heuristics: Heuristics,
@@ -170,7 +172,6 @@ impl<C: Corosync> Hub<'_, C> {
                 return ended;
             }
             self.links.avoid_foreign_servers(&self.node);
-            self.corosync.set_text(vote_text(&self.node));
             self.show_state();
         }
     }
@@ -232,6 +233,7 @@ impl<C: Corosync> Hub<'_, C> {
     fn decide(&mut self, server: usize, event: Event, out: &mut Vec<(usize, Action)>) {
         let now = clock::now();
         self.decided_at = now;
+        self.idle.on_event(&event);
         if let Event::Link(link) = event {
             self.node.handle_link(now, server, link, out);
         } else {
@@ -293,6 +295,7 @@ impl<C: Corosync> Hub<'_, C> {
         action: Action,
         failures: &mut VecDeque<(usize, Event)>,
     ) -> Option<Ended> {
+        self.idle.on_action(&action);
         match action {
             Action::Connect => {
                 discard_link_events(failures, server);
@@ -388,6 +391,7 @@ impl<C: Corosync> Hub<'_, C> {
     }
 
     async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
+        self.idle.end();
         let event = match event {
             CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
             CorosyncEvent::WaitsForAll(is_waiting) => FromCorosync::WaitsForAll(is_waiting),

@@ -6,13 +6,14 @@ use crate::event_publisher::HubRequest;
 use crate::health_log::log_level;
 use crate::ipc::{self, Answer, State};
 use crate::service_manager::feed_watchdog;
-use libqdevice::client::{Event, HeuristicsMode};
+use libqdevice::client::{Event, HeuristicsMode, vote_text};
 use libqdevice::events::{NodeHealth, Source};
 use libqdevice::io::clock;
 use libqdevice::io::ipc_server::{Question, Then};
 use libqdevice::io::log::tell;
 use libqdevice::ipc::Reply;
 use libqdevice::notify::lines;
+use libqdevice::report::Health;
 use tokio::sync::mpsc;
 
 /// Connection of the command that has given the last order of one kind. Nothing is sent on it.
@@ -49,6 +50,10 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Updates the log, the announced health and the status line of the service manager. After `join`, that line says what the node waits for.
     pub(super) fn show_state(&mut self) {
+        if self.idle.lasts(clock::now()) {
+            return feed_watchdog(&mut self.watchdog, &self.node);
+        }
+        self.corosync.set_text(vote_text(&self.node));
         let report = ipc::report(self.state());
         self.vote_log.update(&report);
         if let Some(health) = &report.health {
@@ -61,6 +66,10 @@ impl<C: Corosync> Hub<'_, C> {
         });
         if let Some(problems) = self.node_health().take_unsaved() {
             self.health_file.save(problems);
+        }
+        let is_healthy = report.health.as_ref().is_some_and(Health::is_ok);
+        if is_healthy && self.event_publisher.builder().next_deadline().is_none() {
+            self.idle.begin(clock::now());
         }
         match (report.joining, report.health) {
             (Some(_), Some(health)) => self.watchdog.beat(health.to_string()),
