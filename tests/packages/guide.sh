@@ -132,6 +132,7 @@ documented() {
 # typed MACHINE COMMAND: replaces the words in capitals.
 typed() {
     local command=${2/#apt install /apt-get install -y -q }
+    command=${command/#apt purge /apt-get purge -y -q }
     if [ "${engine:-}" = podman ]; then
         command=${command/--profile/--podman-run-args=\'--volumes-from qnetd\' --profile}
         command=${command/docker compose/podman-compose}
@@ -146,6 +147,7 @@ typed() {
     command=${command/%--node NODE/--node ${node:-}}
     command=${command/%-e NODES/-e 1}
     command=${command/ OTHER/ node1}
+    command=${command/%--fingerprint SHA256/--fingerprint ${fingerprint:-}}
     command=${command/ URL/ ${url:-}}
     # An administrator would answer the question of these commands on the terminal.
     case $command in

@@ -14,7 +14,8 @@ follow() {
             line=${line%\\}$name
         done
         case $line in
-        *'# on the server'*) places=${arbiter_host:-server} ;;
+        *'# on the arbiter host'* | *'# on the server'*) places=${arbiter_host:-server} ;;
+        *'# on every host'*) places=$machines ;;
         *'# on each node'* | *'# on every node'*) places=${nodes:-node1 node2} ;;
         *'# on one node'* | *'# on one of the others'*) places=node1 ;;
         *'# on the new '* | *'# on the node'*) places=$node ;;
@@ -348,6 +349,83 @@ guide_tasks() {
 copy_conf() { # NODE...
     local name
     for name; do on node1 'cat /etc/corosync/corosync.conf' | on "$name" 'cat >/etc/corosync/corosync.conf'; done
+}
+
+# Upgrades a cluster from the C version as the README describes, revokes its shared certificate, and rolls back.
+guide_upgrade() {
+    local name token
+    say "The upgrade in the README"
+    quick_start theirs || return
+    for name in $machines; do
+        check "$name has a repository with the C package" on "$name" 'mkdir /srv/c && cd /srv/c && mv /root/give/*.deb . &&
+            apt-ftparchive packages . >Packages && echo "deb [trusted=yes] file:/srv/c ./" >/etc/apt/sources.list'
+    done
+    deliver ours
+    for name in node1 node2; do
+        documented $name 'apt install ./corosync-qdevice.deb'
+        soon "$name is connected" on $name 'corosync-qdevice-tool -s | grep "State:.*Connected"'
+    done
+    documented server 'apt install ./corosync-qnetd.deb'
+    tries=120 soon "both nodes have the vote" votes 2
+    revokes_shared_certificate
+
+    say "Roll back"
+    publishes_metrics
+    follow docs/guide/upgrade.md 'Roll back'
+    tries=120 soon "both nodes have the vote" votes 2
+    check "the arbiter runs the C version" on server 'corosync-qnetd -v | grep "version .3\."'
+    left_no_metrics
+    lan_down
+}
+revokes_shared_certificate() {
+    local fingerprint
+    say "Revoke a shared certificate"
+    refuses server 'corosync-qnetd-tool certs revoke trial --node node2 --yes' 'share'
+    fingerprint=$(on server 'corosync-qnetd-tool certs list' | sed -n '/Role: *cluster/,/^$/s/ *Fingerprint: *//p')
+    follow $tasks 'Revoke a shared certificate'
+    check "one certificate is revoked" on server 'test "$(corosync-qnetd-tool certs list | grep -c "State:.*revoked")" = 1'
+    # The restart makes both nodes present their certificates again.
+    step server 'systemctl restart corosync-qnetd'
+    tries=120 soon "both nodes have the vote" votes 2
+    step server 'corosync-qnetd-tool certs revoke trial --node node2 --dry-run'
+}
+
+guide_uninstall() {
+    local name
+    fresh_machines || return
+    first_steps
+    say "Debug logging"
+    for name in server node1; do
+        step $name "sed -i '/^COROSYNC_/s/=\"/&-d /' /etc/default/$(daemon_of $name) && systemctl restart $(daemon_of $name)"
+        soon "$name logs debug messages" on $name "journalctl -q -t $(daemon_of $name) PRIORITY=7 | grep ."
+    done
+    tries=120 soon "both nodes have the vote" votes 2
+
+    say "Uninstall"
+    publishes_metrics
+    follow $tasks 'Remove the device'
+    follow docs/guide/install.md Uninstall
+    soon "the cluster is quorate without a device" is_without_device
+    for name in $machines; do
+        check "$name has no daemon, keys or options left" on "$name" '! pidof corosync-qnetd corosync-qdevice &&
+            ! ls -d /etc/corosync/qnetd /etc/corosync/qdevice /etc/default/corosync-q* | grep .'
+    done
+    left_no_metrics
+    lan_down
+}
+daemon_of() { if [ "$1" = server ]; then echo corosync-qnetd; else echo corosync-qdevice; fi; }
+publishes_metrics() {
+    local name directory=/var/lib/prometheus/node-exporter
+    for name in $machines; do
+        step "$name" "mkdir -p $directory && systemctl enable --now $(daemon_of "$name")-textfile.timer"
+        soon "$name publishes its metrics" on "$name" "grep '^corosync_q.*_up 1' $directory/corosync-q*.prom"
+    done
+}
+left_no_metrics() {
+    local name
+    for name in $machines; do
+        check "$name has no stale metrics" on "$name" '! ls /var/lib/prometheus/node-exporter/corosync-q*.prom'
+    done
 }
 
 guide_lost_arbiter() {

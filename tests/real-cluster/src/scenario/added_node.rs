@@ -80,7 +80,7 @@ fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<usize> {
             .replace("CLUSTER", CLUSTER)
             .replace("NODE", "n3")
             .replace("TOKEN", &token);
-        if step.place.starts_with("on the server") {
+        if step.place.starts_with("on the arbiter host") {
             let output = type_on_host(cluster, cluster.qnetd_host(), &command)?;
             let mut words = output.split_whitespace().skip_while(|word| *word != "join");
             words.nth(1).unwrap_or_default().clone_into(&mut token);

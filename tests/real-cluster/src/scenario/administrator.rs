@@ -17,7 +17,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) command: String,
-    /// Latest comment that says where to run commands, such as `on the server`.
+    /// Latest comment that says where to run commands, such as `on the arbiter host`.
     pub(super) place: String,
 }
 

@@ -30,7 +30,7 @@ const BACKUP: &str = "/etc/corosync/qnetd.tar";
 fn move_in_split(stage: &Stage<'_>) -> Result<Outcome> {
     let guide = steps(&section(
         "guide/tasks.md",
-        "Back up, restore or move the server",
+        "Back up, restore or move the arbiter",
     )?)?;
     let command = |option: &str| {
         let mut commands = guide.iter().map(|step| &step.command);
