@@ -212,7 +212,7 @@ warns_only_about_clock() {
     report=$(on server 'corosync-qnetd-tool --doctor')
     echo "$report"
     echo "$report" | grep -q '^ok ' && ! echo "$report" | grep -v -e '^ok ' -e '^ ' -e '^Summary: no errors' \
-        -e 'The clock is not synchronised' -e 'The server runs with -s on'
+        -e 'The clock is not synchronised' -e 'The arbiter is running with -s on'
 }
 
 # The same over ssh, with the certificate program of each make.
@@ -257,7 +257,7 @@ ssh_access() {
 
 # Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the others.
 proposals() {
-    sed -e 's/\. Then /, /g' -e 's/ on the server//' -e 's#ADDRESS#10.0.0.0/24#' |
+    sed -e 's/\. Then /, /g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
         grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
 }
 
@@ -299,14 +299,14 @@ proposed_commands() {
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-l 127.0.0.1\"' >$options; systemctl restart corosync-qnetd"
     solved server "$server" 'which other hosts cannot reach' server "rm $options"
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s off\"' >$options; systemctl restart corosync-qnetd"
-    solved server "$server" 'The server runs with -s off' server "rm $options"
+    solved server "$server" 'The arbiter is running with -s off' server "rm $options"
     on server 'systemctl stop corosync-qnetd'
     solved server "$server" 'Cannot connect to corosync-qnetd'
     on server 'systemctl stop corosync-qnetd'
-    solved node1 "$node" 'Cannot connect to the server' server
+    solved node1 "$node" 'Cannot connect to the arbiter' server
 
     on node1 'systemctl stop corosync'
-    solved node1 "$node" 'corosync does not answer'
+    solved node1 "$node" 'corosync is not running'
     on node1 'systemctl stop corosync-qdevice'
     solved node1 "$node" 'Cannot connect to corosync-qdevice'
     soon "both nodes have the vote" votes 2

@@ -49,7 +49,7 @@ guide_daily_questions() {
     for name in node1 node2; do documented $name 'systemctl restart corosync-qdevice' "$tasks"; done
     all_are_back
     documented node1 "$tool forecast" "$tasks"
-    says 'If the nodes lose sight  node2 goes on'
+    says 'If the nodes lose contact  node2 continues'
     splits No Yes
 
     say "node2 is off for the night, and node1 reboots"
