@@ -8,7 +8,7 @@ const client = cockpit.dbus(NAME, { bus: "system" });
 const [manager, net, heuristics] = ["Manager", "Net", "Heuristics"].map(part => client.proxy(`${NAME}.${part}`, ROOT));
 
 /** @type {Record<string, string>} */
-const HEURISTICS = { undefined: "have not run, or are off", pass: "passed", fail: "failed" };
+const HEURISTICS = { undefined: "not run yet, or disabled", pass: "passed", fail: "failed" };
 
 /**
  * When heuristics run.
@@ -90,10 +90,10 @@ async function showStatus() {
     /** @type {{host: string, port: number, vote: string, counts?: boolean, link: {state: string}}[]} */
     const arbiters = status.servers ?? [];
     const rows = arbiters.map(({ host, port, vote, counts, link }) => {
-        const state = link.state !== "connected" ? "not connected" : vote === "ack" ? "gives its vote" : "gives no vote";
-        return fact("", `${withPort(host, port)}, ${state}${counts === false ? ", does not count" : ""}`);
+        const state = link.state !== "connected" ? "not connected" : vote === "ack" ? "vote granted" : "vote not granted";
+        return fact("", `${withPort(host, port)}, ${state}${counts === false ? ", not active" : ""}`);
     });
-    if (rows.length) rows.unshift(fact("Arbiters", "the vote needs more than half of those that count"));
+    if (rows.length) rows.unshift(fact("Arbiters", "a majority of the active arbiters must grant the vote"));
     $("arbiters").replaceChildren(...rows);
     $("arbiters").hidden = !rows.length;
 }
@@ -106,7 +106,7 @@ async function examine() {
     const problems = ["error", "warning"].flatMap(severity => findings.filter(finding => finding.severity === severity));
     $("findings").replaceChildren(
         ...problems.map(({ severity, text, remedy }) => h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : [])),
-        ...problems.length ? [] : [h("li", { className: "ok" }, "No problem found.")],
+        ...problems.length ? [] : [h("li", { className: "ok" }, "No problems found.")],
         ...passed.length ? [h("li", { className: "none" }, h("details", {}, h("summary", {}, `${passed.length} check${passed.length > 1 ? "s" : ""} passed`),
             h("ul", {}, ...passed.map(finding => h("li", {}, finding.text)))))] : []);
 }

@@ -91,7 +91,7 @@ function showAlerts() {
     const plain = fleet.filter(cluster => cluster.plain).length;
     const alerts = certificates.filter(([, end]) => end / 1000 < Date.now() + 30 * DAY)
             .map(([subject, end]) => `The certificate ${subject} expires on ${day(end)}. To see what to do, run corosync-qnetd-tool doctor.`);
-    if (manager.Tls === "off") alerts.push("TLS is off. Anybody who reaches this server can pretend to be a node.");
+    if (manager.Tls === "off") alerts.push("TLS is off, so anyone who can reach this arbiter can impersonate a node.");
     redraw($("alerts"), alerts, text => h("li", {}, text));
     $("plain").hidden = !plain;
     $("plain-count").textContent = `${count(plain, "cluster")} with unprotected connections: some nodes do not use TLS.`;
@@ -139,7 +139,7 @@ function showCluster() {
     redraw($("why"), [why], text => h("span", {}, text));
     const rows = cluster.nodes.map(node => [node.Cluster, node.NodeId, cluster.names[node.NodeId], node.Address, node.Protection, node.Heuristics]);
     redraw($("nodes"), rows, ([name, id, host, address, protection, heuristics]) => {
-        const button = h("button", { type: "button", title: "Close the connection. The node may connect again." }, "Disconnect");
+        const button = h("button", { type: "button", title: "Close the connection. The node may reconnect." }, "Disconnect");
         button.dataset.key = `disconnect ${id}`;
         button.addEventListener("click", () => act(NAME, ROOT, MANAGER, "DisconnectNode", [name, id]));
         return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, endpoint(address)), h("td", { className: protection }, PROTECTION[protection]),
@@ -291,7 +291,7 @@ const OTHERS = {
     ClientRejected: (address, cluster, reason) => `Client ${ip(address)} was rejected (${reason})${cluster && `, cluster ${cluster}`}`,
     CertificateExpiring: subject => `The certificate ${subject} expires soon`,
     CertificatesReloaded: () => "The certificates were reloaded",
-    CertificatesKept: () => "The certificates cannot be reloaded. The old ones stay in use",
+    CertificatesKept: () => "The certificates could not be reloaded, so the old ones remain in use",
     EventsMissed: number => `${count(number, "event")} missed`,
 };
 /** @param {string} _path @param {string} _type @param {string} signal @param {any[]} args */

@@ -86,11 +86,11 @@ const BECAUSE = {
     connected: "this partition has more connected nodes",
     active: "this partition had the vote before",
     "tie-breaker": "the partitions are equal, and the tie-breaker is $tie",
-    answering: "the partitions are equal, and a node of the other one has fallen silent",
+    answering: "the partitions are equal, and a node in the other one has stopped responding",
     "lowest-connected": "the partitions are equal, and this one has the lowest connected node id",
-    nobody: "no partition may have it",
+    nobody: "no partition is eligible",
     unsettled: "the nodes do not agree on their membership yet",
-    test: "the algorithm “test” gives it to every partition",
+    test: "the “test” algorithm gives it to every partition",
 };
 
 /** @type {Record<string, string>} */

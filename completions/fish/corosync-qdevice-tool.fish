@@ -25,119 +25,119 @@ function __fish_corosync_qdevice_tool_using_subcommand
     contains -- $cmd[1] $argv
 end
 
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l wait -d 'Wait until every node has the vote of its device' -r -f
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l wait -d 'Wait until every node has the device\'s vote' -r -f
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l metrics-listen -d 'Serve metrics over HTTP on a loopback address' -r -f
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l version -d 'Show the version'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s s -d 'Show the status of the daemon'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l doctor -d 'Find problems of this node and their fixes'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l doctor -d 'Check this node for problems and suggest fixes'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l forecast -d 'Predict what happens after each single failure'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l explain -d 'Explain whether the node has the vote'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l history -d 'Show the latest changes of the vote'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l history -d 'Show recent vote changes'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l heuristics -d 'Show the last run of the heuristics commands'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l quorum -d 'Show votes, quorum and flags from votequorum'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l take-over -d 'Replace an arbiter that no longer runs'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l take-over -d 'Replace an arbiter that is no longer running'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l watch -d 'Show events as they happen'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l metrics -d 'Print metrics in OpenMetrics format'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l prometheus -d 'Print metrics for node_exporter and promtool'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s v -d 'Show more details'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -l table -d 'Print a table'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -s H -d 'Shut the daemon down'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "status" -d 'Show whether the cluster is quorate and survives a failure'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "doctor" -d 'Find problems of this node and their fixes'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "status" -d 'Show whether the cluster is quorate and can survive a failure'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "doctor" -d 'Check this node for problems and suggest fixes'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "forecast" -d 'Predict what happens after each single failure'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "explain" -d 'Explain whether this node has the vote and why'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "history" -d 'Show the latest changes of the vote'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "history" -d 'Show recent vote changes'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "heuristics" -d 'Show the last run of the heuristics commands'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "quorum" -d 'Show the votes and flags that votequorum reports'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "test-hooks" -d 'Let the daemon run its hooks for a test, such as a test mail'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "test-hooks" -d 'Test the daemon\'s hooks, for example by sending a test email'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "wait" -d 'Wait until every node has the vote of its device'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "wait" -d 'Wait until every node has the device\'s vote'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "join" -d 'Set up the quorum device on this node. Run it on every node'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "arbiters" -d 'Show or change the arbiters'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "remove" -d 'Remove the quorum device. Run it on every node'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "take-over" -d 'Count a new arbiter in place of one that no longer runs'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "force-quorum" -d 'Continue although nodes are off and no arbiter answers'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "take-over" -d 'Activate a new arbiter when the old one is no longer running'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "force-quorum" -d 'Force quorum when nodes are off and no arbiter responds'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand status" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand doctor" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand doctor" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand doctor" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand doctor" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand forecast" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand forecast" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand forecast" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand forecast" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l table -d 'Print a table instead of sentences'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -l table -d 'Print a table instead of sentences'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand quorum" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand quorum" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand quorum" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand quorum" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand watch" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l prometheus -d 'Use the format that node_exporter and promtool read'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l safe -d 'Wait until the cluster can spare any one host, so that the next one may be rebooted'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l safe -d 'Wait until the cluster can survive the loss of any one host, so that it is safe to reboot the next'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand wait" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l algorithm -d 'Algorithm of a new device. Default for an even number of nodes: ffsplit' -r -f -a "ffsplit\t''
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l algorithm -d 'Algorithm for a new device. Default for an even number of nodes: ffsplit' -r -f -a "ffsplit\t''
 lms\t''"
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l renew -d 'Get a new certificate and key, even if the old ones work'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l take-over -d 'Do not wait for nodes that are down. The earlier arbiter must be off'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l take-over -d 'Do not wait for nodes that are down. The previous arbiter must be off'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand join" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and not __fish_seen_subcommand_from set" -f -a "set" -d 'Add, replace or move arbiters. Run it on every node'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l take-over -d 'Do not wait for nodes that are down. The earlier arbiter must be off'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l take-over -d 'Do not wait for nodes that are down. The previous arbiter must be off'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand arbiters; and __fish_seen_subcommand_from set" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand remove" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand take-over" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand force-quorum" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand shutdown" -s h -l help -d 'Show this help'

@@ -33,21 +33,21 @@ function __fish_corosync_qnetd_tool_using_subcommand
     contains -- $cmd[1] $argv
 end
 
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s c -d 'Cluster; not needed if only one is connected' -r -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s c -d 'Cluster name (optional if only one is connected)' -r -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l what-if -d 'Predict the vote for a split' -r -f
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l without -d 'With --what-if: nodes that lose the server' -r -f
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l without -d 'With --what-if: nodes cut off from the arbiter' -r -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l metrics-listen -d 'Serve metrics over HTTP on a loopback address' -r -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l version -d 'Show the version'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s s -d 'Show the status of the daemon'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s l -d 'List the connected clusters and their nodes'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l doctor -d 'Find problems of the server and their fixes'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l doctor -d 'Diagnose problems and suggest fixes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l explain -d 'Explain who has the vote and why'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l history -d 'Show the latest decisions'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l security -d 'Show how many clients use TLS and certificates'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l take-over -d 'Replace a server that no longer runs (with -c)'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l take-over -d 'Take over from a stopped arbiter (with -c)'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l watch -d 'Show events as they happen'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l metrics -d 'Print metrics in OpenMetrics format'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l prometheus -d 'Print metrics for node_exporter and promtool'
@@ -55,119 +55,119 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l table -d 'Print a table'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s H -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and would keep the vote'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Find problems of the server and their fixes'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Diagnose problems with the arbiter and suggest fixes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "nodes" -d 'List the connected nodes with their rings and votes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "explain" -d 'Explain who has the vote and why'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "history" -d 'Show the latest decisions'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "what-if" -d 'Predict who gets the vote after a split'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "security" -d 'Show how many clients use TLS and certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "test-hooks" -d 'Let the daemon run its hooks for a test, such as a test mail'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "test-hooks" -d 'Test the daemon\'s hooks, for example by sending an email'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the line with which the nodes of a cluster join'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the command that a cluster\'s nodes run to join'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Write the keys and certificates of this server to a file'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Take the keys and certificates from a backup'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for nodes that are down, after a change of the server'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "forget" -d 'Stop reporting a lost cluster that no longer uses this server'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Back up the arbiter\'s keys and certificates to a file'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Restore the keys and certificates from a backup'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for offline nodes after replacing an arbiter'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "forget" -d 'Stop reporting a lost cluster that no longer uses this arbiter'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s c -r -f -a "(_corosync_qnetd_tool_clusters)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s c -r -f -a "(_corosync_qnetd_tool_clusters)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l table -d 'Print a table instead of sentences'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -l without -d 'These nodes also lose the server' -r -f -a "(_corosync_qnetd_tool_nodes)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -s c -l cluster -d 'The cluster; not needed if only one is connected' -r -f -a "(_corosync_qnetd_tool_clusters)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -l without -d 'Nodes that also lose contact with the arbiter' -r -f -a "(_corosync_qnetd_tool_nodes)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -s c -l cluster -d 'Cluster name (optional if only one is connected)' -r -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand security" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand security" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand security" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand security" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand watch" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l timeout -d 'Answer within this time, and leave out the checks that take longer' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l prometheus -d 'Use the format that node_exporter and promtool read'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l host -d 'Address at which the nodes reach this server, with :PORT if needed' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l host -d 'Address the nodes use for this arbiter, with :PORT if needed' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l ttl -d 'Lifetime of the token, such as 30m or 2d' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l uses -d 'Number of nodes that can use the token' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l add -d 'Allow a cluster that is already enrolled'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List the certificates of the server and of all clusters'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "renew" -d 'Renew the server\'s certificate, or those of a cluster'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List the certificates of the arbiter and of all clusters'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "renew" -d 'Renew the arbiter\'s certificate or a cluster\'s certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "revoke" -d 'Lock out a cluster, a node or one certificate'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l host -d 'Address at which the nodes reach this server, with :PORT if needed' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l host -d 'Address the nodes use for this arbiter, with :PORT if needed' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l ttl -d 'Lifetime of the token, such as 30m or 2d' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l uses -d 'Number of nodes that can use the token' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l node -d 'Revoke only the certificates of this node, and all tokens' -r -f -a "(_corosync_qnetd_tool_nodes)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l fingerprint -d 'Revoke the certificate with this SHA-256, as certs list shows it' -r
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s p -l socket -d 'Use this local socket of the daemon' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l node -d 'Revoke only this node\'s certificates, along with all tokens' -r -f -a "(_corosync_qnetd_tool_nodes)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l fingerprint -d 'Revoke the certificate with this fingerprint (see certs list)' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l tokens -d 'Revoke only the tokens'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l move -d 'Stop this server for good, so that another machine can take its place'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l move -d 'Stop this arbiter permanently to move it to another machine'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand backup" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand restore" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand take-over" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand forget" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -s p -l socket -d 'Use this local socket of the daemon' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -l dry-run -d 'Show what the command would do, and change nothing'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -s y -l yes -d 'Do not ask before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand shutdown" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from status" -f -a "(_corosync_qnetd_tool_clusters)"

@@ -11,7 +11,7 @@ complete -c corosync-qnetd -s S -d 'Advanced settings: corosync-qnetd-settings(5
 complete -c corosync-qnetd -s 4 -d 'Use IPv4 only'
 complete -c corosync-qnetd -s 6 -d 'Use IPv6; without -l, IPv4 works too'
 complete -c corosync-qnetd -s f -d 'Stay in the foreground and log to stderr too'
-complete -c corosync-qnetd -s d -d 'Log debug messages; -dd logs them with level info'
+complete -c corosync-qnetd -s d -d 'Log debug messages; -dd logs them at info level'
 complete -c corosync-qnetd -s v -d 'Show version, algorithms and message types'
 complete -c corosync-qnetd -s h -d 'Show the short usage text'
 complete -c corosync-qnetd -l help -d 'Show this help'

@@ -9,7 +9,7 @@
     <method name="RunHeuristics">
     </method>
     <!--
-     The result has changed.
+     The heuristics result has changed.
      -->
     <signal name="HeuristicsChanged">
       <arg name="cluster" type="s"/>
@@ -26,7 +26,7 @@
   </interface>
   <interface name="org.corosync.Qdevice1.Manager">
     <!--
-     Reloads the certificates; existing connections stay. Does nothing if TLS is disabled. Action
+     Reloads the certificates without closing existing connections. Does nothing if TLS is disabled. Polkit action:
      org.corosync.qdevice1.reload-certificates.
      -->
     <method name="ReloadCertificates">
@@ -49,7 +49,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     Reloading the certificates failed. The old ones stay in use.
+     Reloading the certificates failed, so the old ones remain in use.
      -->
     <signal name="CertificatesKept">
       <arg name="directory" type="s"/>
@@ -57,7 +57,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     The bus was too slow and missed this number of events. The object is up to date.
+     The given number of events were dropped because the bus was too slow. The object's properties are still up to date.
      -->
     <signal name="EventsMissed">
       <arg name="count" type="t"/>
@@ -69,7 +69,7 @@
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
-     Unique id of this run of the daemon. Event sequence numbers restart with each run.
+     Unique id of this daemon instance. Event sequence numbers are reset whenever the daemon restarts.
      -->
     <property name="InstanceId" type="s" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
@@ -95,14 +95,15 @@
   </interface>
   <interface name="org.corosync.Qdevice1.Net">
     <!--
-     Casts the vote without an arbiter, as corosync-qdevice-tool force-quorum does. The caller confirms that the absent
-     nodes are off. Fails if the arbiter still answers, even if it rejects this node. That check can take several seconds.
-     Returns before the vote is cast. Polkit action: org.corosync.qdevice1.force-quorum.
+     Casts the vote without an arbiter, as corosync-qdevice-tool force-quorum does. By calling this method, you confirm that
+     the absent nodes are powered off. The call fails if the arbiter is still responding, even if it rejects this node, and
+     checking this can take several seconds. The method returns before the vote is cast. Polkit action:
+     org.corosync.qdevice1.force-quorum.
      -->
     <method name="ForceQuorum">
     </method>
     <!--
-     The property Forced has changed. When it returns to off, the reason is ring-changed, server-answers, granted, refused,
+     The Forced property has changed. When it returns to off, the reason is ring-changed, server-answers, granted, refused,
      shutdown or abandoned. Otherwise the reason is empty.
      -->
     <signal name="ForceChanged">
@@ -128,7 +129,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     The server admitted this node.
+     The arbiter has accepted this node.
      -->
     <signal name="ServerConnected">
       <arg name="host" type="s"/>
@@ -137,7 +138,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     The connection to the server was lost.
+     The connection to the arbiter was lost.
      -->
     <signal name="ServerDisconnected">
       <arg name="reason" type="s"/>
@@ -145,7 +146,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     Connecting to the server failed. Emitted once until a connection succeeds.
+     An attempt to connect to the arbiter failed. The signal is not repeated until a connection succeeds.
      -->
     <signal name="ServerUnavailable">
       <arg name="reason" type="s"/>
@@ -164,9 +165,10 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     A problem has begun, has become unstable or has ended. Old and new are values of HealthLevel, and can be the same.
-     The reason is the state in the property Health.
-     The detail `text` says what has happened, what it means, and what to do.
+     A problem has appeared, become intermittent or cleared. The `old` and `new` arguments are HealthLevel values and may be
+     equal.
+     The reason is the state shown in the Health property.
+     The `text` entry in the details explains what has happened, what it means, and what to do.
      -->
     <signal name="HealthChanged">
       <arg name="cluster" type="s"/>
@@ -177,38 +179,40 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     Algorithm of the server: test, ffsplit, 2nodelms or lms.
+     Algorithm used by the arbiter: test, ffsplit, 2nodelms or lms.
      -->
     <property name="Algorithm" type="s" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
-     Whether the server has admitted this node.
+     Whether the arbiter has accepted this node.
      -->
     <property name="Connected" type="b" access="read"/>
     <!--
-     Whether an administrator has forced the vote: off, pending while the leases of the absent nodes may still run, or cast.
+     Whether an administrator has forced the vote: off, pending (the leases of the absent nodes may not have expired yet) or
+     cast.
      -->
     <property name="Forced" type="s" access="read"/>
     <!--
-     Most urgent problem of the node: its state as in corosync-qdevice-tool(8), its cause and its fix. Changes
+     The node's most urgent problem, given as a state (see corosync-qdevice-tool(8)), a cause and a fix. Changes
      are not signalled.
      -->
     <property name="Health" type="(sss)" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
     </property>
     <!--
-     Announced health: starting, ok, degraded or inquorate. It follows from the problems that HealthChanged has announced.
+     Last reported health level: starting, ok, degraded or inquorate. It is derived from the problems reported by
+     HealthChanged.
      -->
     <property name="HealthLevel" type="s" access="read"/>
     <!--
-     Configured host of the server.
+     Configured host name or address of the arbiter.
      -->
     <property name="Host" type="s" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
-     Port of the server.
+     Port of the arbiter.
      -->
     <property name="Port" type="q" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
@@ -222,12 +226,12 @@
      -->
     <property name="Reason" type="s" access="read"/>
     <!--
-     Ring of votequorum: id of its representative, and its sequence number.
+     Current votequorum ring, given as the id of its representative and its sequence number.
      -->
     <property name="Ring" type="(ut)" access="read"/>
     <!--
-     Vote being cast: ack for this partition, nack against it. None, ask-later and wait-for-reply cast no
-     vote.
+     Vote being cast: ack (for this partition) or nack (against it). The values none, ask-later and wait-for-reply mean that
+     no vote is cast.
      -->
     <property name="Vote" type="s" access="read"/>
   </interface>

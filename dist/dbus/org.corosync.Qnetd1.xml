@@ -4,22 +4,23 @@
 <node>
   <interface name="org.corosync.Qnetd1.Manager">
     <!--
-     Returns the object of a cluster with a connected node.
+     Returns the object for a cluster that has at least one connected node.
      -->
     <method name="GetCluster">
       <arg name="cluster" type="s" direction="in"/>
       <arg name="object" type="o" direction="out"/>
     </method>
     <!--
-     Returns the latest decisions about a cluster in the JSON format of corosync-qnetd-tool.
+     Returns the latest decisions for a cluster in the JSON format of corosync-qnetd-tool.
      -->
     <method name="History">
       <arg name="cluster" type="s" direction="in"/>
       <arg name="json" type="s" direction="out"/>
     </method>
     <!--
-     Simulates a split and returns the result in the JSON format of corosync-qnetd-tool. Partitions look like 1,2/3,
-     nodes that do not reach the server like 2. Names of nodes work too. Nothing is changed.
+     Simulates a split and returns the result in the JSON format of corosync-qnetd-tool. Specify the partitions in the form
+     1,2/3 and list any nodes that cannot reach the arbiter, for example 2. Node names can be used instead of ids. The
+     simulation does not change anything.
      -->
     <method name="WhatIf">
       <arg name="cluster" type="s" direction="in"/>
@@ -28,7 +29,7 @@
       <arg name="json" type="s" direction="out"/>
     </method>
     <!--
-     Reloads the certificates; existing connections stay. Polkit action: org.corosync.qnetd1.reload-certificates.
+     Reloads the certificates without closing existing connections. Polkit action: org.corosync.qnetd1.reload-certificates.
      -->
     <method name="ReloadCertificates">
     </method>
@@ -53,7 +54,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     Another partition was chosen for the vote, or none.
+     The vote was assigned to a different partition, or to no partition.
      -->
     <signal name="PartitionChosen">
       <arg name="cluster" type="s"/>
@@ -102,7 +103,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     A node has joined with a token. It is not connected yet.
+     A node has joined with a token, but has not connected yet.
      -->
     <signal name="NodeEnrolled">
       <arg name="cluster" type="s"/>
@@ -123,10 +124,11 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     A problem has begun, has become unstable or has ended. Old and new are values of HealthLevel, and can be the same.
+     A problem has appeared, become intermittent or cleared. The `old` and `new` arguments are HealthLevel values and may be
+     equal.
      The level gone means that no node is connected. The reason is healthy, node-missing, not-chosen, no-quorum, unstable
      or forgotten.
-     The detail `text` says what has happened, what it means, and what to do.
+     The `text` entry in the details explains what has happened, what it means, and what to do.
      -->
     <signal name="HealthChanged">
       <arg name="cluster" type="s"/>
@@ -164,7 +166,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     Reloading the certificates failed. The old ones stay in use.
+     Reloading the certificates failed, so the old ones remain in use.
      -->
     <signal name="CertificatesKept">
       <arg name="directory" type="s"/>
@@ -172,13 +174,13 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     The bus was too slow and missed this number of events. The objects are up to date.
+     The given number of events were dropped because the bus was too slow. The objects' properties are still up to date.
      -->
     <signal name="EventsMissed">
       <arg name="count" type="t"/>
     </signal>
     <!--
-     Certificates in use: subject, and end of validity in microseconds since 1970, UTC.
+     Certificates in use, each with its subject and its expiry time in microseconds since 1970, UTC.
      -->
     <property name="Certificates" type="a(st)" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="invalidates"/>
@@ -198,11 +200,11 @@
      -->
     <property name="ConnectedNodes" type="u" access="read"/>
     <!--
-     Names of the clusters that have used this server, and have no connected node now.
+     Names of the clusters that have used this arbiter but currently have no connected nodes.
      -->
     <property name="LostClusters" type="as" access="read"/>
     <!--
-     Unique id of this run of the daemon. Event sequence numbers restart with each run.
+     Unique id of this daemon instance. Event sequence numbers are reset whenever the daemon restarts.
      -->
     <property name="InstanceId" type="s" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
@@ -234,15 +236,16 @@
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
-     Nodes of the partition chosen last, connected or not. Empty if none may have the vote.
+     Nodes in the most recently chosen partition, whether connected or not. Empty if no partition is eligible for the vote.
      -->
     <property name="Chosen" type="au" access="read"/>
     <!--
-     Announced health: starting, ok, degraded, inquorate or gone. It follows from the problems that HealthChanged has announced.
+     Last reported health level: starting, ok, degraded, inquorate or gone. It is derived from the problems reported by
+     HealthChanged.
      -->
     <property name="HealthLevel" type="s" access="read"/>
     <!--
-     Name of the cluster. Invalid UTF-8 is replaced, control characters are escaped.
+     Name of the cluster. Invalid UTF-8 is replaced and control characters are escaped.
      -->
     <property name="Name" type="s" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
@@ -280,7 +283,7 @@
      -->
     <property name="Configured" type="au" access="read"/>
     <!--
-     Time of the connection, in microseconds since 1970, UTC. Changes are not signalled.
+     Time at which the node connected, in microseconds since 1970, UTC. Changes are not signalled.
      -->
     <property name="ConnectedSince" type="t" access="read">
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
@@ -296,7 +299,7 @@
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
     </property>
     <!--
-     Nodes of the ring.
+     Nodes in the ring.
      -->
     <property name="Membership" type="au" access="read"/>
     <!--
@@ -312,11 +315,11 @@
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
-     Whether the partition of the node has quorum, as the node reports it.
+     Whether the node reports that its partition has quorum.
      -->
     <property name="Quorate" type="b" access="read"/>
     <!--
-     Ring reported by the node: id of its representative, and its sequence number.
+     Ring reported by the node, given as the id of its representative and its sequence number.
      -->
     <property name="Ring" type="(ut)" access="read"/>
     <!--

@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "corosync-qdevice on {{ $labels.instance }} does not answer: the cluster is without the device's vote there"
+          summary: "corosync-qdevice on {{ $labels.instance }} is not responding, so that node does not have the device's vote"
       - alert: CorosyncQdeviceNotConnected
         expr: corosync_qdevice_connected == 0
         for: 2m
@@ -25,60 +25,60 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is connected but has no vote; corosync-qdevice-tool explain says why"
+          summary: "{{ $labels.instance }} is connected but has no vote; run corosync-qdevice-tool explain to find out why"
       - alert: CorosyncQdeviceUnstable
         expr: corosync_qdevice_unstable == 1
         labels: {severity: warning}
         annotations:
-          summary: "A problem keeps returning on {{ $labels.instance }}; corosync-qdevice-tool status says which"
+          summary: "There is a recurring problem on {{ $labels.instance }}; run corosync-qdevice-tool status for details"
       # All states that have no alert of their own.
       - alert: CorosyncQdeviceUnhealthy
         expr: corosync_qdevice_health{state!~"healthy|no-arbiter|arbiter-missing|heuristics-fail|unstable"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is in state {{ $labels.state }}; corosync-qdevice-tool explain says why and what to do"
+          summary: "{{ $labels.instance }} is in state {{ $labels.state }}; run corosync-qdevice-tool explain for the cause and the fix"
       # A node that is not healthy has another alert.
       - alert: CorosyncQdeviceAtRisk
         expr: corosync_qdevice_survives_failure == 0 and ignoring (state) corosync_qdevice_health{state="healthy"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster of {{ $labels.instance }} works, but does not survive every failure; corosync-qdevice-tool status says which"
+          summary: "The cluster of {{ $labels.instance }} is working, but would not survive every failure; run corosync-qdevice-tool status for details"
       - alert: CorosyncQdeviceVerdictUnknown
         expr: corosync_qdevice_health{state="healthy"} == 1 unless ignoring (state) corosync_qdevice_survives_failure
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "It is unknown whether the cluster of {{ $labels.instance }} survives a failure; corosync-qdevice-tool status says why"
+          summary: "Cannot determine whether the cluster of {{ $labels.instance }} would survive a failure; run corosync-qdevice-tool status to find out why"
       - alert: CorosyncNotQuorate
         expr: corosync_qdevice_quorate == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is in a part of the cluster that may not go on"
+          summary: "{{ $labels.instance }} is in a partition that has no quorum"
       - alert: CorosyncQdevicePollStale
         expr: time() - corosync_qdevice_last_poll_timestamp_seconds > 60
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "votequorum on {{ $labels.instance }} was told no vote for a minute"
+          summary: "votequorum on {{ $labels.instance }} has not received a vote update for a minute"
       - alert: CorosyncQdeviceHeuristicsFail
         expr: corosync_qdevice_heuristics_pass{kind="latest"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The heuristics of {{ $labels.instance }} fail; corosync-qdevice-tool heuristics says which"
+          summary: "The heuristics are failing on {{ $labels.instance }}; run corosync-qdevice-tool heuristics for details"
       - alert: CorosyncQdeviceReconnects
         expr: increase(corosync_qdevice_reconnects_total[30m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps losing its arbiter"
+          summary: "{{ $labels.instance }} keeps losing contact with its arbiter"
       - alert: CorosyncQdeviceCertificateEnds
         expr: corosync_qdevice_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate {{ $labels.subject }} on {{ $labels.instance }} ends within two weeks"
+          summary: "The certificate {{ $labels.subject }} on {{ $labels.instance }} expires within two weeks"
   - name: corosync-qnetd
     rules:
       - alert: CorosyncQnetdDown
@@ -86,7 +86,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "corosync-qnetd on {{ $labels.instance }} does not answer: its clusters are without an arbiter"
+          summary: "corosync-qnetd on {{ $labels.instance }} is not responding, so its clusters have no arbiter"
       - alert: CorosyncQnetdClusterWithoutVote
         expr: corosync_qnetd_cluster_vote_holders == 0
         for: 1m
@@ -94,18 +94,18 @@ groups:
         annotations:
           summary: >-
             No node of cluster {{ $labels.cluster }} has the vote;
-            corosync-qnetd-tool explain '{{ reReplaceAll "'" `'\''` $labels.cluster }}' says why
+            run corosync-qnetd-tool explain '{{ reReplaceAll "'" `'\''` $labels.cluster }}' to find out why
       - alert: CorosyncQnetdClusterLost
         expr: corosync_qnetd_cluster_lost == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node of cluster {{ $labels.cluster }} is connected to the arbiter; corosync-qnetd-tool status says what to do"
+          summary: "No node of cluster {{ $labels.cluster }} is connected to the arbiter; run corosync-qnetd-tool status for advice"
       - alert: CorosyncQnetdClusterUnstable
         expr: corosync_qnetd_cluster_unstable == 1
         labels: {severity: warning}
         annotations:
-          summary: "A problem keeps returning in cluster {{ $labels.cluster }}; corosync-qnetd-tool status says which"
+          summary: "There is a recurring problem in cluster {{ $labels.cluster }}; run corosync-qnetd-tool status for details"
       - alert: CorosyncQnetdClusterSplit
         expr: corosync_qnetd_client_vote{vote="nack"} == 1
         for: 1m
@@ -123,23 +123,23 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $value }} nodes have shown no certificate; corosync-qnetd-tool security says whose"
+          summary: "{{ $value }} nodes have not presented a certificate; run corosync-qnetd-tool security for details"
       - alert: CorosyncQnetdAuthFailures
         expr: increase(corosync_qnetd_auth_failures_total[15m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Clients are refused on {{ $labels.instance }}: {{ $labels.reason }}"
+          summary: "Clients are being rejected on {{ $labels.instance }}: {{ $labels.reason }}"
       - alert: CorosyncQnetdSlow
         expr: corosync_qnetd_event_loop_lag_seconds > 0.5
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "corosync-qnetd on {{ $labels.instance }} takes long to answer"
+          summary: "corosync-qnetd on {{ $labels.instance }} is responding slowly"
       - alert: CorosyncQnetdCertificateEnds
         expr: corosync_qnetd_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate {{ $labels.subject }} of the arbiter on {{ $labels.instance }} ends within two weeks"
+          summary: "The certificate {{ $labels.subject }} of the arbiter on {{ $labels.instance }} expires within two weeks"
   - name: corosync-metrics
     rules:
       # node_exporter keeps serving a file that nobody writes any more.
@@ -148,7 +148,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The metrics of corosync on {{ $labels.instance }} are old; systemctl status --all 'corosync-*' says why"
+          summary: "The corosync metrics on {{ $labels.instance }} are stale; run systemctl status --all 'corosync-*' to find out why"
       # A host of the job in prometheus.yml has no metrics, or a daemon that ran within the last day has none.
       - alert: CorosyncMetricsAbsent
         expr: >-
@@ -160,4 +160,4 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} delivers no metrics of corosync, so its other alerts cannot fire"
+          summary: "{{ $labels.instance }} is not exporting any corosync metrics, so its other alerts cannot fire"

@@ -138,7 +138,7 @@ fn disconnects_have_words_of_c_program() {
     );
     starts(
         &Reason::Malformed(Malformed::UnknownType(u16::from_be_bytes(*b"HT"))),
-        "Server sent unsupported msg type 18516. Disconnecting from server. The server does not speak ",
+        "Server sent unsupported msg type 18516. Disconnecting from server. The remote service does not speak ",
     );
     starts(
         &Reason::Malformed(Malformed::TooLong(99_999)),

@@ -134,7 +134,7 @@ fn run<Operation>(
         }) => {
             env.database = database.map(|dir| (side, dir));
             if let Some(argument) = ignored {
-                env.print_error(format_args!("Warning: {argument}. It is ignored"));
+                env.print_error(format_args!("Warning: {argument}. Ignoring it"));
             }
             perform(env, operation)
         }
@@ -351,8 +351,8 @@ mod tests {
         let etc = Etc::new();
         let (exit, out, err) = etc.call(Side::Node, &["-r", "-n", "../../x"]);
         assert_eq!((exit, &*out), (2, ""));
-        let expected = "corosync-qdevice-net-certutil: the cluster name \"../../x\" cannot be certified: it \
-                        contains a slash\n";
+        let expected = "corosync-qdevice-net-certutil: the cluster name \"../../x\" cannot be used in a certificate: it \
+            contains a slash\n";
         assert_eq!(err, expected);
     }
 }

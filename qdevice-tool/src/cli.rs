@@ -17,15 +17,15 @@ use tool_common::tool::Tool;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show whether the cluster is quorate and survives a failure
+    /// Show whether the cluster is quorate and can survive a failure
     Status(TimeoutOption),
-    /// Find problems of this node and their fixes
+    /// Check this node for problems and suggest fixes
     Doctor,
     /// Predict what happens after each single failure
     Forecast,
     /// Explain whether this node has the vote and why
     Explain,
-    /// Show the latest changes of the vote
+    /// Show recent vote changes
     History(TableOption),
     /// Show the last run of the heuristics commands
     Heuristics(TableOption),
@@ -33,16 +33,16 @@ pub(crate) enum Command {
     Quorum,
     /// Show events as they happen
     Watch,
-    /// Let the daemon run its hooks for a test, such as a test mail
+    /// Test the daemon's hooks, for example by sending a test email
     TestHooks,
     /// Print or serve metrics
     Metrics(MetricsOptions),
-    /// Wait until every node has the vote of its device
+    /// Wait until every node has the device's vote
     Wait {
-        /// Fail after this time
+        /// Give up after this many seconds
         #[arg(default_value_t = 60)]
         seconds: u64,
-        /// Wait until the cluster can spare any one host, so that the next one may be rebooted
+        /// Wait until the cluster can survive the loss of any one host, so that it is safe to reboot the next
         #[arg(long)]
         safe: bool,
     },
@@ -55,9 +55,9 @@ pub(crate) enum Command {
     },
     /// Remove the quorum device. Run it on every node
     Remove(ChangeOptions),
-    /// Count a new arbiter in place of one that no longer runs
+    /// Activate a new arbiter when the old one is no longer running
     TakeOver(ChangeOptions),
-    /// Continue although nodes are off and no arbiter answers
+    /// Force quorum when nodes are off and no arbiter responds
     ForceQuorum(ChangeOptions),
     /// Shut the daemon down
     Shutdown(ChangeOptions),

@@ -96,33 +96,36 @@ pub(crate) const NAME: &str = "corosync-qdevice-tool";
 
 /// Examples for `--help` and the manual page.
 pub(crate) const EXAMPLES: &str = "\
-# Set up this node with the line that corosync-qnetd-tool token prints
+# Set up this node with the command that corosync-qnetd-tool token prints
 corosync-qdevice-tool join TOKEN
-# Is the cluster quorate, and does it survive the next failure?
+# Is the cluster quorate, and will it survive the next failure?
 corosync-qdevice-tool status
-# What is wrong on this node, and how is it fixed?
+# What is wrong on this node, and how do I fix it?
 corosync-qdevice-tool doctor
-# Which nodes continue if a node, the arbiter or the network fails?
+# Which nodes keep running if a node, the arbiter or the network fails?
 corosync-qdevice-tool forecast
 # Why does this node have no vote?
 corosync-qdevice-tool explain
-# Continue a script when every node has the vote, or fail after a minute
+# In a script, wait until every node has the vote, or fail after a minute
 corosync-qdevice-tool wait 60";
 
 /// Returns the options of the tool. The parser, the completions and the manual page use them.
 pub fn options() -> clap::Command {
-    let about = "Shows the state and the vote of corosync-qdevice, and finds problems.";
+    let about = "Shows the state and vote of corosync-qdevice, and diagnoses problems.";
     let reports = program(NAME, about)
         .after_help(EXAMPLES)
         .next_help_heading("Reports")
         .arg(flag("s", "Show the status of the daemon"))
-        .arg(word(DOCTOR, "Find problems of this node and their fixes"))
+        .arg(word(
+            DOCTOR,
+            "Check this node for problems and suggest fixes",
+        ))
         .arg(word(
             FORECAST,
             "Predict what happens after each single failure",
         ))
         .arg(word(EXPLAIN, "Explain whether the node has the vote"))
-        .arg(word(HISTORY, "Show the latest changes of the vote"))
+        .arg(word(HISTORY, "Show recent vote changes"))
         .arg(word(
             HEURISTICS,
             "Show the last run of the heuristics commands",
@@ -131,9 +134,12 @@ pub fn options() -> clap::Command {
         .arg(valued_word(
             WAIT,
             "seconds",
-            "Wait until every node has the vote of its device",
+            "Wait until every node has the device's vote",
         ))
-        .arg(word(TAKE_OVER, "Replace an arbiter that no longer runs"));
+        .arg(word(
+            TAKE_OVER,
+            "Replace an arbiter that is no longer running",
+        ));
     with_common_options(reports)
 }
 

@@ -17,9 +17,9 @@ pub(super) fn device(report: &DeviceReport) -> String {
         ConnectionState::Disconnected => format!("is not connected to {server} and will try again"),
     };
     let cast = match (report.cast.vote, report.cast.active) {
-        (Vote::Ack, _) => "It casts the device's vote for its partition",
-        (_, true) => "It withholds the device's vote from its partition",
-        (_, false) => "It casts no vote yet",
+        (Vote::Ack, _) => "It is casting the device's vote for its partition",
+        (_, true) => "It is withholding the device's vote from its partition",
+        (_, false) => "It is not casting the vote yet",
     };
     let ring = report.ring.map_or_else(
         || "corosync has not reported a membership yet".to_owned(),
@@ -58,17 +58,17 @@ pub(super) fn device(report: &DeviceReport) -> String {
 /// Describes one of several servers.
 fn backing_server(server: &BackingServer) -> String {
     let state = match (server.link.state, server.vote) {
-        (ConnectionState::Connected, Vote::Ack) => "connected, gives this node its vote",
-        (ConnectionState::Connected, _) => "connected, does not give this node its vote",
-        (_, Vote::Ack) => "not connected, its last vote is still valid",
+        (ConnectionState::Connected, Vote::Ack) => "connected, grants its vote to this node",
+        (ConnectionState::Connected, _) => "connected, does not grant its vote to this node",
+        (_, Vote::Ack) => "not connected, but its last vote is still valid",
         (_, _) => "not connected",
     };
     let counts = if server.counts {
         ""
     } else {
-        " (this server does not count)"
+        " (this arbiter is not active)"
     };
-    format!("    Server {}: {state}{counts}\n", server.host)
+    format!("    Arbiter {}: {state}{counts}\n", server.host)
 }
 
 /// Lists the changes of a node's vote.
@@ -80,7 +80,7 @@ pub(super) fn history(changes: &[VoteChange]) -> String {
         let state = match change.new {
             Vote::Ack => "has the vote",
             Vote::Nack => "does not have the vote",
-            Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "waits for the vote",
+            Vote::AskLater | Vote::WaitForReply | Vote::NoChange => "is waiting for the vote",
         };
         format!(
             "{} #{}: this node {state}, because {}\n",

@@ -21,7 +21,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
         daemon.text(&TextRequest::brief(Command::CheckForceQuorum))?;
         check_earlier_arbiters(daemon, &status, NewVote::Forced)?;
         change.confirm(&danger(&status))?;
-        let action = "Cast the vote of the device without an arbiter";
+        let action = "Cast the device's vote without an arbiter";
         let Some(_connection) = change.step(action, || order::give(daemon, "force-quorum"))? else {
             return Ok(());
         };
@@ -32,7 +32,7 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
                 .0
                 .saturating_sub(ordered.heading.at_ms.0);
             change.note(&format!(
-                "Waiting {} s, until the leases of the absent nodes must have ended. Ctrl-C cancels the command.",
+                "Waiting {} s to be sure that the leases of the missing nodes have expired. Press Ctrl-C to cancel.",
                 millis.div_ceil(1_000)
             ));
         }
@@ -47,11 +47,12 @@ pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
 fn danger(status: &DeviceReport) -> String {
     let absent = status.absent();
     if absent.is_empty() {
-        return "This node will vote without an arbiter. That causes split brain if a node outside corosync.conf still runs."
+        return "This node will vote without an arbiter. This causes split brain if a node that is not listed in corosync.conf \
+            is still running."
             .to_owned();
     }
     format!(
-        "{} must be switched off, and must stay off until {} can reach this node. Otherwise this command causes split brain.",
+        "{} must be powered off and must stay off until {} can reach this node. Otherwise this command causes split brain.",
         words::sentence(&words::nodes(&status.names(), &absent)),
         words::verb(&absent, "it", "they"),
     )
@@ -62,16 +63,16 @@ fn report_result(status: &DeviceReport, change: &mut Change) -> anyhow::Result<(
     change.detail("forced", status.forced.is_some());
     match (status.forced, status.quorate) {
         (Some(_), true) => change.note(
-            "This node is quorate. The forced vote ends by itself when a node joins, leaves or stalls, when \
-             corosync-qdevice stops, or when an arbiter decides.",
+            "This node is quorate. The forced vote is withdrawn automatically when a node joins, leaves or stalls, when \
+             corosync-qdevice stops, or when an arbiter makes a decision.",
         ),
         (Some(_), false) => bail!(Problem::by_hand(
-            "The device casts its vote, but votequorum reports no quorum",
+            "The device is casting its vote, but votequorum reports no quorum",
             "run corosync-quorumtool -s, and compare the votes with corosync.conf"
         )),
-        (None, true) => change.note("This node is quorate, and no longer needs the forced vote."),
+        (None, true) => change.note("This node is quorate and no longer needs the forced vote."),
         (None, false) => bail!(
-            "The vote is not forced, because the membership has changed or an arbiter answers again. {}",
+            "The vote was not forced, because the membership has changed or an arbiter is responding again. {}",
             problem(status)
         ),
     }
@@ -79,7 +80,7 @@ fn report_result(status: &DeviceReport, change: &mut Change) -> anyhow::Result<(
     let others: Vec<NodeId> = members.filter(|node| *node != status.node).collect();
     if status.forced.is_some() && !others.is_empty() {
         change.note(&format!(
-            "Each node counts only the vote of its own device. Run this command on {} too.",
+            "Each node counts only the vote of its own device, so run this command on {} too.",
             words::nodes(&status.names(), &others)
         ));
     }

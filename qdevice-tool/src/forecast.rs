@@ -45,7 +45,7 @@ fn show(context: &Context, votequorum: Votequorum) -> Exit {
 fn fault(daemon: Source<'_>, votequorum: Votequorum) -> Failed {
     let reply: Result<HeuristicsRun, Failed> = daemon.read(&QdeviceJson::Heuristics.line());
     reply.err().unwrap_or_else(|| {
-        let reason = "corosync or corosync-qdevice did not answer in time";
+        let reason = "corosync or corosync-qdevice did not respond in time";
         let late = Problem::by_hand(reason, "run this command again");
         Failed::Quorum(votequorum.view().err().unwrap_or_else(|| late.to_string()))
     })
@@ -85,9 +85,10 @@ fn assumptions(forecast: &Forecast) -> String {
     if !forecast.quorate {
         return String::new();
     }
-    let mut text = "Assumes that the other nodes have the same settings and a fast link to the arbiter, and that no arbiter runs in a guest of a node.\n".to_owned();
+    let mut text = "This forecast assumes that the other nodes have the same settings and a fast link to the arbiter, and that \
+        no arbiter runs in a guest hosted on a cluster node.\n".to_owned();
     if !forecast.absent.is_empty() {
-        text += "Assumes that the missing nodes are down.\n";
+        text += "This forecast assumes that the missing nodes are down.\n";
     }
     if forecast.has_proxmox_ha {
         text += "A node resets itself only if it runs HA guests or the HA manager. Otherwise its guests keep running.\n";
@@ -135,9 +136,9 @@ fn label(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> Str
         (Some(subject), _) => format!("If {subject} fails"),
         (None, SingleFailure::Split { parts }) if parts.concat().len() > 2 => {
             let parts: Vec<String> = parts.iter().map(|part| words::nodes(names, part)).collect();
-            format!("If {}", parts.join(" lose sight of "))
+            format!("If {}", parts.join(" lose contact with "))
         }
-        (None, _) => "If the nodes lose sight".to_owned(),
+        (None, _) => "If the nodes lose contact".to_owned(),
     }
 }
 
@@ -175,22 +176,22 @@ fn effect(names: &NodeNames, forecast: &Forecast, prediction: &Prediction) -> St
     let loses_node =
         !stopping.is_empty() || matches!(prediction.failure, SingleFailure::Node { .. });
     if loses_node && !prediction.go_on.is_empty() {
-        text += "; lost HA guests return after 2 to 3 minutes";
+        text += "; lost HA guests restart after 2 to 3 minutes";
     }
     text
 }
 
-/// Describes the effect of a failure, such as `node 1 goes on after about 2 s, node 2 stops`.
+/// Describes the effect of a failure, such as `node 1 continues after about 2 s, node 2 stops`.
 fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
     let seconds = |millis: u64| (millis + 500) / 1000;
     let after = |millis: Option<u64>| match millis.map(seconds) {
         None | Some(0) => String::new(),
         Some(seconds) => format!(" after about {seconds} s"),
     };
-    let go_on = |nodes: &[NodeId]| words::verb(nodes, "goes on", "go on");
+    let go_on = |nodes: &[NodeId]| words::verb(nodes, "continues", "continue");
     let stop = |nodes: &[NodeId]| words::verb(nodes, "stops", "stop");
     if prediction.serving_parts() > 1 {
-        return "both halves go on: split brain".to_owned();
+        return "both halves continue: split brain".to_owned();
     }
     match (&prediction.go_on[..], &prediction.stop[..]) {
         ([], []) => "no node is left".to_owned(),
@@ -216,7 +217,7 @@ fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
             if prediction.depends_on_heuristics {
                 let nodes = words::nodes(names, some);
                 return format!(
-                    "depends on the heuristics: the better half goes on{time}; with equal results, {nodes}"
+                    "depends on the heuristics: the half with better results continues{time}; with equal results, {nodes}"
                 );
             }
             let some = format!("{} {}{time}", words::nodes(names, some), go_on(some));
@@ -282,10 +283,11 @@ mod tests {
         );
         assert_eq!(
             text,
-            "If db1 fails             node 2 goes on after about 3 s\n\
-             If the arbiter fails     both go on; the next failure stops the cluster\n\
-             If the nodes lose sight  db1 goes on after about 2 s, node 2 stops\n\
-             Assumes that the other nodes have the same settings and a fast link to the arbiter, and that no arbiter runs in a guest of a node.\n"
+            "If db1 fails               node 2 continues after about 3 s\n\
+             If the arbiter fails       both continue; the next failure stops the cluster\n\
+             If the nodes lose contact  db1 continues after about 2 s, node 2 stops\n\
+             This forecast assumes that the other nodes have the same settings and a fast link to the arbiter, and that no \
+             arbiter runs in a guest hosted on a cluster node.\n"
         );
     }
 
@@ -301,7 +303,7 @@ mod tests {
             text.contains("the next failure stops the cluster\n"),
             "{text}"
         );
-        let reset = "node 2 stops; node 2 resets itself a minute later; lost HA guests return after 2 to 3 minutes\n";
+        let reset = "node 2 stops; node 2 resets itself a minute later; lost HA guests restart after 2 to 3 minutes\n";
         assert!(text.contains(reset), "{text}");
     }
 
@@ -313,8 +315,11 @@ mod tests {
         let mut split = prediction(&split, &[1], 6600, &[2], 6600);
         split["depends_on_heuristics"] = json!(true);
         let text = shown(&json!([]), &json!([node, split]));
-        assert!(text.contains("  db1 goes on after 10 to 18 s\n"), "{text}");
-        let depends = "  depends on the heuristics: the better half goes on after about 7 s; with equal results, db1\n";
+        assert!(
+            text.contains("  db1 continues after 10 to 18 s\n"),
+            "{text}"
+        );
+        let depends = "  depends on the heuristics: the half with better results continues after about 7 s; with equal results, db1\n";
         assert!(text.contains(depends), "{text}");
     }
 

@@ -95,4 +95,4 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
 }
 
 const WITHOUT_DAEMON: &str =
-    "This node loses the vote of the device. If it needs that vote, it loses its quorum.";
+    "This node will lose the device's vote, and will also lose quorum if it depends on that vote.";

@@ -32,12 +32,12 @@ pub(crate) fn page(node: &Reports) -> String {
     }
     page.gauge(
         "corosync_qdevice_unstable",
-        "Whether a problem keeps returning, even if it is absent at the moment.",
+        "Whether a problem keeps recurring, even if it is absent at the moment.",
     )
     .add(&[], u8::from(status.unstable.is_some()));
     let mut survives = page.gauge(
         "corosync_qdevice_survives_failure",
-        "Whether the cluster keeps its quorum after any single failure, and a reboot of this node; absent if that is unknown.",
+        "Whether the cluster keeps its quorum after any single failure and after a reboot of this node; absent if that is unknown.",
     );
     if let Some(known) = node.survives {
         survives.add(&[], u8::from(known));
@@ -59,12 +59,12 @@ fn link(page: &mut Page, status: &DeviceReport) {
     let is = |state| u8::from(link.state == state);
     page.gauge(
         "corosync_qdevice_connected",
-        "Whether the node is connected to the server and accepted by it.",
+        "Whether the node is connected to the arbiter and accepted by it.",
     )
     .add(&[], is(ConnectionState::Connected));
     let mut family = page.gauge(
         "corosync_qdevice_state",
-        "State of the connection to the server.",
+        "State of the connection to the arbiter.",
     );
     for state in [
         ConnectionState::Connected,
@@ -76,13 +76,13 @@ fn link(page: &mut Page, status: &DeviceReport) {
     }
     page.counter(
         "corosync_qdevice_reconnects",
-        "Number of reconnects to the server.",
+        "Number of reconnects to the arbiter.",
     )
     .add(&[], link.connects.saturating_sub(1));
     timestamp(
         page,
         "corosync_qdevice_echo_reply_timestamp_seconds",
-        "Time of the last echo reply from the server, in seconds since 1970.",
+        "Time of the last echo reply from the arbiter, in seconds since 1970.",
         link.echo_reply_at_ms,
     );
 }
@@ -94,7 +94,7 @@ fn servers(page: &mut Page, status: &DeviceReport) {
     }
     let mut connected = page.gauge(
         "corosync_qdevice_server_connected",
-        "Whether the node is connected to this one of several servers.",
+        "Whether the node is connected to this arbiter, if several are configured.",
     );
     for server in &status.servers {
         let is_connected = server.link.state == ConnectionState::Connected;
@@ -102,7 +102,7 @@ fn servers(page: &mut Page, status: &DeviceReport) {
     }
     let mut backs = page.gauge(
         "corosync_qdevice_server_backs_vote",
-        "Whether this one of several servers gives the node its vote.",
+        "Whether this arbiter grants its vote to the node, if several are configured.",
     );
     for server in &status.servers {
         backs.add(
@@ -142,7 +142,7 @@ fn vote(page: &mut Page, status: &DeviceReport) {
     .add(&[], u8::from(status.quorate));
     page.gauge(
         "corosync_qdevice_expected_votes",
-        "Expected votes of votequorum.",
+        "Number of votes that votequorum expects.",
     )
     .add(&[], status.expected_votes);
 }
@@ -151,7 +151,7 @@ fn heuristics(page: &mut Page, node: &Reports) {
     let results = &node.status.heuristics;
     let mut pass = page.gauge(
         "corosync_qdevice_heuristics_pass",
-        "Whether the heuristics passed; absent without a result.",
+        "Whether the heuristics passed; absent if there is no result.",
     );
     for (kind, result) in [
         ("latest", results.latest),

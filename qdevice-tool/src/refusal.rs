@@ -19,7 +19,7 @@ pub(crate) fn refusal_of(error: anyhow::Error) -> Problem {
     let repeats = |step: &Step| matches!(step, Step::Again | Step::AgainOnEveryNode);
     match error.downcast_ref::<Problem>() {
         Some(problem) if problem.fix.steps().iter().any(repeats) => problem.clone(),
-        Some(_) | None => refusal(format!("{error:#}"), by_hand("correct that")),
+        Some(_) | None => refusal(format!("{error:#}"), by_hand("correct this problem")),
     }
 }
 

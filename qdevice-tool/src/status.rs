@@ -156,9 +156,11 @@ impl Summary {
         let mut remarks = Vec::new();
         if verdict.survives_loss_of_host && !verdict.missing.is_empty() {
             let missing = verdict.missing.join(". ");
-            remarks.push(format!("Do not reboot a host now. {missing}."));
+            remarks.push(format!("Do not reboot any host now. {missing}."));
         } else if verdict.survives_loss_of_host && verdict.survives == Some(false) {
-            remarks.push("While the disk of SBD answers, you can reboot any one host.".to_owned());
+            remarks.push(
+                "As long as the SBD disk is responding, you can reboot any one host.".to_owned(),
+            );
         }
         for text in &verdict.unchecked {
             if self.findings.iter().all(|shown| shown.text != *text) {
@@ -221,8 +223,8 @@ impl Summary {
     fn arbiter_table(&self, width: u16) -> String {
         let row = |arbiter: &Arbiter| {
             let vote = match (arbiter.vote, arbiter.state) {
-                (_, ConnectionState::Connected) if self.is_joining => "after the last join",
-                _ if !arbiter.counts => "does not count",
+                (_, ConnectionState::Connected) if self.is_joining => "once all nodes join",
+                _ if !arbiter.counts => "not active",
                 (Vote::Ack, ConnectionState::Connected) => "granted",
                 (Vote::Ack, _) => "last vote still valid",
                 (Vote::Nack, ConnectionState::Connected) => "refused",
@@ -236,7 +238,7 @@ impl Summary {
                 self.algorithm.map_or("-", Algorithm::word).to_owned(),
                 match arbiter.waits_seconds {
                     Some(seconds) if arbiter.counts => {
-                        format!("restarted, waits about {seconds} s")
+                        format!("restarted, waiting about {seconds} s")
                     }
                     Some(_) | None => vote.to_owned(),
                 },

@@ -23,7 +23,10 @@ pub(crate) fn node(report: &DeviceReport, width: u16) -> String {
     let mut rows = vec![
         ("Node", format!("{node} of cluster {}", report.cluster)),
         ("Health", judge(report, None).state.word().to_owned()),
-        ("Server", with_port(&report.server.host, report.server.port)),
+        (
+            "Arbiter",
+            with_port(&report.server.host, report.server.port),
+        ),
         ("State", link.state.word().to_owned()),
         ("Last echo reply", when(link.echo_reply_at_ms)),
         ("Algorithm", report.server.algorithm.word().to_owned()),

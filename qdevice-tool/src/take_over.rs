@@ -14,7 +14,7 @@ use tool_common::cli::Context;
 use tool_common::tool::Exit;
 
 /// The command asks this. The option `--take-over` only says it, because scripts use that.
-const WARNING: &str = "A take-over causes split brain if a missing node still runs and has the vote of the earlier arbiter.";
+const WARNING: &str = "A takeover causes split brain if a missing node is still running and has the vote of the previous arbiter.";
 
 /// Runs the option `--take-over`. The daemon names its own reasons against it.
 pub(crate) fn run_option(context: &Context, votequorum: Votequorum, request: &TextRequest) -> Exit {
@@ -54,19 +54,19 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
                 return Ok(());
             }
             Err(NoTakeOver::Unnecessary(arbiters)) => bail!(
-                "A take-over would not restore the quorum, because this node already counts the vote of {arbiters}. {}",
+                "A takeover would not restore quorum, because this node is already using the vote of {arbiters}. {}",
                 problem(&status)
             ),
             Err(why) => return Err(why.into()),
         }
         check_earlier_arbiters(daemon, &status, NewVote::OfConfiguredArbiters)?;
         change.confirm(WARNING)?;
-        let action = "Count the arbiters in corosync.conf without the missing nodes";
+        let action = "Activate the arbiters in corosync.conf without the missing nodes";
         let Some(_connection) = change.step(action, || order::give(daemon, "take-over"))? else {
             return Ok(());
         };
         change.note(
-            "Waiting until the votes of the earlier arbiter must have ended. Ctrl-C cancels the command.",
+            "Waiting to be sure that the previous arbiter's votes have expired. Press Ctrl-C to cancel.",
         );
         let waits_for_all = || {
             let view = votequorum.view();
@@ -80,7 +80,7 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
         })?;
         if !status.quorate || status.cast.vote != Vote::Ack {
             let health = judge(&status, votequorum.view().ok().as_ref());
-            bail!("The take-over has not brought the quorum. {health}");
+            bail!("The takeover did not restore quorum. {health}");
         }
         change.note("This node has the vote and is quorate.");
         Ok(())

@@ -37,7 +37,7 @@ pub(crate) fn of_config(config: &ClientConfig) -> Vec<Misfit> {
             connect_timeout,
             "longer than quorum.device.timeout",
             timeout,
-            "one unreachable address of the server costs the vote before the next one is tried",
+            "if one of the arbiter's addresses is unreachable, the vote is lost before the next address is tried",
         ),
         (
             has_heuristics && heuristics.timeout >= *timeout,
@@ -53,7 +53,7 @@ pub(crate) fn of_config(config: &ClientConfig) -> Vec<Misfit> {
             &heuristics.sync_timeout,
             "not shorter than quorum.device.sync_timeout",
             sync_timeout,
-            "a slow command costs the vote while a membership forms",
+            "a slow command causes the loss of the vote while a new membership is forming",
         ),
     ];
     let broken = rules.into_iter().filter(|rule| rule.0);
@@ -79,8 +79,8 @@ pub(crate) fn of_slow_link(report: &DeviceReport, view: &QuorumView) -> Option<M
         let is_late = slow > report.server.heartbeat_ms && arbiter > corosync;
         is_late.then(|| Misfit {
             text: format!(
-                "The link to {} is slow. If a node dies, the vote takes up to {arbiter} ms, but corosync waits only \
-                 {corosync} ms: the other nodes may lose quorum",
+                "The link to {} is slow. If a node dies, the vote takes up to {arbiter} ms, but corosync waits only {corosync} \
+                 ms, so the other nodes may lose quorum",
                 server.host
             ),
             edit: format!(

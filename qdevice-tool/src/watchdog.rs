@@ -33,17 +33,17 @@ pub(crate) fn shortfall(
         ) if fits(watchdog) => (
             false,
             format!(
-                "SBD may reset this node as soon as {disk} hangs. sbd has read that disk anew, after a failure or a change \
-                 of its header. If the timeout in the header was raised since sbd has started, sbd still has the old one"
+                "SBD may reset this node as soon as {disk} hangs. sbd has reread that disk after a failure or a change to its \
+                 header, but if the timeout in the header was raised after sbd started, sbd is still using the old value"
             ),
         ),
         Ok(Watchdog { seconds, disk, .. }) => (
             disk.is_none(),
             format!(
-                "SBD resets this node {}, because its watchdog timeout ({seconds} s) is shorter than \
+                "SBD will reset this node {}, because its watchdog timeout ({seconds} s) is shorter than \
                  quorum.device.sync_timeout ({sync} ms)",
                 disk.as_ref()
-                    .map_or("although nothing has failed".to_owned(), |disk| format!(
+                    .map_or("even if nothing has failed".to_owned(), |disk| format!(
                         "as soon as {disk} hangs"
                     ))
             ),
@@ -66,7 +66,7 @@ pub(crate) fn shortfall(
             Step::ByHand(format!("set stonith-timeout above {twice}")),
             Step::StopCluster,
             Step::ByHand(format!(
-                "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, also for each further disk"
+                "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, and repeat this for each additional disk"
             )),
             Step::StartCluster,
         ]),

@@ -92,7 +92,7 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
 pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
     match read(args) {
         Ok(Invocation::Run(_)) => Ok(()),
-        Ok(_) => Err("it only shows its help or its version".to_owned()),
+        Ok(_) => Err("these options only print the help or the version".to_owned()),
         Err(fault) => Err(fault.to_string()),
     }
 }
@@ -105,10 +105,7 @@ pub fn command() -> Command {
     )
     .after_help(EXAMPLES)
     .arg(flag("f", "Stay in the foreground and log to stderr too"))
-    .arg(flag(
-        "d",
-        "Log debug messages; -dd logs them with level info",
-    ))
+    .arg(flag("d", "Log debug messages; -dd logs them at info level"))
     .arg(valued(
         "S",
         "name=value",
@@ -120,7 +117,7 @@ pub fn command() -> Command {
 const EXAMPLES: &str = "\
 # Run in the foreground with debug messages
 corosync-qdevice -f -d
-# Find problems of this node and its configuration
+# Check this node and its configuration for problems
 corosync-qdevice-tool doctor";
 
 #[cfg(test)]

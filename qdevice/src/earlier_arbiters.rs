@@ -27,7 +27,7 @@ pub(crate) async fn check_lost(hosts: &[String], port: u16, cluster: &str) -> Re
         return Ok(());
     }
     Err(format!(
-        "The earlier arbiter still answers at {}, and can give its vote to the missing nodes. Both halves could then be \
+        "The previous arbiter is still responding at {}, and can give its vote to the missing nodes. Both halves could then be \
          quorate. Fix: stop corosync-qnetd there, and leave it off",
         answering.join(", ")
     ))

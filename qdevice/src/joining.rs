@@ -18,7 +18,7 @@ pub(crate) fn end_joining() {
         if let Err(error) = stored_file::remove(Path::new(JOINING_FILE)) {
             tell!(
                 Warning,
-                "Can't delete {JOINING_FILE}: {}. The next start will wait for all nodes again",
+                "Can't delete {JOINING_FILE}: {}. The daemon will wait for all nodes again the next time it starts",
                 Numbered(&error)
             );
         }

@@ -69,7 +69,7 @@ impl KeySource {
             Err(error) => {
                 tell!(
                     Warning,
-                    "No client certificate. Servers that require one will reject this node: {}",
+                    "No client certificate. Arbiters that require one will reject this node: {}",
                     with_remedy(&error, Side::Node, &self.dir)
                 );
                 None
@@ -110,7 +110,7 @@ impl KeySource {
     fn without_authority(&self, error: &CertError) -> Result<Loaded<NodeKeys>, CertError> {
         tell!(
             Warning,
-            "This node trusts no server, so it can only use one without TLS: {}",
+            "This node does not trust any arbiter, so it can only use one without TLS: {}",
             with_remedy(error, Side::Node, &self.dir)
         );
         let value = NodeKeys {
@@ -138,8 +138,7 @@ impl KeySource {
             let fix = enrol_command(&self.cluster.to_string(), "SERVER");
             tell!(
                 Warning,
-                "The certificate \"{}\" in {} is for the cluster {}, not for \"{}\". The server \
-                     will reject it. Fix: {}",
+                "The certificate \"{}\" in {} is for the cluster {}, not for \"{}\". The arbiter will reject it. Fix: {}",
                 self.nickname,
                 self.dir.display(),
                 names.join(", "),

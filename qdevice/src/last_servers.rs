@@ -60,7 +60,7 @@ impl LastServers {
         if self.list.bind(cmap, node) {
             tell!(
                 Notice,
-                "This node has other addresses than before, as a clone does. It forgets the arbiters that it has stored"
+                "This node's addresses have changed, as happens when a machine is cloned. Discarding the stored list of arbiters"
             );
         }
         if self.list != before && before.agreement.is_some() {
@@ -165,7 +165,7 @@ impl LastServers {
     }
 }
 
-const CONSEQUENCE: &str = "cannot agree with the others on a change of the servers";
+const CONSEQUENCE: &str = "cannot coordinate a change of arbiters with the other nodes";
 
 /// Replaces the file. The new one survives a power failure.
 fn write_durably(path: &Path, text: &[u8]) -> io::Result<()> {

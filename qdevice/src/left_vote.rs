@@ -21,7 +21,7 @@ pub(crate) fn store(lock_file: &str, vote: &LeftVote) -> bool {
         let (path, error) = (path.display(), Numbered(error));
         tell!(
             Warning,
-            "Can't write {path}: {error}. This restart withdraws the vote"
+            "Can't write {path}: {error}. The vote will be withdrawn during this restart"
         );
     }
     written.is_ok()
@@ -31,7 +31,10 @@ pub(crate) fn store(lock_file: &str, vote: &LeftVote) -> bool {
 pub(crate) fn take(lock_file: &str) -> Option<LeftVote> {
     let path = path(lock_file);
     let vote = stored_file::read(&path, LeftVote::from_text).unwrap_or_else(|reason| {
-        tell!(Warning, "{reason}. This restart withdraws the vote");
+        tell!(
+            Warning,
+            "{reason}. The vote will be withdrawn during this restart"
+        );
         None
     })?;
     fs::remove_file(&path).ok()?;

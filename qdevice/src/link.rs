@@ -171,7 +171,7 @@ impl Link {
             return;
         };
         if let Err(error) = framed.send_some().await {
-            tracing::debug!("Can't send the last message to the server: {error}");
+            tracing::debug!("Can't send the last message to the arbiter: {error}");
         }
     }
 

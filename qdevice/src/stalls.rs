@@ -32,7 +32,7 @@ impl Stalls {
                 ..Facts::default()
             };
             let text = format!(
-                "This daemon stood still for at least {length} ms: it did not run, or corosync did not answer"
+                "This daemon was stalled for at least {length} ms: either it was not scheduled or corosync did not respond"
             );
             tell_of(Level::Warning, &facts, &text);
         }

@@ -225,7 +225,7 @@ async fn wait_for_device(
     tell(
         Level::Notice,
         &format_args!(
-            "corosync has not loaded section quorum.device of {CONF} yet. Waiting up to {} s",
+            "corosync has not loaded the quorum.device section of {CONF} yet. Waiting up to {} s",
             DEVICE_PAUSE.as_secs() * u64::from(DEVICE_RETRIES)
         ),
     );
@@ -238,8 +238,8 @@ async fn wait_for_device(
         }
     }
     Err(error(format_args!(
-        "corosync has not loaded section quorum.device of {CONF}. Fix: run corosync-cfgtool -R. If that fails \
-         on a new node, run systemctl restart corosync there"
+        "corosync has not loaded the quorum.device section of {CONF}. Fix: run corosync-cfgtool -R. If that fails on a new \
+         node, run systemctl restart corosync there"
     )))
 }
 
@@ -359,8 +359,7 @@ async fn keys(
     let (first, follower) = loaded.map_err(|cause| {
         let cause = with_remedy(&cause, Side::Node, settings.net_nss_db_dir.as_ref());
         error(format_args!(
-            "Can't init nss: {cause}. If the server allows it, TLS can be \
-             disabled with quorum.device.net.tls: off"
+            "Can't init nss: {cause}. If the arbiter allows it, TLS can be disabled with quorum.device.net.tls: off"
         ))
     })?;
     let keys = Keys::of(&first, follower, certificate_events)

@@ -60,7 +60,7 @@ fn reason(report: &DeviceReport, vote: Vote, reason: VoteReason) -> String {
         cause.to_owned()
     } else {
         format!(
-            "it does not see {}, and {cause}",
+            "it has lost contact with {}, and {cause}",
             nodes(&report.names(), &absent)
         )
     }
@@ -72,6 +72,6 @@ fn lack_of_arbiters(servers: &[BackingServer]) -> &'static str {
     if servers.iter().any(refuses) {
         "an arbiter has not chosen its partition"
     } else {
-        "too few arbiters answer"
+        "too few arbiters are responding"
     }
 }

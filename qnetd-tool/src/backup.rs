@@ -16,10 +16,10 @@ use tool_common::tool::Exit;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupOptions {
-    /// The new file
+    /// Backup file to create
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// Stop this server for good, so that another machine can take its place
+    /// Stop this arbiter permanently to move it to another machine
     #[arg(long = "move")]
     relocate: bool,
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub(crate) struct BackupOptions {
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreOptions {
-    /// The backup, which may be compressed, or - for standard input
+    /// Backup file (may be compressed), or - for standard input
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     file: PathBuf,
     #[command(flatten)]
@@ -39,28 +39,29 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
     change::run(context, "backup", options.change, |change| {
         let (server, file) = (Installed::find(context)?, &options.file);
         if file == Path::new("-") {
-            let reason = "The output of this command is its report";
-            let fix = "for a pipe, run corosync-qnetd-certutil --backup -";
+            let reason = "This command cannot write the backup to standard output";
+            let fix = "to write to a pipe, run corosync-qnetd-certutil --backup -";
             bail!(Problem::by_hand(reason, fix));
         }
         if options.relocate {
             return relocate(&server, change, file);
         }
         let certificates = &server.certificates;
-        let action = format!("Write the identity of this server to {}", file.display());
+        let action = format!("Write this arbiter's identity to {}", file.display());
         let written = if certificates.is_own_backup(file) {
             certificates.check_usable()?;
             change.confirm(&format!(
-                "This replaces the earlier backup in {}.",
+                "This will overwrite the previous backup in {}.",
                 file.display()
             ))?;
             change.step(&action, || certificates.replace_backup(file))?
         } else if file.exists() {
             let reason = format!(
-                "{} already exists. It is no backup of this server, or has certificates or revocations that the server lacks",
+                "{} already exists, and either is not a backup of this arbiter or contains certificates or revocations that the \
+                 arbiter does not have",
                 file.display()
             );
-            bail!(Problem::by_hand(reason, "name another file"));
+            bail!(Problem::by_hand(reason, "choose a different file name"));
         } else {
             certificates.check_backup(file)?;
             change.step(&action, || certificates.backup(file))?
@@ -75,9 +76,10 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
 
 fn relocate(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
     server.certificates.check_relocate(file)?;
-    change.confirm("This server stops for good. Its clusters have no vote until you restore the file elsewhere.")?;
+    change.confirm("This arbiter will be stopped permanently. Its clusters will be without its vote until you restore the file \
+        on another machine.")?;
     let action = format!(
-        "Stop the server and move its identity to {}",
+        "Stop the arbiter and move its identity to {}",
         file.display()
     );
     if let Some(moved) = change.step(&action, || server.certificates.relocate(file))? {
@@ -100,16 +102,17 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
         let restore = "run --rm -i --volumes-from CONTAINER --entrypoint corosync-qnetd-certutil IMAGE --restore - <FILE";
         let [stop, start] = ["stop", "start"].map(|action| supervisor.command(action, QNETD.0));
         bail!(Problem::by_hand(
-            "The server must stop for this, which would end this container",
+            "Restoring a backup requires stopping the arbiter, which would terminate this container",
             format!("on the host, run {stop} && {} {restore}; {start}", engine())
         ));
     }
     let backup = server.certificates.check_restore(file)?;
-    let danger = "If this server takes the name or address of the one that wrote the file, that one must stay off. Otherwise both \
-                  halves of a cluster can get a vote.";
+    let danger = "If this arbiter takes over the name or address of the one that was backed up, the original must stay off. \
+        Otherwise both halves of a cluster can get a vote.";
     if has_nodes || server.has_left_clusters() || server.may_have_nodes()? {
         change.confirm(&format!(
-            "{danger}\nThis server has had nodes. They lose their vote if the file has another CA, or lists them as revoked."
+            "{danger}\nNodes have already used this arbiter. They will lose their vote if the backup contains a different CA or \
+             lists them as revoked."
         ))?;
     } else {
         change.warn(danger)?;
@@ -118,26 +121,26 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     if was_running {
         QNETD.stop(change)?;
     }
-    let action = format!("Restore the identity in {}", file.display());
+    let action = format!("Restore the identity from {}", file.display());
     let restored = change.step(&action, || server.certificates.restore(&backup));
     // A server that has run also runs after a failure.
     if was_running || restored.is_ok() && QNETD.is_enabled()? {
         server.start(change)?;
     } else if restored.is_ok() {
-        change.note("corosync-qnetd does not start at boot on this machine, so start it yourself.");
+        change.note("corosync-qnetd is not enabled at boot on this machine, so you need to start it manually.");
     }
     match restored? {
         Some(Restored::Merged(merged)) => change.note(&merged.to_string()),
         Some(Restored::Replaced { old: Some(old) }) => change.note(&format!(
-            "The database that was here is now in {}.",
+            "The previous database has been moved to {}.",
             old.display()
         )),
         Some(Restored::Replaced { old: None }) | None => {}
     }
     server.check_revocations(change);
     change.note(
-        "The file has no options, such as -s req, and no hooks. If the nodes do not know this server by its address yet, \
-         run corosync-qdevice-tool arbiters set with the addresses of all arbiters on every node.",
+        "The backup does not include hooks or options such as -s req. If the nodes are not configured with this arbiter's \
+         address yet, run corosync-qdevice-tool arbiters set on every node, listing the addresses of all arbiters.",
     );
     Ok(())
 }
@@ -148,8 +151,8 @@ fn has_plain_nodes(server: &Installed) -> Result<bool> {
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
     if nodes.any(|node| node.protection != Protection::Plain) {
         bail!(Problem::by_hand(
-            "This server already serves clusters, so it stays as it is",
-            "run corosync-qnetd-tool status to see them. If they wait for this backup, stop corosync-qnetd, and run this command again"
+            "Clusters are already using this arbiter, so nothing was changed",
+            "run corosync-qnetd-tool status to list them. If they need this backup, stop corosync-qnetd and run this command again"
         ));
     }
     Ok(!list.clusters.is_empty())

@@ -16,7 +16,7 @@ use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenCommand {
-    /// The cluster, as cluster_name in its corosync.conf
+    /// Cluster name (cluster_name in corosync.conf)
     #[arg(value_name = "CLUSTER")]
     #[expect(clippy::doc_markdown, reason = "the comment is the text of --help")]
     cluster: String,
@@ -31,7 +31,7 @@ pub(crate) struct TokenCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenOptions {
-    /// Address at which the nodes reach this server, with :PORT if needed
+    /// Address the nodes use for this arbiter, with :PORT if needed
     #[arg(long, value_name = "HOST", value_parser = option_values::host)]
     host: Option<(String, u16)>,
     /// Lifetime of the token, such as 30m or 2d
@@ -44,11 +44,11 @@ pub(crate) struct TokenOptions {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertsCommand {
-    /// List the certificates of the server and of all clusters
+    /// List the certificates of the arbiter and of all clusters
     List,
-    /// Renew the server's certificate, or those of a cluster
+    /// Renew the arbiter's certificate or a cluster's certificates
     Renew {
-        /// Print the line that gives each node of this cluster a new certificate
+        /// Print the command that renews this cluster's node certificates
         #[arg(value_name = "CLUSTER")]
         cluster: Option<String>,
         #[command(flatten)]
@@ -65,13 +65,13 @@ pub(crate) struct RevokeOptions {
     /// Revoke all certificates and tokens of this cluster
     #[arg(value_name = "CLUSTER", required_unless_present = "fingerprint")]
     cluster: Option<String>,
-    /// Revoke only the certificates of this node, and all tokens
+    /// Revoke only this node's certificates, along with all tokens
     #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     node: Option<String>,
     /// Revoke only the tokens
     #[arg(long, conflicts_with = "node")]
     tokens: bool,
-    /// Revoke the certificate with this SHA-256, as certs list shows it
+    /// Revoke the certificate with this fingerprint (see certs list)
     #[arg(long, value_name = "SHA256", conflicts_with_all = ["cluster", "node", "tokens"], value_parser = option_values::fingerprint)]
     fingerprint: Option<Fingerprint>,
     #[command(flatten)]
@@ -98,7 +98,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
             ServerCertificates::check_create(server.daemon())?;
             server.create_dir(change)?;
             let create = || server.certificates.create();
-            change.step("Create the CA and the certificate of this server", create)?;
+            change.step("Create the CA and the arbiter's certificate", create)?;
         }
         if !server.is_running() {
             QNETD.enable(change)?;
@@ -113,8 +113,8 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
 /// The database does not know clusters without TLS, or those that have joined after its backup. But scripts rightly create a
 /// database and then run `token`, so they get only a warning unless something shows that the server has served.
 fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
-    let danger = "This command starts corosync-qnetd, which may have served clusters before. Go on only if no other arbiter has \
-                  taken its place, and no node has forced its quorum. Otherwise both halves of a cluster can get a vote.";
+    let danger = "This command starts corosync-qnetd, which clusters may have used before. Continue only if no other arbiter \
+        has replaced it and quorum has not been forced on any node. Otherwise both halves of a cluster can get a vote.";
     if server.may_have_nodes()? {
         change.confirm(danger)?;
     } else if !server.is_new() {
@@ -167,8 +167,8 @@ fn issue(
     change.detail("token", issued.token.as_str());
     change.detail("expires", issued.expires.as_str());
     change.note(&format!(
-        "It works until {}, for up to {} nodes. They connect to {}.\nIf they reach this server by another address, add \
-         --host.\nRun this line on each node, as root:",
+        "The token is valid until {} for up to {} nodes, which will connect to {}.\nIf they reach this arbiter at a different \
+         address, add --host.\nRun this command as root on each node:",
         issued.expires, request.uses, issued.address
     ));
     change.note(&format!(
@@ -225,17 +225,18 @@ fn renew(
     let Some(cluster) = cluster else {
         server.certificates.check_usable()?;
         let renew = || server.certificates.renew();
-        if let Some(end) = change.step("Renew the certificate of this server", renew)? {
+        if let Some(end) = change.step("Renew the arbiter's certificate", renew)? {
             change.note(&format!(
-                "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections. That of the C \
-                 package must be restarted."
+                "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections automatically, \
+                 but the C version must be restarted."
             ));
         }
         return Ok(());
     };
     if !server.certificates.is_enrolled(cluster)? {
-        let reason = format!("This server has signed no certificate for cluster \"{cluster}\"");
-        let fix = "run corosync-qnetd-tool certs list for the names of the clusters";
+        let reason =
+            format!("This arbiter has not signed any certificates for cluster \"{cluster}\"");
+        let fix = "run corosync-qnetd-tool certs list to see the cluster names";
         bail!(Problem::by_hand(reason, fix));
     }
     let request = options.request(server, cluster, Uniqueness::MayBeEnrolled)?;
@@ -256,7 +257,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         (Some(cluster), Some(node), _) => Revocation::Node { cluster, node },
         (Some(cluster), None, _) => Revocation::Cluster(cluster),
         (None, _, Some(fingerprint)) => Revocation::Fingerprint(fingerprint),
-        (None, _, None) => bail!("Name a cluster, or a certificate with --fingerprint"),
+        (None, _, None) => bail!("Specify a cluster, or select a certificate with --fingerprint"),
     };
     let selected = certificates.select(&revocation)?;
     if let Revocation::Node { cluster, node } = &revocation {
@@ -264,7 +265,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         check_uses_own_key(server, cluster, node)?;
     }
     let mut danger = vec![format!(
-        "A node with one of these certificates loses the vote of this server within seconds, and needs a new token:\n  {}",
+        "Any node that uses one of these certificates will lose this arbiter's vote within seconds and will need a new token:\n  {}",
         selected.join("\n  ")
     )];
     danger.extend(certificates.danger_to_other_nodes(&revocation, server.daemon())?);
@@ -273,7 +274,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         danger.extend(without_effect(&status).map(str::to_owned));
     } else if server.is_running() {
         danger.push(
-            "But the running server seems to be the C program, which ignores revocations."
+            "However, the running arbiter appears to be the C version, which ignores revocations."
                 .to_owned(),
         );
     }
@@ -289,7 +290,7 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
     // Only now, so that an unknown certificate does not keep the others and the tokens valid.
     certificates.check_connected(&revocation, server.daemon())?;
     change
-        .note("Unless the server runs with -s req and -c on, it also admits nodes that show no certificate.");
+        .note("Unless the arbiter is run with -s req and -c on, it also accepts nodes that do not present a certificate.");
     Ok(())
 }
 
@@ -297,7 +298,8 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
 fn without_effect(status: &ServerReport) -> Option<&'static str> {
     let asks = status.tls != TlsSupport::Unsupported && status.client_certificate_required;
     (!asks).then_some(
-        "But this server asks for no certificates, so it still admits these nodes until you set the options -s req -c on.",
+        "However, this arbiter does not ask for certificates, so it will keep accepting these nodes until you set the options \
+         -s req -c on.",
     )
 }
 
@@ -335,14 +337,14 @@ fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<(
         Some((_, owner)) if owner == node => return Ok(()),
         Some((_, owner)) => (format!("the key of {owner}"), owner),
         None => (
-            "the key of the whole cluster".to_owned(),
+            "a key shared by the whole cluster".to_owned(),
             "every other node".to_owned(),
         ),
     };
-    let reason = format!("{node} uses {key}, so this would not lock it out");
+    let reason = format!("{node} uses {key}, so this command would not lock it out");
     let fix = format!(
-        "run corosync-qnetd-tool certs renew {}, and the command that it prints on {users}. Restart corosync-qdevice there. \
-         Then run corosync-qnetd-tool certs revoke --fingerprint {used}, and this command again",
+        "run corosync-qnetd-tool certs renew {}, then run the printed command on {users} and restart corosync-qdevice there. \
+         Finally, run corosync-qnetd-tool certs revoke --fingerprint {used} and repeat this command",
         shell_word(cluster)
     );
     bail!(Problem::by_hand(reason, fix))

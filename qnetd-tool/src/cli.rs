@@ -19,7 +19,7 @@ use tool_common::tool::Tool;
 /// The cluster that a report is about. `-c` is accepted too, because the options of the C tool have it.
 #[derive(Debug, Args)]
 pub(crate) struct OneCluster {
-    /// The cluster; not needed if only one is connected
+    /// Cluster name (optional if only one is connected)
     #[arg(value_name = "CLUSTER")]
     cluster: Option<OsString>,
     #[arg(
@@ -54,7 +54,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         timeout: TimeoutOption,
     },
-    /// Find problems of the server and their fixes
+    /// Diagnose problems with the arbiter and suggest fixes
     Doctor,
     /// List the connected nodes with their rings and votes
     Nodes {
@@ -76,13 +76,13 @@ pub(crate) enum Command {
     },
     /// Predict who gets the vote after a split
     WhatIf {
-        /// The partitions, such as 1,2/db3,db4
+        /// Partitions by node id or name, such as 1,2/db3,db4
         #[arg(value_name = "PARTITIONS", required = true)]
         partitions: Vec<OsString>,
-        /// These nodes also lose the server
+        /// Nodes that also lose contact with the arbiter
         #[arg(long, value_name = "NODES")]
         without: Option<OsString>,
-        /// The cluster; not needed if only one is connected
+        /// Cluster name (optional if only one is connected)
         #[arg(short, long, value_name = "CLUSTER")]
         cluster: Option<OsString>,
     },
@@ -90,22 +90,22 @@ pub(crate) enum Command {
     Security,
     /// Show events as they happen
     Watch,
-    /// Let the daemon run its hooks for a test, such as a test mail
+    /// Test the daemon's hooks, for example by sending an email
     TestHooks,
     /// Print or serve metrics
     Metrics(MetricsOptions),
-    /// Print the line with which the nodes of a cluster join
+    /// Print the command that a cluster's nodes run to join
     Token(TokenCommand),
     /// List, renew or revoke certificates
     Certs {
         #[command(subcommand)]
         command: Option<CertsCommand>,
     },
-    /// Write the keys and certificates of this server to a file
+    /// Back up the arbiter's keys and certificates to a file
     Backup(BackupOptions),
-    /// Take the keys and certificates from a backup
+    /// Restore the keys and certificates from a backup
     Restore(RestoreOptions),
-    /// Stop waiting for nodes that are down, after a change of the server
+    /// Stop waiting for offline nodes after replacing an arbiter
     TakeOver {
         /// The cluster
         #[arg(value_name = "CLUSTER")]
@@ -113,7 +113,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Stop reporting a lost cluster that no longer uses this server
+    /// Stop reporting a lost cluster that no longer uses this arbiter
     Forget {
         /// The cluster
         #[arg(value_name = "CLUSTER")]
@@ -140,7 +140,7 @@ impl Commands for Command {
         unreachable: "Can't connect to qnetd socket (is QNetd running?)",
         unanswered: 2,
     };
-    const ABOUT: &str = "Shows and manages the arbiter corosync-qnetd on this machine.";
+    const ABOUT: &str = "Monitors and manages the arbiter (corosync-qnetd) on this machine.";
     const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {

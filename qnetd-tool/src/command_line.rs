@@ -104,22 +104,22 @@ pub(crate) const NAME: &str = "corosync-qnetd-tool";
 
 /// Examples for `--help` and the manual page.
 pub(crate) const EXAMPLES: &str = "\
-# Add a cluster: prints the line to run on each of its nodes
+# Add a cluster: prints the command to run on each of its nodes
 corosync-qnetd-tool token CLUSTER
-# Is every cluster quorate, and does it keep the vote if a node fails?
+# Is every cluster quorate, and will it keep the vote if a node fails?
 corosync-qnetd-tool status
-# What is wrong on the server, and how is it fixed?
+# What is wrong with the arbiter, and how do I fix it?
 corosync-qnetd-tool doctor
 # Why does this partition have the vote?
 corosync-qnetd-tool explain CLUSTER
-# Who gets the vote if nodes 1 and 2 lose db3 and db4? Ids and names work
+# Who gets the vote if nodes 1 and 2 lose contact with db3 and db4?
 corosync-qnetd-tool what-if 1,2/db3,db4 -c CLUSTER
 # Follow the votes of all clusters
 corosync-qnetd-tool watch";
 
 /// Returns the options of the tool. The parser, the completions and the manual page use them.
 pub fn options() -> clap::Command {
-    let about = "Shows the clusters of corosync-qnetd, who has the vote, and why.";
+    let about = "Shows the clusters that use corosync-qnetd, which nodes have the vote, and why.";
     let reports = program(NAME, about)
         .after_help(EXAMPLES)
         .next_help_heading("Reports")
@@ -128,9 +128,9 @@ pub fn options() -> clap::Command {
         .arg(valued(
             "c",
             "name",
-            "Cluster; not needed if only one is connected",
+            "Cluster name (optional if only one is connected)",
         ))
-        .arg(word(DOCTOR, "Find problems of the server and their fixes"))
+        .arg(word(DOCTOR, "Diagnose problems and suggest fixes"))
         .arg(word(EXPLAIN, "Explain who has the vote and why"))
         .arg(word(HISTORY, "Show the latest decisions"))
         .arg(valued_word(
@@ -141,7 +141,7 @@ pub fn options() -> clap::Command {
         .arg(valued_word(
             WITHOUT,
             "nodes",
-            "With --what-if: nodes that lose the server",
+            "With --what-if: nodes cut off from the arbiter",
         ))
         .arg(word(
             SECURITY,
@@ -149,7 +149,7 @@ pub fn options() -> clap::Command {
         ))
         .arg(word(
             TAKE_OVER,
-            "Replace a server that no longer runs (with -c)",
+            "Take over from a stopped arbiter (with -c)",
         ));
     with_common_options(reports)
 }

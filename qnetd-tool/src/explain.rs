@@ -12,7 +12,7 @@ pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> Str
     let names = &cluster.map(ClusterReport::names).unwrap_or_default();
     let Some(cluster) = cluster else {
         return format!(
-            "No node of cluster \"{}\" is connected to this server.\n{}{}",
+            "No node of cluster \"{}\" is connected to this arbiter.\n{}{}",
             history.cluster,
             latest_decisions(names, history),
             failures(names, history)
@@ -65,7 +65,8 @@ fn introduction(names: &NodeNames, cluster: &ClusterReport) -> String {
 /// States which nodes may cast the vote, and when one of them last got ACK.
 fn holders(names: &NodeNames, cluster: &ClusterReport, history: &History) -> String {
     if cluster.awaits_nodes {
-        return "The vote of this server does not count yet, because the cluster had another server before.".to_owned();
+        return "This arbiter is not active yet, because the cluster previously used another one."
+            .to_owned();
     }
     let holders: Vec<NodeId> = match cluster.algorithm {
         Algorithm::Test => nodes_where(cluster, |node| node.ruling == Some(Vote::Ack)),
@@ -93,7 +94,7 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
     match &decision.finding {
         Finding::NotJudged => "No decision yet.".to_owned(),
         Finding::Unsettled => format!(
-            "No decision yet, because the reports of the nodes do not match: {}.",
+            "No decision yet, because the nodes' reports do not match: {}.",
             disagreement(names, &decision.inputs)
         ),
         Finding::Nobody => format!(
@@ -124,12 +125,12 @@ fn why_nobody(cluster: &ClusterReport, decision: &Decision) -> &'static str {
         is_configured && input.membership.len() * 2 >= input.configured as usize
     };
     if cluster.awaits_nodes {
-        "a node that is not connected may still get it from the other server."
+        "a disconnected node may still be getting it from the previous arbiter."
     } else if cluster.algorithm == Algorithm::FfSplit && !decision.inputs.iter().any(has_half) {
-        "each has less than half of the configured nodes, or too few of them are connected."
+        "each has fewer than half of the configured nodes, or too few of its nodes are connected."
     } else {
-        "other nodes have reported another node list, and may be quorate by it. If those nodes are off and stay off, \
-         restart corosync-qnetd, which then forgets their list."
+        "other nodes have reported a different node list and may be quorate according to it. If those nodes are powered off and \
+         will stay off, restart corosync-qnetd to discard their list."
     }
 }
 
@@ -147,19 +148,19 @@ fn state(names: &NodeNames, cluster: &ClusterReport, node: &NodeReport) -> Optio
     }
     if node.may_cast {
         return Some(format!(
-            "{this} may still cast the vote: it has not confirmed the NACK yet."
+            "{this} may still be casting the vote, because it has not confirmed the NACK yet."
         ));
     }
     if let (Some(waits), true) = (cluster.waits_for, is_winner) {
         return Some(format!(
-            "{this} waits for the vote until {}: disconnected {} may still cast it.",
+            "{this} has to wait for the vote until {}, because {} is disconnected and may still be casting it.",
             words::local(waits.until_ms),
             names.phrase(waits.node)
         ));
     }
     if is_winner && cluster.algorithm != Algorithm::Test {
         return Some(format!(
-            "{this} waits for the vote until all other nodes have confirmed their NACK."
+            "{this} has to wait for the vote until all other nodes have confirmed their NACK."
         ));
     }
     (node.ruling == Some(Vote::Nack)).then(|| format!("{this} does not get the vote."))
@@ -279,7 +280,7 @@ fn failures(names: &NodeNames, history: &History) -> String {
     if lines.is_empty() {
         lines
     } else {
-        format!("Last failures:\n{lines}")
+        format!("Recent failures:\n{lines}")
     }
 }
 
@@ -303,7 +304,7 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
             String::new()
         } else {
             let who = words::nodes(names, &answer.unreachable);
-            format!(", and {who} did not reach this server")
+            format!(", and {who} could not reach this arbiter")
         }
     )];
     let outcome = &answer.outcome;
@@ -354,13 +355,13 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
     }
     if !answer.assumed.is_empty() {
         lines.push(format!(
-            "{} not connected now; assumed to be configured like the others, without heuristics.",
+            "{} not connected, so the simulation uses the other nodes' configuration, without heuristics.",
             words::sentence(&words::nodes(names, &answer.assumed))
                 + words::verb(&answer.assumed, " is", " are")
         ));
     }
     lines.push(
-        "Assumes that heuristics results do not change and that votes of disconnected nodes have expired."
+        "The simulation assumes that heuristics results do not change and that the votes of disconnected nodes have expired."
             .to_owned(),
     );
     lines.join("\n") + "\n"
@@ -401,7 +402,7 @@ mod tests {
         let text = cluster(None, &serde_json::from_value(history).unwrap());
         let end = "  192.0.2.1: TLS handshake failed: its authority is unknown\n";
         assert!(
-            text.contains("\nLast failures:\n") && text.ends_with(end),
+            text.contains("\nRecent failures:\n") && text.ends_with(end),
             "{text}"
         );
     }

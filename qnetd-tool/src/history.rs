@@ -7,7 +7,10 @@ use tool_common::words;
 /// Lists the decisions about a cluster.
 pub(super) fn of_cluster(names: &NodeNames, history: &History) -> String {
     if history.decisions.is_empty() {
-        return format!("No decision about cluster \"{}\" yet.\n", history.cluster);
+        return format!(
+            "No decisions have been made for cluster \"{}\" yet.\n",
+            history.cluster
+        );
     }
     let decisions = history.decisions.iter();
     decisions.map(|one| decision(names, one)).collect()

@@ -51,7 +51,7 @@ impl Installed {
             certificates: ServerCertificates::at(dir.clone()),
             database: dir,
             listener: Listener::of(&options)
-                .context("The option -p of corosync-qnetd is not a port")?,
+                .context("The -p option of corosync-qnetd is not a valid port number")?,
             state_file: settings.state_file.into(),
             is_plain: options
                 .value('s')
@@ -96,7 +96,7 @@ impl Installed {
             return Ok(());
         };
         if let Some(user) = QNETD.user() {
-            let action = format!("Create {} for the user of corosync-qnetd", dir.display());
+            let action = format!("Create {} for the corosync-qnetd user", dir.display());
             change.step(&action, || Ok(create_dir_for(dir, user)?))?;
         }
         Ok(())
@@ -105,8 +105,9 @@ impl Installed {
     /// Warns that no node can join a server without TLS.
     pub(crate) fn check_tls(&self, change: &mut Change) {
         if self.is_plain {
-            let reason = "Warning: corosync-qnetd has the option -s off, but join needs TLS";
-            let fix = "remove that option, and restart the server before a node uses the token.";
+            let reason =
+                "Warning: corosync-qnetd is configured with -s off, but joining requires TLS";
+            let fix = "remove that option and restart the arbiter before using the token.";
             change.note(&Problem::by_hand(reason, fix).to_string());
         }
     }
@@ -123,7 +124,7 @@ impl Installed {
         QNETD.start(change)?;
         if !change.is_dry_run() && !self.is_running() {
             let reason = format!(
-                "corosync-qnetd does not answer on {}",
+                "corosync-qnetd is not responding on {}",
                 self.socket.display()
             );
             bail!(Problem::by_hand(reason, "run corosync-qnetd-tool doctor"));

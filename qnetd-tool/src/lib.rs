@@ -83,5 +83,4 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
     })
 }
 
-const WITHOUT_DAEMON: &str =
-    "All clusters lose this arbiter. A partition that needs its vote loses its quorum.";
+const WITHOUT_DAEMON: &str = "All clusters will lose this arbiter, and any partition that depends on its vote will lose quorum.";

@@ -71,7 +71,7 @@ fn server(page: &mut Page, status: &ServerReport) {
     .add(&[], status.revoked_certificates);
     page.gauge(
         "corosync_qnetd_event_loop_lag_seconds",
-        "Delay before the server handled this request.",
+        "Delay before the arbiter handled this request.",
     )
     .add(&[], Seconds(status.event_loop_lag_ms));
     let mut ends = page.gauge("corosync_qnetd_certificate_not_after_seconds", NOT_AFTER);
@@ -91,7 +91,7 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
     }
     let mut ended = page.counter(
         "corosync_qnetd_client_disconnects",
-        "Closed connections of nodes.",
+        "Node connections that have been closed.",
     );
     for cluster in clusters {
         for (reason, number) in &cluster.counts.disconnects {
@@ -104,21 +104,22 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
         .collect();
     let mut holders = page.gauge(
         "corosync_qnetd_cluster_vote_holders",
-        "Nodes of the cluster that have the vote; 0 while they do not count this server.",
+        "Number of nodes in the cluster that have the vote; 0 while this arbiter is not active for the cluster.",
     );
     for (cluster, verdict) in &verdicts {
         holders.add_of(cluster, &[], verdict.holders);
     }
     let mut keeps = page.gauge(
         "corosync_qnetd_cluster_keeps_vote",
-        "Whether the cluster keeps the vote of this server if any one node fails. Only a node knows whether that is a quorum.",
+        "Whether the cluster would keep this arbiter's vote if any one node failed. Only the nodes can tell whether that is \
+         enough for quorum.",
     );
     for (cluster, verdict) in &verdicts {
         keeps.add_of(cluster, &[], u8::from(verdict.keeps_vote));
     }
     let mut configured = page.gauge(
         "corosync_qnetd_cluster_configured_nodes",
-        "Configured nodes of the cluster.",
+        "Number of nodes configured in the cluster.",
     );
     for cluster in clusters {
         let most = cluster.nodes.iter().map(|node| node.configured.len()).max();
@@ -129,14 +130,14 @@ fn clusters(page: &mut Page, clusters: &[ClusterReport]) {
 fn alarms(page: &mut Page, status: &ServerReport) {
     let mut lost = page.gauge(
         "corosync_qnetd_cluster_lost",
-        "A cluster that has used this server, and has no connected node now.",
+        "A cluster that has used this arbiter but currently has no connected nodes.",
     );
     for cluster in &status.lost_clusters {
         lost.add_named(&cluster.name, cluster.name_hex.as_deref(), &[], 1);
     }
     let mut unstable = page.gauge(
         "corosync_qnetd_cluster_unstable",
-        "A cluster with a problem that keeps returning.",
+        "A cluster with a recurring problem.",
     );
     for cluster in &status.unstable_clusters {
         unstable.add_named(&cluster.name, cluster.name_hex.as_deref(), &[], 1);
@@ -169,7 +170,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     }
     let mut votes = page.gauge(
         "corosync_qnetd_client_vote",
-        "Last vote sent to a node; ack and nack stay until they change.",
+        "Last vote sent to a node; ack and nack remain in effect until they are changed.",
     );
     for (cluster, node) in all() {
         let vote = last_vote(node);
@@ -188,7 +189,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
     }
     let mut quorate = page.gauge(
         "corosync_qnetd_client_quorate",
-        "Whether the partition of a node has quorum.",
+        "Whether a node's partition has quorum.",
     );
     for (cluster, node) in all() {
         if let Some(is_quorate) = node.quorate {

@@ -64,7 +64,7 @@ fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
         Some(cause)
             if is_stopped(fault) && ![silence.code, Code::CheckFailed].contains(&cause.code) =>
         {
-            let remedy = Some(by_hand("follow the next fix"));
+            let remedy = Some(by_hand("see the fix for the next problem"));
             vec![Finding { remedy, ..silence }, cause.clone()]
         }
         Some(_) | None => vec![silence],
@@ -143,15 +143,15 @@ impl<'a> Cluster<'a> {
         };
         if self.keeps_vote {
             format!(
-                "Cluster \"{name}\" {state}, and keeps the vote of this arbiter if any one node fails."
+                "Cluster \"{name}\" {state} and will keep this arbiter's vote if any one node fails."
             )
         } else if self.has_vote {
             let more = if self.missing.is_empty() { "" } else { " more" };
             format!(
-                "Cluster \"{name}\" {state}, but can LOSE THE VOTE of this arbiter if one{more} node fails."
+                "Cluster \"{name}\" {state}, but can LOSE THE VOTE from this arbiter if one{more} node fails."
             )
         } else {
-            format!("Cluster \"{name}\" {state}, but has NO VOTE of this arbiter.")
+            format!("Cluster \"{name}\" {state}, but has NO VOTE from this arbiter.")
         }
     }
 
@@ -213,7 +213,7 @@ impl<'a> Cluster<'a> {
 
 fn vote(node: &NodeReport) -> &'static str {
     match node.last_vote() {
-        _ if node.joining => "after the last join",
+        _ if node.joining => "once all nodes join",
         Some(Vote::Ack) => "granted",
         Some(Vote::Nack) => "refused",
         Some(Vote::AskLater | Vote::WaitForReply | Vote::NoChange) | None => "undecided",
@@ -259,7 +259,8 @@ impl<'a> Summary<'a> {
             return problems;
         };
         if self.findings.len() > MAX_FINDINGS {
-            problems += "There are more problems: corosync-qnetd-tool doctor lists all.\n";
+            problems +=
+                "There are more problems. Run corosync-qnetd-tool doctor to list them all.\n";
         }
         let details = match &self.clusters[..] {
             [only] => only.node_table(screen.width),
@@ -268,14 +269,14 @@ impl<'a> Summary<'a> {
         let of_nodes = if self.clusters.is_empty() {
             ""
         } else {
-            "To see whether a cluster survives a failure, run corosync-qdevice-tool status on its nodes.\n"
+            "To see whether a cluster would survive a failure, run corosync-qdevice-tool status on its nodes.\n"
         };
         let sections = [
             self.headline(screen),
             problems,
             screen.paint(&details),
             format!(
-                "This arbiter listens on {}.\n{of_nodes}",
+                "This arbiter is listening on {}.\n{of_nodes}",
                 address::shown(listen)
             ),
         ];
@@ -326,11 +327,11 @@ impl<'a> Summary<'a> {
             ([only], ..) => only.verdict(),
             (_, 0, 0) => {
                 format!(
-                    "All {all} clusters are quorate, and keep the vote of this arbiter if any one node fails."
+                    "All {all} clusters are quorate and will keep this arbiter's vote if any one node fails."
                 )
             }
             (_, 0, fragile) => format!(
-                "All {all} clusters are quorate, but {fragile} of them can be without the vote of this arbiter if one node fails."
+                "All {all} clusters are quorate, but {fragile} of them could be left without this arbiter's vote if one node fails."
             ),
             (_, blocked, _) => format!("There is NO QUORUM in {blocked} of {all} clusters."),
         }
@@ -348,7 +349,9 @@ impl<'a> Summary<'a> {
         let text = table_unless_empty(width, &header, rows.collect());
         match self.clusters.len().saturating_sub(MAX_CLUSTERS) {
             0 => text,
-            more => format!("{text}... and {more} more: corosync-qnetd-tool nodes lists all.\n"),
+            more => format!(
+                "{text}... and {more} more. Run corosync-qnetd-tool nodes to list them all.\n"
+            ),
         }
     }
 }
@@ -385,7 +388,7 @@ mod tests {
         );
         assert!(half.contains("east3, east4  refused"), "{half}");
         clusters[0].algorithm = Algorithm::Lms;
-        assert!(text(&clusters[..1]).contains("is quorate, and keeps the vote"));
+        assert!(text(&clusters[..1]).contains("is quorate and will keep this arbiter's vote"));
     }
 
     #[test]
@@ -398,7 +401,10 @@ mod tests {
                 .filter_map(|one| one.remedy.map(String::from))
                 .collect()
         };
-        assert_eq!(fixes(&cause), ["follow the next fix", "unmask"]);
+        assert_eq!(
+            fixes(&cause),
+            ["see the fix for the next problem", "unmask"]
+        );
         let itself = without_report(DAEMON, &stopped);
         assert_eq!(
             fixes(&itself),

@@ -22,12 +22,12 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
         let Some(cluster) = reports::connected(daemon, name)? else {
             bail!(Problem::by_hand(
                 "No node of this cluster is connected",
-                "run corosync-qnetd-tool status for the names of the clusters, or corosync-qdevice-tool doctor on a node"
+                "run corosync-qnetd-tool status to see the cluster names, or run corosync-qdevice-tool doctor on a node"
             ));
         };
         if !cluster.awaits_nodes {
             change.note(
-                "This server already decides about the cluster, so there is nothing to take over here. If a node has no \
+                "This arbiter is already active for the cluster, so there is nothing to take over here. If a node has no \
                  quorum, run corosync-qdevice-tool doctor on that node.",
             );
             return Ok(());
@@ -36,9 +36,9 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
             bail!(ClusterReport::TAKE_OVER_ON_NODE);
         }
         change.confirm(&format!(
-            "This server will give the vote without {}. That causes split brain if the earlier server still runs and \
-             a missing node reaches it. It is safer to run corosync-qdevice-tool take-over on a node, which first checks \
-             whether the earlier server answers.",
+            "This arbiter will grant the vote without waiting for {}. This causes split brain if the previous arbiter is still \
+             running and a missing node can reach it. It is safer to run corosync-qdevice-tool take-over on a node, because \
+             that command first checks whether the previous arbiter responds.",
             words::nodes(&cluster.names(), &cluster.missing())
         ))?;
         let request = TextRequest {
@@ -52,7 +52,7 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
             Ok(reply)
         };
         if !change.is_dry_run() {
-            change.wait_for("Until the nodes use this server");
+            change.wait_for("Until the nodes use this arbiter");
         }
         if let Some(reply) = change.step(&action, take_over)? {
             change.note(reply.trim_end());
@@ -78,7 +78,7 @@ fn wait_for_effect(daemon: Source<'_>, before: &ClusterReport) -> anyhow::Result
         thread::sleep(PAUSE);
     }
     bail!(Problem::by_hand(
-        "The nodes still do not use this server",
+        "The nodes are still not using this arbiter",
         "run corosync-qdevice-tool doctor on a node that is up"
     ))
 }

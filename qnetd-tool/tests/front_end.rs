@@ -51,7 +51,7 @@ fn two_operations_never_stop_the_daemon() {
         "-s --explain",
         "--watch --history",
     ] {
-        expect(line, "are two operations", 1);
+        expect(line, "cannot be used together", 1);
     }
     expect("doctor -H", "unexpected argument '-H'", 1);
     for line in ["-l -H", "--explain --explain", "status -s", "word -H"] {

@@ -39,7 +39,7 @@ fn ignored_argument_is_named() {
         .expect("the tool can be started");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(
-        error.contains("use quotes: -c 'my cluster'. It is ignored"),
+        error.contains("use quotes: -c 'my cluster'. Ignoring it"),
         "{error}"
     );
     assert_eq!(output.status.code(), Some(3), "as without the argument");

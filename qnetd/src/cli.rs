@@ -104,10 +104,7 @@ pub fn command() -> clap::Command {
     ))
     .next_help_heading("Daemon")
     .arg(flag("f", "Stay in the foreground and log to stderr too"))
-    .arg(flag(
-        "d",
-        "Log debug messages; -dd logs them with level info",
-    ))
+    .arg(flag("d", "Log debug messages; -dd logs them at info level"))
     .arg(valued(
         "S",
         "name=value",
@@ -158,7 +155,7 @@ pub(crate) fn read(
 pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
     match read(args, &mut Vec::new()) {
         Ok(Invocation::Serve(_)) => Ok(()),
-        Ok(_) => Err("it only shows its help or its version".to_owned()),
+        Ok(_) => Err("it would only print its help or version and exit".to_owned()),
         Err(CliError::Option(fault)) => Err(fault.to_string()),
         Err(CliError::Value(reason)) => Err(reason),
     }

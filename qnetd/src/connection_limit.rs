@@ -87,8 +87,7 @@ impl ConnectionLimit {
             ..Facts::default()
         };
         let text = format!(
-            "Closing connection from {address}: {reason} (limit {limit}, derived from the \
-             limit of open files)"
+            "Closing connection from {address}: {reason} (limit {limit}, derived from the open file limit)"
         );
         tell_of(Level::Error, &facts, &text);
         None

@@ -214,7 +214,7 @@ impl Hub {
             Ok(None) => {}
             Err(UnknownCluster) => {
                 return Reply::error(&format!(
-                    "Cluster {cluster} is unknown. corosync-qnetd-tool status shows the lost clusters"
+                    "Cluster {cluster} is unknown. Run corosync-qnetd-tool status to list the lost clusters"
                 ));
             }
         }

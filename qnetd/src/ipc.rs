@@ -103,16 +103,16 @@ fn is_joining(server: &Server, name: &ClusterName) -> bool {
 fn no_take_over(name: &ClusterName, why: NoTakeOver) -> Reply {
     match why {
         NoTakeOver::Unnecessary => {
-            let text = format!("Nothing to take over: cluster {name} already uses this server\n");
+            let text = format!("Nothing to take over: cluster {name} already uses this arbiter\n");
             Reply::ok(text, LIST_TOO_LONG)
         }
         NoTakeOver::NotConnected => Reply::error(&format!("Cluster {name} is not connected")),
         NoTakeOver::TooEarly(node) => Reply::error(&format!(
-            "Node {node} has just connected. Repeat the command in a few seconds"
+            "Node {node} has just connected. Try again in a few seconds"
         )),
         NoTakeOver::OldArbiter(node, arbiters) => Reply::error(&format!(
-            "Node {node} still reaches {}. Stop corosync-qnetd there first, or wait until all nodes are up: they then \
-             change the arbiter without this command",
+            "Node {node} can still reach {}. Stop corosync-qnetd there first, or wait until all nodes are up, at which point \
+             they will switch arbiters automatically",
             arbiters.join(", ")
         )),
     }

@@ -75,7 +75,7 @@ impl Joins {
         let now = chrono::Utc::now().timestamp();
         if !tokens.as_ref().is_ok_and(|tokens| tokens.any_open(now)) {
             if let Err(error) = tokens {
-                tracing::error!("Cannot read the tokens of joining nodes: {error}");
+                tracing::error!("Cannot read the join tokens: {error}");
             }
             let _ = reply(&mut stream, JoinMessage::NoToken);
             return;

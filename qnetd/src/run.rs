@@ -42,8 +42,8 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut args: Vec<OsString> = args.into_iter().collect();
     if cli::has_lost_required_tls(&args) {
         print_error(
-            &"/etc/sysconfig/corosync-qnetd replaces the options in /etc/default/corosync-qnetd. Keeping only -s req. \
-              Fix: move the options into one file",
+            &"/etc/sysconfig/corosync-qnetd overrides the options in /etc/default/corosync-qnetd, of which only -s req is kept. \
+                Fix: move all options into one file",
         );
         args.insert(1, "-sreq".into());
     }
@@ -132,7 +132,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let _identity = parent.map(lock).transpose().map_err(|_| Fatal {
         level: Level::Error,
         text:
-            "corosync-qnetd-certutil is moving or restoring this server. Start it again afterwards"
+            "corosync-qnetd-certutil is moving or restoring this arbiter. Start the arbiter again when that has finished"
                 .to_owned(),
     })?;
     let keys = source.map(load_keys).transpose()?;
@@ -214,8 +214,7 @@ fn bind_ipc(cli: &Cli) -> Result<IpcSocket, Fatal> {
         let Fatal { level, text } = fatal(Level::Error, &"Can't create unix socket", &error);
         let fix = match (cli.group, error.raw_os_error()) {
             (Some(group), Some(NOT_PERMITTED)) => format!(
-                ". The user of corosync-qnetd does not belong to the group of the socket. Fix: usermod -a -G {group} \
-                 coroqnetd"
+                ". The corosync-qnetd user is not a member of the socket's group. Fix: usermod -a -G {group} coroqnetd"
             ),
             _ => String::new(),
         };
@@ -265,9 +264,9 @@ fn check_not_moved(database: &Path) -> Result<(), Fatal> {
     Err(Fatal {
         level: Level::Error,
         text: format!(
-            "This arbiter has moved to another machine, as {} shows. Two servers could give the vote to both halves of a \
-             cluster. Fix: systemctl disable corosync-qnetd. To move back, stop the other server for good, and restore \
-             its backup here",
+            "This arbiter has moved to another machine (see {}). Running both copies could give the vote to both halves of a \
+             cluster. Fix: systemctl disable corosync-qnetd. To move the arbiter back, stop the other copy permanently and \
+             restore its backup here",
             moved.display()
         ),
     })
@@ -382,7 +381,7 @@ fn raise_descriptor_limit() -> usize {
         maximum: limit.maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::debug!("Can't raise the limit of open files: {error}");
+        tracing::debug!("Can't raise the open file limit: {error}");
     }
     let current = getrlimit(Resource::Nofile).current;
     current.map_or(usize::MAX, |limit| {

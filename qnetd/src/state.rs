@@ -65,7 +65,7 @@ impl StateFile {
             Ok(Some(memory)) if !self.is_own(&memory, identity) => {
                 tell!(
                     Notice,
-                    "The certificates have changed since the last stop. Votes granted before the restart are unknown"
+                    "The certificates have changed since the last shutdown. Votes granted before the restart are unknown"
                 );
                 None
             }
@@ -135,8 +135,8 @@ impl StateFile {
         }
         tell!(
             Warning,
-            "The disk of {} does not respond. The server stops when it does, at the latest in {} s. Until then it \
-             gives votes as usual",
+            "The disk containing {} is not responding. The arbiter will stop as soon as the disk responds, or after {} s at the \
+             latest, and will keep voting as usual until then",
             self.path.display(),
             STOP_TIMEOUT.as_secs()
         );
@@ -154,8 +154,8 @@ impl StateFile {
         if let Err(error) = stored_file::replace(&self.path, PRIVATE, |file| memory.write(file)) {
             tell!(
                 Warning,
-                "Can't write {}: {}. The next start will not know which nodes have the vote. Fix: {}, or \
-                     disable the file with -S state_file=",
+                "Can't write {}: {}. After a restart, the arbiter will not know which nodes have the vote. Fix: {}, or disable \
+                 the file with -S state_file=",
                 self.path.display(),
                 Numbered(&error),
                 remedy(&error)
@@ -168,11 +168,11 @@ fn remedy(error: &io::Error) -> &'static str {
     use io::ErrorKind::{NotFound, PermissionDenied, QuotaExceeded, StorageFull};
     let is_one_of = |kinds: &[io::ErrorKind]| kinds.contains(&error.kind());
     if is_one_of(&[NotFound]) {
-        "create its directory, owned by the user of corosync-qnetd"
+        "create its directory and make the corosync-qnetd user the owner"
     } else if is_one_of(&[PermissionDenied]) {
-        "let the user of corosync-qnetd write to its directory"
+        "make its directory writable by the corosync-qnetd user"
     } else if is_one_of(&[StorageFull, QuotaExceeded]) {
-        "free space in its file system"
+        "free up space on its file system"
     } else {
         "check its directory and file system"
     }
@@ -224,7 +224,7 @@ pub(crate) fn load(
     let memory = memory.recv_timeout(DISK_TIMEOUT).unwrap_or_else(|_| {
         tell!(
             Warning,
-            "The disk of {} does not respond. Votes granted before the restart are unknown",
+            "The disk containing {} is not responding. Votes granted before the restart are unknown",
             settings.state_file
         );
         None
@@ -255,7 +255,7 @@ fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
     let stored = read_id(&path).inspect_err(|reason| {
         tell!(
             Warning,
-            "Can't use {}: {reason}. Nodes will not notice if another server replaces this one",
+            "Can't use {}: {reason}. Nodes will not notice if another arbiter replaces this one",
             path.display()
         );
     });
@@ -333,7 +333,7 @@ mod tests {
     #[test]
     fn full_disk_needs_space_not_a_directory() {
         let remedy = |number| remedy(&io::Error::from_raw_os_error(number));
-        assert_eq!(remedy(28), "free space in its file system");
+        assert_eq!(remedy(28), "free up space on its file system");
         assert!(remedy(2).starts_with("create its directory"));
     }
 

@@ -28,24 +28,24 @@ verdict_reboots() { # [ROOT]
 
     step node2 'systemctl disable corosync-qdevice'
     step node2 "$tool status"
-    says 'After a reboot, this node has NO VOTE'
+    says 'After a reboot, this node will get NO VOTE'
     reboots node2
     tries=120 soon "the nodes are one cluster" are_together
     loses_node1 No
     follows node2 $tool 'Cannot connect to corosync-qdevice'
-    follows node2 $tool 'corosync-qdevice does not. After a reboot'
+    follows node2 $tool 'corosync-qdevice does not, so this node will not have'
     reboots node2
     tries=120 soon "after its reboot, node2 survives any single failure" survives node2
 
     step server 'systemctl disable corosync-qnetd'
     step server "$server status"
-    says 'does not start at boot'
+    says 'is not enabled at boot'
     reboots server
     tries=120 soon "the nodes have lost their vote" on node2 "$tool status | grep 'does NOT survive'"
     step server 'systemctl mask corosync-qnetd'
     follows server $server 'corosync-qnetd is masked'
     follows server $server 'Cannot connect to corosync-qnetd'
-    follows server $server 'does not start at boot'
+    follows server $server 'is not enabled at boot'
     reboots server
     tries=120 soon "after the reboot of the server, both nodes have the vote" votes 2
     soon "node2 survives any single failure" survives node2

@@ -39,37 +39,37 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: qnetd, cluster: prod}
             exp_annotations:
-              summary: No node of cluster prod is connected to the arbiter; corosync-qnetd-tool status says what to do
+              summary: No node of cluster prod is connected to the arbiter; run corosync-qnetd-tool status for advice
       - eval_time: 5m
         alertname: CorosyncQnetdClusterUnstable
         exp_alerts:
           - exp_labels: {severity: warning, instance: qnetd, cluster: lab}
             exp_annotations:
-              summary: A problem keeps returning in cluster lab; corosync-qnetd-tool status says which
+              summary: There is a recurring problem in cluster lab; run corosync-qnetd-tool status for details
       - eval_time: 5m
         alertname: CorosyncQdeviceUnstable
         exp_alerts:
           - exp_labels: {severity: warning, instance: node2}
             exp_annotations:
-              summary: A problem keeps returning on node2; corosync-qdevice-tool status says which
+              summary: There is a recurring problem on node2; run corosync-qdevice-tool status for details
       - eval_time: 5m
         alertname: CorosyncNotQuorate
         exp_alerts:
           - exp_labels: {severity: critical, instance: node1}
             exp_annotations:
-              summary: node1 is in a part of the cluster that may not go on
+              summary: node1 is in a partition that has no quorum
       - eval_time: 5m
         alertname: CorosyncQdeviceUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning, instance: node1, state: vote-not-counted}
             exp_annotations:
-              summary: node1 is in state vote-not-counted; corosync-qdevice-tool explain says why and what to do
+              summary: node1 is in state vote-not-counted; run corosync-qdevice-tool explain for the cause and the fix
       - eval_time: 5m
         alertname: CorosyncQdeviceAtRisk
         exp_alerts:
           - exp_labels: {severity: warning, instance: node2}
             exp_annotations:
-              summary: The cluster of node2 works, but does not survive every failure; corosync-qdevice-tool status says which
+              summary: The cluster of node2 is working, but would not survive every failure; run corosync-qdevice-tool status for details
       - eval_time: 5m
         alertname: CorosyncQdeviceServerLost
         exp_alerts:
@@ -81,13 +81,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: qnetd, subject: CN=old}
             exp_annotations:
-              summary: The certificate CN=old of the arbiter on qnetd ends within two weeks
+              summary: The certificate CN=old of the arbiter on qnetd expires within two weeks
       - eval_time: 5m
         alertname: CorosyncQnetdClusterWithoutVote
         exp_alerts:
           - exp_labels: {severity: critical, instance: qnetd, cluster: Anna's lab}
             exp_annotations:
-              summary: No node of cluster Anna's lab has the vote; corosync-qnetd-tool explain 'Anna'\''s lab' says why
+              summary: No node of cluster Anna's lab has the vote; run corosync-qnetd-tool explain 'Anna'\''s lab' to find out why
   - interval: 1m
     input_series:
       # node1 is well. node2 has no verdict, and its file is old. node3 has lost its metrics, and node4 never had any.
@@ -122,19 +122,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: node2, state: healthy}
             exp_annotations:
-              summary: It is unknown whether the cluster of node2 survives a failure; corosync-qdevice-tool status says why
+              summary: Cannot determine whether the cluster of node2 would survive a failure; run corosync-qdevice-tool status to find out why
       - eval_time: 20m
         alertname: CorosyncMetricsOld
         exp_alerts:
           - exp_labels: {severity: warning, instance: node2, file: corosync-qdevice.prom}
             exp_annotations:
-              summary: The metrics of corosync on node2 are old; systemctl status --all 'corosync-*' says why
+              summary: The corosync metrics on node2 are stale; run systemctl status --all 'corosync-*' to find out why
       - eval_time: 20m
         alertname: CorosyncMetricsAbsent
         exp_alerts:
           - exp_labels: {severity: warning, instance: node3}
             exp_annotations:
-              summary: node3 delivers no metrics of corosync, so its other alerts cannot fire
+              summary: node3 is not exporting any corosync metrics, so its other alerts cannot fire
           - exp_labels: {severity: warning, instance: node4}
             exp_annotations:
-              summary: node4 delivers no metrics of corosync, so its other alerts cannot fire
+              summary: node4 is not exporting any corosync metrics, so its other alerts cannot fire

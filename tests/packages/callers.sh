@@ -81,13 +81,13 @@ callers_pvecm_other_server() {
     for name in node1 node2; do
         records node1 '/root/give/pvecm certificates server2'
         check "the set-up fails on $name" diff <(tail -n 4 "$work/output") <(printf '%s\n' \
-            "corosync-qdevice-net-certutil: the database in $database was created for another server than this certificate; it has to be replaced" \
-            'Run: corosync-qdevice-net-certutil -i --replace -c qnetd-cacert.crt (the file from the server; then enrol this node again)' \
+            "corosync-qdevice-net-certutil: the database in $database and this certificate belong to different arbiters, so the database has to be replaced" \
+            'Run: corosync-qdevice-net-certutil -i --replace -c qnetd-cacert.crt (copy this file from the arbiter host, and enrol this node again afterwards)' \
             '[1]' '[1]')
         fix=$(sed -n 's/^Run: \([^(]*\).*/\1/p' "$work/output")
         on server2 'cat /etc/corosync/qnetd/nssdb/qnetd-cacert.crt' | on $name 'cat >/root/give/qnetd-cacert.crt'
         step $name "$fix"
-        says "The old database is now $database.old1"
+        says "The old database was moved to $database.old1"
     done
     step node1 './pvecm certificates server2'
     records_validity node1 node2

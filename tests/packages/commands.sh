@@ -113,7 +113,7 @@ commands_plain() { # ROOT
     step server 'corosync-qnetd-tool certs renew trial'
     step node1 "$(tail -n 1 "$work/output")"
     says 'Get a certificate'
-    refuses server 'corosync-qnetd-tool certs revoke trial --node node2' 'needs your consent'
+    refuses server 'corosync-qnetd-tool certs revoke trial --node node2' 'requires confirmation'
     step server 'corosync-qnetd-tool certs revoke trial --node node2 --dry-run'
     check "the dry run has revoked nothing" on server '! corosync-qnetd-tool certs list | grep "State:.*revoked"'
     step server 'corosync-qnetd-tool certs revoke trial --node node2 --yes'
@@ -129,7 +129,7 @@ commands_plain() { # ROOT
     soon "both nodes have the vote again" votes 2
 
     step server 'corosync-qnetd-tool backup qnetd.tar'
-    refuses server 'corosync-qnetd-tool restore /root/give/qnetd.tar --yes' 'already serves clusters'
+    refuses server 'corosync-qnetd-tool restore /root/give/qnetd.tar --yes' 'already using this arbiter'
     step server 'corosync-qnetd-tool backup moved.tar --move --yes'
     check "an update gives the moved server no database" \
         on server '/var/lib/dpkg/info/corosync-qnetd.postinst configure 4.0.0; ! ls /etc/corosync/qnetd/nssdb/cert9.db'

@@ -29,7 +29,7 @@ crmsh_cluster() {
 crm='timeout 300 crm cluster'
 
 opens_server() { on node1 'cat /root/.ssh/id_ed25519.pub' | on server 'mkdir -p /root/.ssh; cat >/root/.ssh/authorized_keys; systemctl start ssh'; }
-finds_shared_key() { on server 'corosync-qnetd-tool doctor --json | grep "use the key of"'; }
+finds_shared_key() { on server 'corosync-qnetd-tool doctor --json | grep "share the key of"'; }
 
 # The steps of the guide for node3, in three parts.
 gets_certificate() {

@@ -20,7 +20,7 @@ broken_mail_server() {
     mail_server server start
     soon "the mail server listens again" on server 'ss -Hltn sport 25 | grep .'
     check "with one, the test succeeds" on server 'corosync-qnetd-tool test-hooks'
-    check "the doctor says so" on server 'corosync-qnetd-tool doctor | grep "^ok .*mail has succeeded"'
+    check "the doctor says so" on server 'corosync-qnetd-tool doctor | grep "^ok .*mail succeeded"'
     announces "the failed test is not repeated" 'hook-test||' '||'
 }
 

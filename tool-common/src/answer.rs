@@ -51,11 +51,13 @@ impl TextRequest {
 pub enum Failed {
     #[error("{0}")]
     Connect(io::Error),
-    #[error("The daemon did not answer in time")]
+    #[error("The daemon did not respond in time")]
     Late,
     #[error("{0}")]
     Refused(String),
-    #[error("This daemon does not support JSON: it is the C program, or older than this tool")]
+    #[error(
+        "This daemon does not support JSON, because it is either the C version or older than this tool"
+    )]
     NoJson,
     /// The request needs a cluster name, because not exactly one of these clusters is connected.
     #[error("{}", no_cluster(&choice(.0)))]

@@ -26,10 +26,10 @@ use std::io::{self, IsTerminal as _, Write as _};
 /// Options of every command that changes something.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::Args)]
 pub struct ChangeOptions {
-    /// Show what the command would do, and change nothing
+    /// Show what the command would do without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before a dangerous step
+    /// Do not ask for confirmation before a dangerous step
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -77,7 +77,7 @@ impl Change {
             return Ok(());
         }
         if !Self::has_terminal() {
-            let reason = format!("{danger}\nThis step needs your consent");
+            let reason = format!("{danger}\nThis step requires confirmation");
             let fix = "run the command on a terminal, or add --yes";
             return Err(NotConfirmed::NoTerminal(Problem::by_hand(reason, fix)).into());
         }
@@ -161,7 +161,7 @@ pub fn run(
     };
     let result = body(&mut change);
     if result.is_ok() && options.dry_run {
-        change.show("This was a dry run. Nothing has changed.");
+        change.show("This was a dry run. Nothing was changed.");
     }
     if context.format == Format::Json {
         let printed = print_json(&Report {

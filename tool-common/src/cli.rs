@@ -67,7 +67,7 @@ struct GlobalOptions {
     /// Print JSON
     #[arg(long, global = true, display_order = 900)]
     json: bool,
-    /// Use this local socket of the daemon
+    /// Path to the daemon's local socket
     #[arg(short = 'p', long, global = true, value_name = "PATH", value_hint = ValueHint::FilePath, display_order = 901)]
     socket: Option<PathBuf>,
 }
@@ -113,8 +113,9 @@ pub fn declaration<C: Commands>() -> clap::Command {
         )
         .arg(version.help("Show the version").display_order(903))
         .after_help(format!(
-            "{heading}Examples:{heading:#}\n{examples}\n\n\
-             The options of the C program work as before:\n  {name} {}\n\
+            "{heading}Examples:{heading:#}\n\
+             {examples}\n\n\
+             The options of the C version work as before:\n  {name} {}\n\
              So do those of earlier releases, such as --doctor and --take-over.\n\n\
              Manual page: {name}(8)",
             C::TOOL.usage
@@ -160,7 +161,7 @@ fn parse<C: Commands>(usual_socket: &str, args: Vec<OsString>) -> Parsed<C> {
         return parse_subcommand(usual_socket, &[tool.name.into(), "--version".into()]);
     }
     if let Some(argument) = &invocation.ignored {
-        tool.complain(&format_args!("Warning: {argument}. It is ignored"));
+        tool.complain(&format_args!("Warning: {argument}. Ignoring it"));
     }
     let context = Context {
         tool,

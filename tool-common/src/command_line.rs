@@ -83,11 +83,11 @@ pub enum UsageError {
     Option(#[from] BadOption),
     #[error("{0}")]
     Operand(String),
-    #[error("--without is supported with --what-if only")]
+    #[error("--without can only be used with --what-if")]
     OnlyWithout,
-    #[error("--json is supported with {0} only")]
+    #[error("--json can only be used with {0}")]
     NoJson(&'static str),
-    #[error("--table is supported with {0} only")]
+    #[error("--table can only be used with {0}")]
     NoTable(&'static str),
     #[error("{}", no_cluster(""))]
     NoCluster,
@@ -95,7 +95,7 @@ pub enum UsageError {
     NotSeconds(String),
     #[error(transparent)]
     NotLoopback(#[from] Problem),
-    #[error("{0} and {1} are two operations. {fix}", fix = fix_sentence("run one command for each"))]
+    #[error("{0} and {1} cannot be used together. {fix}", fix = fix_sentence("run a separate command for each"))]
     TwoOperations(String, String),
 }
 
@@ -183,7 +183,7 @@ pub fn with_common_options(program: clap::Command) -> clap::Command {
         .arg(word(TABLE, "Print a table"))
         .arg(word(JSON, "Print JSON"))
         .next_help_heading("Daemon")
-        .arg(valued("p", "path", "Local socket of the daemon"))
+        .arg(valued("p", "path", "Path to the daemon's local socket"))
         .arg(flag("H", "Shut the daemon down"))
         .next_help_heading("Help")
         .args(help_options())

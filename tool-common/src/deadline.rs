@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Option of `status` and `metrics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct TimeoutOption {
-    /// Answer within this time, and leave out the checks that take longer
+    /// Finish within this time, skipping any checks that take longer
     #[arg(long, value_name = "SECONDS", default_value_t = USUAL_SECONDS, value_parser = clap::value_parser!(u32).range(2..))]
     timeout: u32,
 }
@@ -48,7 +48,7 @@ const MARGIN: u64 = 150;
 
 /// A source that has not answered in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0} did not answer in time")]
+#[error("{0} did not respond in time")]
 pub struct Late(String);
 
 #[derive(Debug, Clone, Default)]

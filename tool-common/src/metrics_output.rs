@@ -18,7 +18,7 @@ pub(crate) fn loopback(text: &str) -> Result<SocketAddr, Problem> {
         Ok(address) if address.ip().is_loopback() => Ok(address),
         Ok(_) | Err(_) => Err(Problem::by_hand(
             format!(
-                "'{text}' is not a loopback address with a port. Metrics are served unencrypted to everybody"
+                "'{text}' is not a loopback address with a port. Metrics are served unencrypted to anyone who can connect"
             ),
             "use 127.0.0.1:9643 or [::1]:9643",
         )),

@@ -199,7 +199,7 @@ pub fn output_of(program: &str, args: &[&str]) -> Result<String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let command = [&[program], args].concat().join(" ");
         bail!(
-            "{command} ended with {}: {}",
+            "{command} failed with {}: {}",
             output.status,
             words.join(" ")
         );

@@ -22,7 +22,7 @@ pub fn take_over(cluster: &ClusterReport) -> String {
     let nodes_here = cluster.nodes.iter();
     let best = nodes_here.min_by_key(|node| (node.name.is_none(), node.joining));
     format!(
-        "Connect {} to this server, or run corosync-qdevice-tool take-over on {} if the other server no longer runs",
+        "Connect {} to this arbiter, or run corosync-qdevice-tool take-over on {} if the other arbiter is no longer running",
         nodes(&names, &cluster.missing()),
         best.map_or_else(|| "a node".to_owned(), |node| names.phrase(node.id))
     )
@@ -48,10 +48,8 @@ pub fn tie_breaker(names: &NodeNames, tie_breaker: TieBreaker) -> String {
 /// Returns the reason for the vote of a node as a clause.
 pub fn why(change: &VoteChange) -> &'static str {
     match (change.reason, change.new) {
-        (VoteReason::ServerDecision, Vote::Ack) => {
-            "the arbiter has chosen the partition of this node"
-        }
-        (VoteReason::ServerDecision, _) => "the arbiter has not chosen the partition of this node",
+        (VoteReason::ServerDecision, Vote::Ack) => "the arbiter has chosen this node's partition",
+        (VoteReason::ServerDecision, _) => "the arbiter has not chosen this node's partition",
         (reason, _) => reason.clause(),
     }
 }
@@ -160,18 +158,18 @@ mod tests {
         let change: VoteChange = from_value(json).unwrap();
         assert_eq!(
             change.reason.clause(),
-            "this version does not know the reason"
+            "this version does not recognise the reason"
         );
         let decided = json!({"sequence": 1, "at_ms": 1, "trigger": "later", "node": 1, "inputs": [], "reply": null, "told": [],
             "finding": {"seen": "partition", "nodes": [1], "reason": "later"}});
         let decision: Decision = from_value(decided).unwrap();
         assert_eq!(
             trigger(&unnamed, decision.trigger, decision.node),
-            "node 1 did something that this version does not know"
+            "node 1 did something that this version does not recognise"
         );
         assert_eq!(
             finding(&unnamed, &decision.finding),
-            "partition 1 gets the vote: this version does not know the reason"
+            "partition 1 gets the vote: this version does not recognise the reason"
         );
         let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
             "took_ms": 1, "stderr": []});

@@ -9,11 +9,11 @@ words! {
         Ack = "ack", "ACK", "has the vote";
         /// The node does not have the vote.
         Nack = "nack", "NACK", "does not have the vote";
-        /// No decision is possible yet. The node does not cast a vote.
-        AskLater = "ask-later", "Ask later", "waits for a decision";
-        /// The decision follows. The node does not cast a vote until then.
-        WaitForReply = "wait-for-reply", "Wait for reply", "waits for a decision";
-        /// The last vote still applies. Only in JSON reports and the journal.
+        /// No decision is possible yet, so the node does not cast a vote.
+        AskLater = "ask-later", "Ask later", "is waiting for a decision";
+        /// A decision is pending, and the node does not cast a vote until it arrives.
+        WaitForReply = "wait-for-reply", "Wait for reply", "is waiting for a decision";
+        /// The last vote still applies. This value appears only in JSON reports and the journal.
         NoChange = "no-change", "No change", "keeps its vote";
     }
 }

@@ -9,11 +9,11 @@ words! {
         Closed = "closed";
         /// The client sent nothing for too long.
         Silent = "silent";
-        /// The client did not read what the server sent.
+        /// The client did not read what the arbiter sent.
         SendFailed = "send-failed";
         /// The client's certificate is revoked.
         Revoked = "revoked";
-        /// The server rejected what the node sent.
+        /// The arbiter rejected what the node sent.
         Refused = "refused";
         /// An administrator disconnected the node.
         Asked = "asked";
@@ -27,7 +27,7 @@ words! {
         TooManyClients = "too-many-clients";
         /// The TLS handshake failed.
         TlsFailed = "tls-failed";
-        /// The client requested TLS, which the server does not offer.
+        /// The client requested TLS, which the arbiter does not offer.
         NoTls = "no-tls";
         /// The client sent no certificate.
         NoCertificate = "no-certificate";
@@ -37,11 +37,11 @@ words! {
         Revoked = "revoked";
         /// The client sent nothing for too long.
         Silent = "silent";
-        /// The client did not read what the server sent.
+        /// The client did not read what the arbiter sent.
         SendFailed = "send-failed";
         /// The client speaks another protocol, for example HTTP.
         OtherProtocol = "other-protocol";
-        /// The server rejected a message of the client. The event's `text` gives the reason.
+        /// The arbiter rejected a message from the client. The event's `text` gives the reason.
         Refused = "refused";
         /// A node could not join with a token. The event's `text` gives the reason.
         JoinRefused = "join-refused";
@@ -51,27 +51,27 @@ words! {
 words! {
     /// Reason why a node has no connection to the server.
     pub enum ServerLoss {
-        /// The server closed the connection.
+        /// The arbiter closed the connection.
         Closed = "closed";
         /// Reading from or writing to the connection failed.
         LinkFailed = "link-failed";
-        /// No address of the server is reachable.
+        /// The arbiter is not reachable at any of its addresses.
         Unreachable = "unreachable";
         /// The attempt to connect timed out.
         ConnectTimeout = "connect-timeout";
         /// The TLS handshake failed.
         TlsFailed = "tls-failed";
-        /// The server sent nothing for too long.
+        /// The arbiter sent nothing for too long.
         Silent = "silent";
-        /// The node's daemon was suspended for so long that the server may have moved the vote.
+        /// The node's daemon was suspended for so long that the arbiter may have moved the vote.
         Overslept = "overslept";
-        /// The node disconnected, because at most half of its servers gave it the vote.
+        /// The node disconnected, because at most half of its arbiters gave it the vote.
         TooFewServers = "too-few-servers";
-        /// The server sent an invalid message or did not read messages.
+        /// The arbiter sent an invalid message or did not read messages.
         Misbehaved = "misbehaved";
-        /// The server rejected this node.
+        /// The arbiter rejected this node.
         Refused = "refused";
-        /// The settings or versions of server and node are incompatible.
+        /// The arbiter and the node have incompatible settings or versions.
         Incompatible = "incompatible";
         /// The local corosync is unavailable or rejected the vote.
         Corosync = "corosync";

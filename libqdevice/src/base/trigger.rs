@@ -21,7 +21,7 @@ words! {
         Left = "left", "disconnected";
         /// A deadline passed.
         Time = "time", "a deadline expired";
-        _ => Unknown, "did something that this version does not know";
+        _ => Unknown, "did something that this version does not recognise";
     }
 }
 

@@ -6,70 +6,70 @@ words! {
     /// The texts: a clause for sentences, then the log line of the server if a partition gets the vote for this reason.
     pub enum VoteReason {
         /// There is no other partition.
-        Alone = "alone", "no other partition is connected to this server", "no other partition is connected";
-        /// The partition with the vote has more than half of the nodes.
+        Alone = "alone", "no other partition is connected to this arbiter", "no other partition is connected";
+        /// The chosen partition has more than half of the nodes.
         Majority = "majority", "it has more than half of the configured nodes", "majority of the configured nodes";
-        /// The partition with the vote has the highest score of connected nodes and their heuristics.
+        /// The chosen partition has the highest score, based on its connected nodes and their heuristics.
         Score = "score",
-            "more of its nodes are connected to this server, or pass the heuristics, than in any other partition",
+            "it has more nodes that are connected to this arbiter or pass the heuristics than any other partition",
             "higher score of connected nodes and heuristics";
-        /// The scores are equal. The partition with the vote has more connected nodes.
+        /// The scores are equal, and the chosen partition has more connected nodes.
         Connected = "connected",
-            "the scores are equal, and more of its nodes are connected to this server",
+            "the scores are equal and it has more nodes connected to this arbiter",
             "more connected nodes";
-        /// The partition with the vote serves already, or was chosen before.
-        Active = "active", "it serves already or was chosen before, and only better heuristics would move the vote", "keeps the vote";
-        /// The partition with the vote has the node that the tie-breaker names.
+        /// The chosen partition is already active or was chosen before.
+        Active = "active", "it is already active or was chosen before, and only better heuristics results would move the vote", "keeps the vote";
+        /// The chosen partition contains the tie-breaker node.
         TieBreaker = "tie-breaker", "the partitions are tied, and it contains the tie-breaker node", "tie-breaker";
-        /// No partition has the node that the tie-breaker names. The one with the lowest connected node id gets the vote.
+        /// No partition contains the tie-breaker node, so the one with the lowest connected node id gets the vote.
         LowestConnected = "lowest-connected",
             "the partitions are tied, none contains the tie-breaker node, and it has the connected node with the lowest id",
             "lowest connected node id";
-        /// A partition that ranks higher cannot become quorate, even with the vote.
+        /// A higher-ranked partition cannot become quorate, even with the vote.
         Usable = "usable",
-            "the partition that ranks higher cannot become quorate, even with the vote",
+            "the higher-ranked partition cannot become quorate, even with the vote",
             "the other partition cannot become quorate";
-        /// A partition that ranks higher has another node list than nodes that may be quorate without the vote.
+        /// The node list of a higher-ranked partition differs from that of nodes that may be quorate without the vote.
         NodeList = "node-list",
-            "the partition that ranks higher has another node list than nodes that may be quorate without the vote",
-            "the other partition has another node list";
-        /// No partition may have the vote.
+            "the node list of the higher-ranked partition differs from that of nodes that may be quorate without the vote",
+            "the other partition has a different node list";
+        /// No partition is eligible for the vote.
         Nobody = "nobody", "no partition can get the vote";
         /// Some nodes have not reported yet, or the nodes disagree on their membership.
-        Unsettled = "unsettled", "the reports of the nodes do not match yet";
-        /// The algorithm `test` gives every partition the vote.
-        Test = "test", "the algorithm test gives every partition the vote";
+        Unsettled = "unsettled", "the nodes' reports do not match yet";
+        /// The `test` algorithm gives every partition the vote.
+        Test = "test", "the test algorithm gives every partition the vote";
         /// The node disconnected.
         Disconnected = "disconnected", "the node disconnected";
-        /// The node follows the decision of the server.
-        ServerDecision = "server-decision", "the server decided so";
-        /// The node waits for the decision of the server.
-        ServerAwaited = "server-awaited", "the server has not decided about the new membership yet";
-        /// The node has not been admitted by a server yet.
-        NoServer = "no-server", "the server has not accepted this node yet";
-        /// The node has lost its connection to the server.
-        ServerLost = "server-lost", "the connection to the server was lost";
-        /// The node has disconnected, because the server did not answer in time.
-        ServerSilent = "server-silent", "the server did not answer in time";
-        /// The node has disconnected, because its daemon was suspended for longer than the server waits.
-        Overslept = "overslept", "this process was suspended for longer than the server waits";
-        /// Half of the servers or fewer back the node.
-        TooFewServers = "too-few-servers", "half of the servers or fewer back this node";
-        /// The node casts no vote, because the nodes outside its partition could be quorate without it.
+        /// The node is following the arbiter's decision.
+        ServerDecision = "server-decision", "that is the arbiter's decision";
+        /// The node is waiting for the arbiter's decision.
+        ServerAwaited = "server-awaited", "the arbiter has not decided on the new membership yet";
+        /// The node has not been accepted by an arbiter yet.
+        NoServer = "no-server", "the arbiter has not accepted this node yet";
+        /// The node has lost its connection to the arbiter.
+        ServerLost = "server-lost", "the connection to the arbiter was lost";
+        /// The node disconnected because the arbiter did not respond in time.
+        ServerSilent = "server-silent", "the arbiter did not respond in time";
+        /// The node disconnected because its daemon was suspended for longer than the arbiter's timeout.
+        Overslept = "overslept", "this process was suspended for longer than the arbiter's timeout";
+        /// The node does not have the votes of a majority of the arbiters.
+        TooFewServers = "too-few-servers", "this node does not have the votes of a majority of the arbiters";
+        /// The node is withholding the vote, because the nodes outside its partition could be quorate without it.
         AbsentQuorate = "absent-quorate", "the absent nodes could be quorate without the vote";
-        /// An administrator has forced the vote of the node.
+        /// An administrator has forced the vote on the node.
         Forced = "forced", "an administrator has forced it";
-        /// The forced vote has ended, and no arbiter gives the vote.
+        /// The vote is no longer forced, and no arbiter is granting it.
         ForceEnded = "force-ended", "the forced vote has ended";
-        /// The daemon of the node was asked to stop.
+        /// The node's daemon was asked to stop.
         Shutdown = "shutdown", "the daemon is shutting down";
-        /// The daemon of the node stops because of an error.
+        /// The node's daemon is stopping because of an error.
         Failure = "failure", "the daemon failed";
-        /// The partitions are tied, but a node of the other one has fallen silent.
+        /// The partitions are tied, but a node in the other one has stopped responding.
         Answering = "answering",
-            "the partitions are tied, and a node of the other one has fallen silent",
-            "the other partition has fallen silent";
-        _ => Unknown, "this version does not know the reason";
+            "the partitions are tied, and a node in the other one has stopped responding",
+            "the other partition has stopped responding";
+        _ => Unknown, "this version does not recognise the reason";
     }
 }
 

@@ -42,7 +42,7 @@ impl Authority {
                 &key,
             )
         };
-        let certificate = build().map_err(CertError::openssl("creating the authority"))?;
+        let certificate = build().map_err(CertError::openssl("creating the CA"))?;
         Ok(Self {
             certificate,
             key,
@@ -64,7 +64,7 @@ impl Authority {
             })
         } else {
             Err(CertError::Unsupported(
-                "an authority whose key does not match its certificate",
+                "a CA whose key does not match its certificate",
             ))
         }
     }
@@ -104,7 +104,7 @@ impl Authority {
             let name = subject(SERVER_NAME)?;
             self.certify(Profile::Server, &name, &*public_half(key)?, now)
         };
-        build().map_err(CertError::openssl("creating the server's certificate"))
+        build().map_err(CertError::openssl("creating the arbiter's certificate"))
     }
 
     /// Issues the certificate that a cluster has requested.
@@ -130,7 +130,7 @@ impl Authority {
     ) -> Result<X509, CertError> {
         if !issued_by(certificate, &self.certificate) {
             return Err(CertError::Request(
-                "another authority has issued the certificate",
+                "the certificate was issued by a different CA",
             ));
         }
         if profile == Profile::Cluster {
@@ -141,7 +141,7 @@ impl Authority {
             .map_err(CertError::openssl("reading the certificate's key"))?;
         if !kind_of(&public).is_some_and(is_strong) {
             return Err(CertError::Request(
-                "its key is too weak; make a new request",
+                "its key is too weak; create a new request",
             ));
         }
         let begin = Description::of(certificate)?.begin;

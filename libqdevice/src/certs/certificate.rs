@@ -361,7 +361,7 @@ mod tests {
         assert_eq!(read.to_der().unwrap(), expected);
         let error = parse_authority(&server).unwrap_err().to_string();
         assert!(
-            error.starts_with("this is the certificate CN=Qnetd Server, "),
+            error.starts_with("this is the certificate of CN=Qnetd Server, "),
             "{error}"
         );
     }

@@ -63,7 +63,7 @@ impl DenyList {
     pub fn fault(&self, path: &Path) -> Option<CertError> {
         if let Some(line) = self.damaged {
             let reason = format!(
-                "the file is damaged: line {line} has binary data. Take the file from a backup, or delete that \
+                "the file is damaged: line {line} contains binary data. Restore the file from a backup, or delete the binary \
                  data and revoke the missing certificates again"
             );
             let path = path.to_owned();

@@ -11,8 +11,8 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CertError {
     #[error(
-        "NSS's library libsoftokn3.so cannot be loaded ({reason}): install the package libnss3 \
-         (Debian, Ubuntu), nss-softokn (Fedora, RHEL) or libsoftokn3 (SUSE)"
+        "the NSS library libsoftokn3.so cannot be loaded ({reason}): install the package libnss3 (Debian, Ubuntu), nss-softokn \
+         (Fedora, RHEL) or libsoftokn3 (SUSE)"
     )]
     NoLibrary { reason: String },
     #[error("there is no certificate database in {}", dir.display())]
@@ -28,19 +28,20 @@ pub enum CertError {
     /// A file of the database is cut off or overwritten.
     #[error("{} is damaged: {reason}", path.display())]
     Damaged { path: PathBuf, reason: String },
-    #[error("a change of the database in {} was interrupted; no data is lost, but root must open it for writing once to undo the change", dir.display())]
+    #[error("an update of the database in {} was interrupted; no data was lost, but root must open the database for writing \
+        once to roll the update back", dir.display())]
     Interrupted { dir: PathBuf },
     #[error("{} is locked by another process; try again later", dir.display())]
     Busy { dir: PathBuf },
-    #[error("another program changed {} at the same time; nothing was written, try again", dir.display())]
+    #[error("another program changed {} at the same time, so nothing was written; try again", dir.display())]
     ChangedMeanwhile { dir: PathBuf },
-    #[error("the database in {} has a password: write it into {}", dir.display(), dir.join("pwdfile.txt").display())]
+    #[error("the database in {} is password-protected: put the password in {}", dir.display(), dir.join("pwdfile.txt").display())]
     PasswordNeeded { dir: PathBuf },
     #[error("the password in {} does not match the database", dir.join("pwdfile.txt").display())]
     PasswordWrong { dir: PathBuf },
     #[error("the database in {} has no certificate \"{nickname}\"", dir.display())]
     NoCertificate { dir: PathBuf, nickname: String },
-    #[error("the database in {} has the certificate \"{nickname}\" but not its private key", dir.display())]
+    #[error("the database in {} contains the certificate \"{nickname}\" but not its private key", dir.display())]
     NoKey { dir: PathBuf, nickname: String },
     #[error("the database in {} has no trusted certificate authority", dir.display())]
     NoAnchor { dir: PathBuf },
@@ -53,23 +54,23 @@ pub enum CertError {
         wanted: &'static str,
     },
     #[error(
-        "this is the certificate {subject}, and not that of its authority {issuer}. The server has it in \
-         qnetd-cacert.crt"
+        "this is the certificate of {subject}, not that of its CA, {issuer}. The CA certificate is in qnetd-cacert.crt on the \
+         arbiter host"
     )]
     NoAuthority { subject: String, issuer: String },
-    #[error("the cluster name {name:?} cannot be certified: {fault}")]
+    #[error("the cluster name {name:?} cannot be used in a certificate: {fault}")]
     Name { name: String, fault: NameFault },
     /// The list of revoked certificates has invalid lines. The certificates on these lines are not rejected.
-    #[error("{}: {fault}. Correct it, or put # in front", path.display())]
+    #[error("{}: {fault}. Correct the entry, or comment it out with #", path.display())]
     DenyList { path: PathBuf, fault: DenyFault },
     /// The certificate to import is from another CA than the one in the node's database.
-    #[error("the database in {} was created for another server than this certificate; it has to be replaced", dir.display())]
+    #[error("the database in {} and this certificate belong to different arbiters, so the database has to be replaced", dir.display())]
     OtherServer { dir: PathBuf },
     #[error("the request cannot be signed: {0}")]
     Request(&'static str),
-    #[error("the database in {} has another certificate with the same issuer and serial number", dir.display())]
+    #[error("the database in {} already contains a different certificate with the same issuer and serial number", dir.display())]
     SerialTaken { dir: PathBuf },
-    #[error("the certificate \"{nickname}\" in {} is for another name ({name})", dir.display())]
+    #[error("the certificate \"{nickname}\" in {} was issued for a different name ({name})", dir.display())]
     NicknameTaken {
         dir: PathBuf,
         nickname: String,
@@ -103,21 +104,21 @@ impl CertError {
                 Some("corosync-qnetd-certutil -i".to_owned())
             }
             (Self::NoDatabase { .. }, Side::Node) => Some(
-                "corosync-qdevice-net-certutil -i -c qnetd-cacert.crt (the file from the server)"
+                "corosync-qdevice-net-certutil -i -c qnetd-cacert.crt (copy this file from the arbiter host)"
                     .to_owned(),
             ),
             (Self::Damaged { path, .. }, Side::Server) => Some(format!(
-                "mv {0} {0}.damaged && corosync-qnetd-certutil --restore qnetd.tar (your backup; first stop \
-                 corosync-qnetd. Without a backup, use -i instead of --restore and enrol every cluster again)",
+                "mv {0} {0}.damaged && corosync-qnetd-certutil --restore qnetd.tar (qnetd.tar is your backup. Stop \
+                 corosync-qnetd first. If you have no backup, use -i instead of --restore and enrol every cluster again)",
                 shell_word(&parent(path).to_string_lossy())
             )),
             (Self::OtherServer { .. }, _) | (Self::Damaged { .. }, Side::Node) => Some(
-                "corosync-qdevice-net-certutil -i --replace -c qnetd-cacert.crt (the file from the server; \
-                 then enrol this node again)"
+                "corosync-qdevice-net-certutil -i --replace -c qnetd-cacert.crt (copy this file from the arbiter host, and \
+                 enrol this node again afterwards)"
                     .to_owned(),
             ),
             (Self::NoCertificate { .. } | Self::NoKey { .. }, Side::Node) => Some(
-                "corosync-qdevice-net-certutil -m -c qdevice-net-node.p12 (the file from a working node)"
+                "corosync-qdevice-net-certutil -m -c qdevice-net-node.p12 (copy this file from a working node)"
                     .to_owned(),
             ),
             (Self::NoAnchor { .. } | Self::NicknameTaken { .. }, Side::Node) => {
@@ -180,7 +181,7 @@ impl CertError {
     pub fn stored(path: PathBuf, fault: &StoredFault) -> Self {
         let reason = match fault {
             StoredFault::Damaged(_) => {
-                format!("{fault}; delete it to continue without its content")
+                format!("{fault}; delete the file to continue without its contents")
             }
             StoredFault::Version { .. } => format!("{fault}; install a newer corosync-qnetd"),
         };

@@ -171,7 +171,7 @@ impl TokenKey {
             connection.export_keying_material(&mut exported, EXPORTER, None)?;
             hmac(&self.key, &[role, &exported].concat())
         };
-        compute().map_err(CertError::openssl("proving the token"))
+        compute().map_err(CertError::openssl("computing the token proof"))
     }
 }
 

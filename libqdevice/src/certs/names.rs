@@ -111,7 +111,7 @@ pub enum NameFault {
     #[error("it contains an asterisk")]
     Wildcard,
     /// The name is reserved. A cluster with this name in its certificate could impersonate the server.
-    #[error("it is reserved for the server or its authority")]
+    #[error("it is reserved for the arbiter or its CA")]
     Taken,
 }
 

@@ -26,11 +26,11 @@ pub fn renewal_command(role: Role, side: Side, cluster: &str) -> String {
         (Role::Server, Side::Server) => "corosync-qnetd-certutil --renew".to_owned(),
         (Role::Authority, Side::Server) => new_authority_command(side.default_dir()),
         (Role::Authority, Side::Node) => {
-            "corosync-qnetd-certutil --check (on the server)".to_owned()
+            "corosync-qnetd-certutil --check (on the arbiter host)".to_owned()
         }
         (Role::Cluster | Role::Server, Side::Node) => {
             let command = renewal_command(role, Side::Server, cluster);
-            format!("{command} (on the server)")
+            format!("{command} (on the arbiter host)")
         }
     }
 }
@@ -78,11 +78,11 @@ mod tests {
         let of = |name| renewal_command(Role::Cluster, Side::Node, name);
         assert_eq!(
             of("c-1"),
-            "corosync-qnetd-certutil --renew -n c-1 (on the server)"
+            "corosync-qnetd-certutil --renew -n c-1 (on the arbiter host)"
         );
         assert_eq!(
             of("it's; mine"),
-            r"corosync-qnetd-certutil --renew -n 'it'\''s; mine' (on the server)"
+            r"corosync-qnetd-certutil --renew -n 'it'\''s; mine' (on the arbiter host)"
         );
         assert_eq!(shell_word(""), "''");
     }

@@ -63,8 +63,8 @@ pub enum Reason {
     #[error("{0}")]
     LinkLost(LinkFault),
     #[error(
-        "Server closed connection before its first reply. Another service may use this port, or corosync-qnetd \
-         rejects this node: see its log"
+        "Server closed connection before its first reply. Either another service is using this port, or corosync-qnetd is \
+         rejecting this node: check its log"
     )]
     NoReply,
     /// The connection to votequorum or cmap was lost. The text names the service.
@@ -72,7 +72,7 @@ pub enum Reason {
     CorosyncLost(String),
     #[error("Shutdown requested")]
     ShutdownRequested,
-    #[error("Section quorum.device was removed from corosync.conf. Shutting down")]
+    #[error("The quorum.device section was removed from corosync.conf. Shutting down")]
     DeviceRemoved,
     #[error("Connect timeout")]
     ConnectTimeout,
@@ -87,34 +87,37 @@ pub enum Reason {
     #[error("Server didn't send echo reply message on time")]
     EchoTimeout,
     #[error(
-        "Server didn't reply on this connection, but replies at {0}. Connecting to that address"
+        "The arbiter did not reply on this connection, but is responding at {0}. Connecting to that address"
     )]
     OtherAddress(String),
-    #[error("Server didn't reply on this connection, but replies on a new one. Connecting again")]
+    #[error(
+        "The arbiter did not reply on this connection, but is responding on a new one. Reconnecting"
+    )]
     Stalled,
     #[error(
-        "This server is not the agreed arbiter, and another one replies at {0}. Connecting to that address"
+        "This is not the arbiter that the nodes agreed on, and a different one is responding at {0}. Connecting to that address"
     )]
     ForeignServer(String),
-    #[error("The same server replies as {0}, which corosync.conf names. Connecting to that name")]
+    #[error(
+        "The same arbiter is reachable as {0}, the name specified in corosync.conf. Reconnecting under that name"
+    )]
     ConfiguredName(String),
     #[error(
-        "Another server replies at the other address, or it is less protected. Disconnecting from server. \
-         Fix: unless the server has just restarted, let all addresses of the name lead to one server"
+        "The alternative address leads to a different arbiter or offers a less secure connection. Disconnecting. Fix: unless \
+         the arbiter has just restarted, make sure that all addresses of its host name belong to the same arbiter"
     )]
     OtherServerAtAddress,
     #[error(
-        "This process did not run for {0} ms, so the server may have given its vote to other nodes. \
-         Disconnecting from server"
+        "This process did not run for {0} ms, so the arbiter may have given its vote to other nodes. Disconnecting from the arbiter"
     )]
     Overslept(u64),
     /// Half of the servers or fewer back this node. The node gives their votes back, because
     /// another partition may need them.
-    #[error("Too few servers back this node, so it returns the vote of this server")]
+    #[error("Too few arbiters are voting for this node, so it is releasing this arbiter's vote")]
     TooFewServers,
     #[error(
-        "This node casts no vote before it has met the other nodes, and a C server could choose it in their place. \
-         Disconnecting from server until then"
+        "This node cannot cast a vote until it has made contact with the other nodes, but the C version of the arbiter could \
+         still choose it over them. Disconnecting from the arbiter until then"
     )]
     Joining,
     #[error("Timeout waiting for initial heuristics exec result")]
@@ -300,8 +303,8 @@ fn malformed(what: &Malformed) -> String {
         Malformed::UnknownType(number) => {
             let explanation = what.other_protocol().map(|protocol| {
                 format!(
-                    ". The server does not speak the qnetd protocol (looks like {protocol}). Fix: correct host or port \
-                     in section quorum.device.net of corosync.conf, then restart corosync-qdevice"
+                    ". The remote service does not speak the qnetd protocol (looks like {protocol}). Fix: correct the host or \
+                     port in the quorum.device.net section of corosync.conf, then restart corosync-qdevice"
                 )
             });
             format!(
@@ -329,8 +332,8 @@ fn malformed(what: &Malformed) -> String {
 const HINTS: [(ReplyErrorCode, &str); 4] = [
     (
         ReplyErrorCode::InvalidHeartbeatInterval,
-        "The heartbeat is at least 0.8 times quorum.device.timeout, and the server does not allow it. \
-         Fix: remove the settings heartbeat_interval_min and heartbeat_interval_max of corosync-qnetd",
+        "The arbiter does not allow this node's heartbeat interval, which is at least 0.8 times quorum.device.timeout. Fix: \
+         remove the heartbeat_interval_min and heartbeat_interval_max settings from corosync-qnetd",
     ),
     (
         ReplyErrorCode::DuplicateNodeId,

@@ -266,7 +266,10 @@ mod tests {
         assert!(actions.contains(&(2, Action::Connect)));
         assert!(text(&servers).contains("Membership node list:\t1\n"));
         assert_eq!(servers.clients()[2].config().host, "c");
-        assert_eq!(summary(&servers), "0 of 3 servers back the vote, voting no");
+        assert_eq!(
+            summary(&servers),
+            "0 of 3 arbiters grant the vote, voting no"
+        );
     }
 
     #[test]

@@ -11,7 +11,7 @@ pub enum Refusal {
     #[error(transparent)]
     Fault(#[from] ConfFault),
     #[error(
-        "line {line}: the quorum device has the model \"{model}\", not \"net\". Remove it first"
+        "line {line}: the existing quorum device uses the model \"{model}\", not \"net\". Remove it first"
     )]
     OtherModel { line: usize, model: String },
     /// Only the administrator can end this conflict.

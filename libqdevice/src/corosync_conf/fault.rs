@@ -16,21 +16,21 @@ pub enum Reason {
     TooLong,
     #[error("a section needs a name before \"{{\", on the same line")]
     UnnamedSection,
-    #[error("nothing may follow \"{{\". A comment needs a line of its own")]
+    #[error("nothing may follow \"{{\". Comments must be on a line of their own")]
     TextAfterStart,
-    #[error("\"}}\" needs a line of its own. So does a comment")]
+    #[error("\"}}\" must be on a line of its own, and so must comments")]
     TextBesideEnd,
-    #[error("this \"}}\" ends no section")]
+    #[error("this \"}}\" does not close any section")]
     UnexpectedEnd,
-    #[error("the file ends before the \"}}\" of section {0}")]
+    #[error("the file ends before the closing \"}}\" of section {0}")]
     MissingEnd(String),
-    #[error("\"{0}\" is neither a section nor a key with \":\" and a value")]
+    #[error("\"{0}\" is neither a section nor a \"key: value\" pair")]
     NoKey(String),
-    #[error("\"{0}\" is not a valid name of a key")]
+    #[error("\"{0}\" is not a valid key name")]
     BadName(String),
     #[error(
-        "cluster_name is \"{0}\". Its last byte is A0, which corosync removes since version 3.1.8. Choose another last \
-         character on every node, while the cluster is stopped"
+        "cluster_name \"{0}\" ends in the byte A0, which is stripped by corosync 3.1.8 and later. Stop the cluster and change \
+         the last character of the name on every node"
     )]
     ChangingName(String),
     #[error("{key} must be {range}, not \"{value}\"{}", Hint(.value))]
@@ -48,7 +48,7 @@ pub(crate) struct Hint<'a>(pub(crate) &'a str);
 impl Display for Hint<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.contains('#') {
-            f.write_str(". A comment needs a line of its own")
+            f.write_str(". Comments must be on a line of their own")
         } else {
             Ok(())
         }

@@ -31,20 +31,22 @@ impl CorosyncConf {
                     let is_new = open.last_mut().is_none_or(|names| names.insert(path));
                     open.push(BTreeSet::new());
                     if !matches!(words, [_, b"{"]) {
-                        Some("it needs one word and a blank before {")
+                        Some("a single word and a space must precede the {")
                     } else if is_new || may_repeat {
                         None
                     } else {
-                        Some("the section exists already")
+                        Some("the section already exists")
                     }
                 }
                 (Item::Key(_), _) if line.bytes.contains(&b'#') => Some("the value contains #"),
                 (Item::Key(key), _) if key.value.is_empty() => Some("the value is empty"),
                 (Item::Key(_), [name, _]) if name.ends_with(b":") => None,
                 (Item::Key(_), [name, ..]) if name.ends_with(b":") => {
-                    Some("the value contains a blank")
+                    Some("the value contains a space")
                 }
-                (Item::Key(_), _) => Some("the colon needs a blank after it, and none before it"),
+                (Item::Key(_), _) => {
+                    Some("the colon must have a space after it and none before it")
+                }
             };
             found.extend(reason.map(|reason| (line.number, reason)));
         }
@@ -65,14 +67,14 @@ mod tests {
     #[test]
     fn names_each_line_that_proxmox_cannot_read() {
         for (lines, number, reason) in [
-            ("host: a, b, c", 2, "contains a blank"),
-            ("exec_x: /bin/ping\t-q", 2, "contains a blank"),
+            ("host: a, b, c", 2, "contains a space"),
+            ("exec_x: /bin/ping\t-q", 2, "contains a space"),
             ("host:a", 2, "the colon"),
             ("host : a", 2, "the colon"),
             ("host:", 2, "is empty"),
             ("host: a#b", 2, "contains #"),
-            ("device{\n}", 2, "before {"),
-            ("device {\n}\ndevice {\n}", 4, "exists already"),
+            ("device{\n}", 2, "must precede the {"),
+            ("device {\n}\ndevice {\n}", 4, "already exists"),
         ] {
             let found = unfit(lines);
             let is_named = matches!(found[..], [(n, why)] if n == number && why.contains(reason));

@@ -79,21 +79,21 @@ fn faults_name_line_and_reason() {
         ("totem { # x\n", "line 1: nothing may follow"),
         (
             "totem {\n} # end\n",
-            "line 2: \"}\" needs a line of its own",
+            "line 2: \"}\" must be on a line of its own",
         ),
-        ("}\n", "line 1: this \"}\" ends no section"),
+        ("}\n", "line 1: this \"}\" does not close any section"),
         (
             "totem {\n",
-            "line 1: the file ends before the \"}\" of section totem",
+            "line 1: the file ends before the closing \"}\" of section totem",
         ),
         (
             "\u{feff}totem {\nversion: 2\n}\n",
-            "line 2: \"\u{feff}totem.version\" is not a valid name",
+            "line 2: \"\u{feff}totem.version\" is not a valid key name",
         ),
         (long.as_str(), "line 2: it is longer than 510 bytes"),
         (
             "totem {\ntoken: 1000 # ms\n}\n",
-            "line 2: totem.token must be a number up to 4294967295, not \"1000 # ms\". A comment needs a line of its own",
+            "line 2: totem.token must be a number up to 4294967295, not \"1000 # ms\". Comments must be on a line of their own",
         ),
         (
             "quorum {\ntwo_node: 256\n}\n",
@@ -109,7 +109,7 @@ fn faults_name_line_and_reason() {
 fn refuses_name_that_depends_on_the_version() {
     for name in ["clinic\u{a0}", "città"] {
         let found = refusal(&CLINIC.replace("clinic\n", &format!("{name}\n")));
-        assert!(found.starts_with("line 4: cluster_name is"), "{found}");
+        assert!(found.starts_with("line 4: cluster_name \""), "{found}");
     }
 }
 
@@ -149,7 +149,7 @@ fn existing_device_keeps_its_settings() {
     assert_eq!(changes, [""; 0]);
     let other = refusal(&clinic(&old.replace("net\n", "disk\n")));
     assert!(
-        other.starts_with("line 20: the quorum device has the model \"disk\""),
+        other.starts_with("line 20: the existing quorum device uses the model \"disk\""),
         "{other}"
     );
 }
@@ -199,9 +199,9 @@ fn settings_that_exclude_a_device_are_corrected() {
 #[test]
 fn ffsplit_refuses_nodes_with_several_votes() {
     let uneven = CLINIC.replace("nodeid: 2\n", "nodeid: 2\n\t\tquorum_votes: 2\n");
-    let expected = "line 14: With ffsplit corosync-qdevice does not start unless every node has one vote. First set quorum_votes \
-                    to 1 for all nodes, or use the algorithm lms and set quorum.device.votes to 2 and \
-                    quorum.expected_votes to 5";
+    let expected = "line 14: With ffsplit, corosync-qdevice will not start unless every node has one vote. First set \
+        quorum_votes to 1 for all nodes, or use the lms algorithm and set quorum.device.votes to 2 and quorum.expected_votes to \
+        5";
     assert_eq!(refusal(&uneven), expected);
 }
 
@@ -224,7 +224,7 @@ fn time_grows_with_the_size_at_most() {
     );
     assert!(large.len() > 700_000);
     // A quadratic step would take minutes.
-    assert!(refusal(&large).contains("corosync cannot count 20003 votes"));
+    assert!(refusal(&large).contains("corosync cannot handle 20003 votes"));
 }
 
 /// Returns a file with a device, and with nodes that have these votes.

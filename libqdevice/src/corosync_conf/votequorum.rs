@@ -20,42 +20,46 @@ pub struct Conflict {
 pub enum Problem {
     #[error("quorum.provider is not corosync_votequorum, so corosync ignores the quorum device")]
     Provider,
-    #[error("corosync does not start with quorum.{0} and a quorum device")]
+    #[error("corosync will not start if quorum.{0} is combined with a quorum device")]
     Excluded(&'static str),
     /// votequorum accepts this setting only while it ignores it.
     #[error(
-        "corosync does not start with quorum.auto_tie_breaker and a quorum device if the nodes have an even number of votes \
-         or quorum.wait_for_all is set"
+        "corosync will not start with both quorum.auto_tie_breaker and a quorum device if the nodes have an even number of \
+         votes or quorum.wait_for_all is set"
     )]
     TieBreaker,
-    #[error("With ffsplit corosync-qdevice does not start unless quorum.device.votes is 1")]
+    #[error("With ffsplit, corosync-qdevice will not start unless quorum.device.votes is 1")]
     VotesWithFfSplit,
-    #[error("With ffsplit corosync-qdevice does not start unless every node has one vote")]
+    #[error("With ffsplit, corosync-qdevice will not start unless every node has one vote")]
     NodeVotesWithFfSplit,
     /// With `lms`, the last node and the device must be quorate, and all nodes without the device.
     #[error(
-        "The device has {votes} votes. With lms it should have {needed}, so that one node is quorate with it, and all nodes \
-         without it"
+        "The device has {votes} votes. With lms it should have {needed}, so that a single node is quorate with the device and \
+         the full cluster is quorate without it"
     )]
     VotesWithLms { votes: u32, needed: u32 },
-    #[error("corosync does not start with quorum.expected_votes unless quorum.device.votes is set")]
+    #[error(
+        "corosync will not start if quorum.expected_votes is set but quorum.device.votes is not"
+    )]
     VotesBesideExpected,
     #[error(
-        "corosync does not start with different quorum_votes unless quorum.device.votes is set"
+        "corosync will not start if the nodes have different quorum_votes and quorum.device.votes is not set"
     )]
     VotesOfUnevenNodes,
     /// The cluster would never be quorate without the device.
     #[error(
-        "corosync does not start: quorum.expected_votes is {expected}, but nodes and device have {all} votes"
+        "corosync will not start: quorum.expected_votes is {expected}, but the nodes and the device have {all} votes in total"
     )]
     ExpectedTooLow { expected: u32, all: u64 },
     /// Two partitions that start separately could both be quorate.
     #[error(
-        "corosync expects {expected} votes when it starts, but nodes and device have {all}: two halves of the cluster can be \
-         quorate at once"
+        "corosync expects {expected} votes at startup, but the nodes and the device have {all} in total, so both halves of a \
+         split cluster can be quorate at once"
     )]
     TwoQuorate { expected: u64, all: u64 },
-    #[error("corosync cannot count {0} votes: two halves of the cluster can be quorate at once")]
+    #[error(
+        "corosync cannot handle {0} votes, so both halves of a split cluster can be quorate at once"
+    )]
     TooManyVotes(u64),
 }
 
@@ -71,8 +75,7 @@ pub enum Remedy {
     SetVotes { device: u32, expected: u32 },
     /// Only the administrator can decide this.
     #[error(
-        "set quorum_votes to 1 for all nodes, or use the algorithm lms and set {DEVICE_VOTES} to {device} and {EXPECTED} to \
-         {expected}"
+        "set quorum_votes to 1 for all nodes, or use the lms algorithm and set {DEVICE_VOTES} to {device} and {EXPECTED} to {expected}"
     )]
     EvenVotes { device: u32, expected: u32 },
     /// Only the administrator can decide this.

@@ -289,13 +289,11 @@ mod tests {
                 ]
             ),
             [
-                "Disconnected from the server: Server closed connection",
-                "Node 1 of cluster K does not have the vote, because the connection to the server \
-                 was lost",
-                "Connected to server qnetd:5403",
-                "Node 1 of cluster K waits for a decision, because the server has not decided \
-                 about the new membership yet",
-                "Node 1 of cluster K has the vote, because the server decided so",
+                "Disconnected from the arbiter: Server closed connection",
+                "Node 1 of cluster K does not have the vote, because the connection to the arbiter was lost",
+                "Connected to arbiter qnetd:5403",
+                "Node 1 of cluster K is waiting for a decision, because the arbiter has not decided on the new membership yet",
+                "Node 1 of cluster K has the vote, because that is the arbiter's decision",
             ]
         );
     }
@@ -312,7 +310,7 @@ mod tests {
         ];
         let events = events_of(&mut event_builder, &attempts);
         assert_eq!(events.len(), 2, "{events:?}");
-        assert!(events[0].ends_with("because the server has not accepted this node yet"));
+        assert!(events[0].ends_with("because the arbiter has not accepted this node yet"));
     }
 
     #[test]

@@ -87,10 +87,10 @@ impl fmt::Display for Event {
                 write!(f, " was rejected: {text}")
             }
             EventKind::ServerConnected { host, port } => {
-                write!(f, "Connected to server {}", with_port(host, *port))
+                write!(f, "Connected to arbiter {}", with_port(host, *port))
             }
-            EventKind::ServerDisconnected => write!(f, "Disconnected from the server: {text}"),
-            EventKind::ServerUnavailable => write!(f, "The server is unavailable: {text}"),
+            EventKind::ServerDisconnected => write!(f, "Disconnected from the arbiter: {text}"),
+            EventKind::ServerUnavailable => write!(f, "The arbiter is unavailable: {text}"),
             EventKind::QuorumChanged => write!(f, "The partition of {node} is {new}"),
             EventKind::ForceChanged => match self.reason {
                 Some(reason) => write!(f, "The vote of {node} is no longer forced ({reason})"),
@@ -107,7 +107,7 @@ impl fmt::Display for Event {
             EventKind::HealthChanged | EventKind::HealthReported => {
                 write!(f, "Cluster {cluster}{}: {text}", level_text(new))
             }
-            EventKind::HookTest => f.write_str("An administrator tests the hooks"),
+            EventKind::HookTest => f.write_str("An administrator is testing the hooks"),
         }
     }
 }

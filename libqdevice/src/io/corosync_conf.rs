@@ -124,7 +124,7 @@ fn answer(mut child: Child, conf: &[u8]) -> io::Result<(bool, String)> {
         child.kill()?;
     }
     let status = child.wait()?;
-    let log = log.map_err(|_| io::Error::other("it did not answer in time"))??;
+    let log = log.map_err(|_| io::Error::other("it did not respond in time"))??;
     Ok((status.success(), String::from_utf8_lossy(&log).into_owned()))
 }
 

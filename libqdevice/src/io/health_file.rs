@@ -49,7 +49,7 @@ impl<T: Serialize + Send + 'static> HealthFile<T> {
             .unwrap_or_else(|reason| {
                 tell!(
                     Warning,
-                    "{reason}. Alarms from before the restart get no all-clear, but votes are not affected"
+                    "{reason}. No all-clear will be sent for alarms raised before the restart, but votes are not affected"
                 );
                 None
             });
@@ -110,8 +110,8 @@ impl<T: Serialize> Shared<T> {
             if let (Err(error), false) = (result, had_failed) {
                 tell!(
                     Warning,
-                    "Can't write {}: {}. A restart will forget the open alarms, but votes are not affected. Fix: make its \
-                     directory writable, or free space there",
+                    "Can't write {}: {}. Open alarms will be lost on restart, but votes are not affected. Fix: make the \
+                     directory writable, or free up disk space",
                     self.path.display(),
                     Numbered(&error)
                 );

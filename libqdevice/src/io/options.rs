@@ -150,7 +150,7 @@ pub fn unexpected<'a>(
 ) -> Option<String> {
     let text = |word: &OsString| word.to_string_lossy().into_owned();
     let first = |words: &[OsString]| words.iter().find(|word| !word.is_empty()).map(text);
-    let shown = |word: String| format!("the argument '{word}' belongs to no option");
+    let shown = |word: String| format!("the argument '{word}' does not belong to any option");
     if let Some(word) = first(operands) {
         return Some(shown(word));
     }
@@ -172,7 +172,7 @@ pub fn unexpected<'a>(
 pub fn ignored(program: &Command, args: &[OsString]) -> Option<String> {
     let (given, operands) = parse_with_operands(program, args.iter().cloned());
     let text = unexpected(&operands, given.iter().flatten())?;
-    Some(format!("Warning: {text}. It is ignored"))
+    Some(format!("Warning: {text}. Ignoring it"))
 }
 
 /// Parses the letters of one argument. The value of the last one may be the next argument.
@@ -396,7 +396,10 @@ mod tests {
             (&["a", "-n", "b"], ""),
         ] {
             let text = message(args).unwrap();
-            assert!(text.starts_with("the argument 'a' belongs"), "{text}");
+            assert!(
+                text.starts_with("the argument 'a' does not belong"),
+                "{text}"
+            );
             assert!(text.ends_with(fix), "{text}");
             assert_eq!(text.contains("quotes"), !fix.is_empty(), "{text}");
         }

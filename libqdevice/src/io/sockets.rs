@@ -109,7 +109,7 @@ pub fn fit_backoff(socket: &impl AsFd, message: &Message) {
         return;
     }
     if let Err(error) = set_cap(socket, cap_for(heartbeat, *ATTEMPTS)) {
-        tracing::debug!("Can't limit the backoff of TCP: {error}");
+        tracing::debug!("Can't limit the TCP retransmission backoff: {error}");
     }
 }
 

@@ -31,7 +31,7 @@ pub fn read<T, E: Display>(
         Err(error) => Numbered(&error).to_string(),
     };
     let kept = match set_aside(path) {
-        Ok(name) => format!("The file is now {}", name.display()),
+        Ok(name) => format!("The file has been renamed to {}", name.display()),
         Err(error) => format!("Can't rename the file: {}", Numbered(&error)),
     };
     Err(format!("Can't use {}: {reason}. {kept}", path.display()))
@@ -132,7 +132,7 @@ mod tests {
                 path.display(),
                 format!("{}.unused-{number}", path.display()),
             );
-            let fault = format!("Can't use {path}: it is bad. The file is now {kept}");
+            let fault = format!("Can't use {path}: it is bad. The file has been renamed to {kept}");
             assert_eq!(read(&dir.path().join("state"), parse), Err(fault));
             assert_eq!(fs::read(kept).unwrap(), format!("bad {number}").as_bytes());
         }

@@ -10,7 +10,7 @@ pub enum RequestError {
     #[error("No cluster name specified")]
     NoCluster,
     #[error(
-        "'{}' is not a valid split: separate nodes (ids or names) by commas and partitions by slashes, such as 1,2/3",
+        "'{}' is not a valid split: separate nodes (ids or names) with commas and partitions with slashes, as in 1,2/3",
         String::from_utf8_lossy(.0)
     )]
     InvalidSplit(Vec<u8>),
@@ -24,6 +24,6 @@ pub enum NotSendable {
     #[error("command is too long")]
     TooLong,
     /// The cluster name contains a line end, which would end the request too early.
-    #[error("cluster name contains a line end")]
+    #[error("cluster name contains a line break")]
     LineEnd,
 }

@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(error(b"json history\n"), "No cluster name specified");
         assert_eq!(
             error(b"json what-if cluster a split 1,x\n"),
-            "'1,x' is not a valid split: separate nodes (ids or names) by commas and partitions by slashes, such as 1,2/3"
+            "'1,x' is not a valid split: separate nodes (ids or names) with commas and partitions with slashes, as in 1,2/3"
         );
     }
 }

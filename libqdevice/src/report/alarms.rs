@@ -47,7 +47,7 @@ impl UnstableCluster {
 /// Returns what to do about a lost cluster.
 pub fn lost_cluster_fix(name: &ClusterName) -> String {
     format!(
-        "check the nodes and their network now. Only if the cluster has left this arbiter for good, run {}",
+        "check the nodes and their network now. If you are sure that the cluster will not use this arbiter again, run {}",
         shell_command("corosync-qnetd-tool forget", &[name.to_text().0])
     )
 }

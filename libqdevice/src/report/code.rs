@@ -7,73 +7,73 @@ words! {
     ///
     /// A new code needs a row in docs/reference/codes.md, and an entry in tests/data/cures.txt that tests its fix.
     pub enum Code {
-        /// The check has found no problem.
+        /// The check found no problems.
         Passed = "passed";
-        /// The user may not read what the check needs, so its result is unknown.
+        /// The user does not have permission to read the data needed for a check, so its result is unknown.
         NoPermission = "no-permission";
-        /// A check could not be made, so its result is unknown.
+        /// A check could not be completed, so its result is unknown.
         CheckFailed = "check-failed";
-        /// The daemon on this machine does not run.
+        /// The daemon is not running on this machine.
         DaemonStopped = "daemon-stopped";
-        /// The daemon runs now, but does not start at boot.
+        /// The daemon is running, but is not enabled at boot.
         NotEnabled = "not-enabled";
-        /// corosync-qdevice still runs with settings that corosync.conf no longer has.
+        /// corosync-qdevice is still using settings that are no longer in corosync.conf.
         RestartDaemon = "restart-daemon";
-        /// The daemon does not start with the options in /etc/default or /etc/sysconfig.
+        /// The options in /etc/default or /etc/sysconfig prevent the daemon from starting.
         OptionsInvalid = "options-invalid";
-        /// The options in /etc/sysconfig replace those in /etc/default.
+        /// The options in /etc/sysconfig override those in /etc/default.
         OptionsReplaced = "options-replaced";
-        /// A hook cannot be run, or other users than root can change it.
+        /// A hook cannot be run, or can be modified by users other than root.
         HookRefused = "hook-refused";
-        /// A hook has failed, or a test has found none.
+        /// A hook failed, or there were no hooks to test.
         HookFailed = "hook-failed";
-        /// corosync does not run on this node.
+        /// corosync is not running on this node.
         CorosyncStopped = "corosync-stopped";
-        /// corosync runs on this node, but Pacemaker does not.
+        /// corosync is running on this node, but Pacemaker is not.
         PacemakerStopped = "pacemaker-stopped";
-        /// Pacemaker does not stop the services of a partition without quorum.
+        /// Pacemaker is configured not to stop services in a partition without quorum.
         QuorumIgnored = "quorum-ignored";
-        /// The half that would win a split has only nodes in standby.
+        /// All nodes in the half that would win a split are in standby.
         StandbyWins = "standby-wins";
-        /// corosync.conf has a value that corosync applies only at its next start.
+        /// A value in corosync.conf will not take effect until corosync is restarted.
         RestartCorosync = "restart-corosync";
         /// This machine has no readable corosync.conf.
         NoConf = "no-conf";
         /// The node list in corosync.conf does not contain this machine.
         NotANode = "not-a-node";
-        /// A node has a lower version of corosync.conf than the others, so its corosync exits.
+        /// A node has an older version of corosync.conf than the others, which causes corosync to exit there.
         ConfOutdated = "conf-outdated";
         /// corosync does not accept corosync.conf.
         ConfSyntax = "conf-syntax";
-        /// A value of the quorum device in corosync.conf is invalid or missing.
+        /// A quorum device setting in corosync.conf is invalid or missing.
         ConfValue = "conf-value";
-        /// A setting in corosync.conf contradicts the quorum device.
+        /// A setting in corosync.conf conflicts with the quorum device.
         ConfConflict = "conf-conflict";
-        /// corosync has not loaded a change of corosync.conf.
+        /// corosync.conf has changed, but corosync has not reloaded it.
         ConfNotLoaded = "conf-not-loaded";
-        /// The cluster needs a quorum device and has none.
+        /// The cluster needs a quorum device but does not have one.
         NoDevice = "no-device";
-        /// The device waits until every node has joined.
+        /// The device is waiting for all nodes to join.
         Joining = "joining";
         /// With an odd number of nodes, ffsplit makes the cluster depend on the arbiter.
         OddNodes = "odd-nodes";
-        /// A single failure stops the cluster, although nothing has failed yet.
+        /// Nothing has failed yet, but a single failure would stop the cluster.
         NoRedundancy = "no-redundancy";
-        /// The timeouts of the device do not fit each other.
+        /// The device's timeouts are inconsistent with each other.
         Timeouts = "timeouts";
-        /// The SBD watchdog can reset a node that only waits for the device.
+        /// The SBD watchdog could reset a node that is merely waiting for the device.
         Watchdog = "watchdog";
         /// Proxmox VE cannot read some lines of corosync.conf.
         ProxmoxSyntax = "proxmox-syntax";
-        /// The corosync.conf of this node differs from the one that Proxmox VE shares.
+        /// This node's corosync.conf differs from the shared copy in Proxmox VE.
         ProxmoxCopy = "proxmox-copy";
         /// Removing the device with pvecm would delete the hooks.
         ProxmoxHooks = "proxmox-hooks";
         /// A heuristics command is missing or cannot be executed.
         HeuristicsCommand = "heuristics-command";
-        /// A heuristics command does not end within its time limit.
+        /// A heuristics command does not finish within its time limit.
         HeuristicsSlow = "heuristics-slow";
-        /// The heuristics of this node fail.
+        /// The heuristics are failing on this node.
         HeuristicsFail = "heuristics-fail";
         /// A partition has no quorum.
         NoQuorum = "no-quorum";
@@ -81,71 +81,71 @@ words! {
         NodeMissing = "node-missing";
         /// A node is a member of the cluster, but is not connected to its arbiter.
         NodeApart = "node-apart";
-        /// The nodes of a cluster do not all see each other.
+        /// Some nodes of a cluster have lost contact with each other.
         Split = "split";
-        /// The arbiters have not decided about this partition yet.
+        /// The arbiters have not made a decision on this partition yet.
         Waiting = "waiting";
-        /// The arbiters do not give this partition the vote.
+        /// The arbiters have denied this partition the vote.
         NotChosen = "not-chosen";
-        /// This node casts no vote, because the absent nodes could be quorate without it.
+        /// This node is withholding the vote, because the absent nodes could be quorate without it.
         UnsafeVotes = "unsafe-votes";
-        /// Too few arbiters are connected for the vote.
+        /// The node is not connected to enough arbiters to get the vote.
         NoArbiter = "no-arbiter";
         /// One of several arbiters is not connected.
         ArbiterMissing = "arbiter-missing";
-        /// The replies of an arbiter come too late for the node to cast its vote.
+        /// An arbiter's replies arrive too late for the node to cast its vote.
         SlowLink = "slow-link";
-        /// An administrator has forced the vote, so no arbiter prevents split brain.
+        /// An administrator has forced the vote, so no arbiter is protecting the cluster from split brain.
         Forced = "forced";
-        /// The arbiter rejects a node, because the other nodes use another algorithm or tie-breaker.
+        /// The arbiter is rejecting a node because the other nodes use a different algorithm or tie-breaker.
         SettingsDiffer = "settings-differ";
         /// The nodes of one cluster have different cluster names.
         OtherName = "other-name";
-        /// Two clusters use the same name at one arbiter.
+        /// Two clusters with the same name are using one arbiter.
         NameShared = "name-shared";
-        /// Two names in corosync.conf lead to the same arbiter.
+        /// Two names in corosync.conf refer to the same arbiter.
         NamedTwice = "named-twice";
-        /// The vote comes from other arbiters than those in corosync.conf.
+        /// The arbiters in use differ from those listed in corosync.conf.
         ChangingArbiters = "changing-arbiters";
-        /// The arbiters in corosync.conf answer, but the nodes have agreed on others that do not.
+        /// The arbiters in corosync.conf are responding, but the nodes have agreed to use different ones, which are not.
         VoteNotCounted = "vote-not-counted";
-        /// A cluster had another server before, and gets no vote until all its nodes are connected.
+        /// A cluster previously used another arbiter and will not get the vote until all its nodes are connected.
         EarlierServer = "earlier-server";
-        /// A node cannot store which arbiters count.
+        /// A node cannot save the list of active arbiters.
         CannotStore = "cannot-store";
-        /// An arbiter runs on a node or beside another arbiter, so both fail together.
+        /// An arbiter shares a machine with a node or another arbiter, so both would fail together.
         SharedMachine = "shared-machine";
-        /// The name of the server does not lead to a usable address.
+        /// The arbiter's host name does not resolve to a usable address.
         NameUnresolved = "name-unresolved";
-        /// This node has no route to the server.
+        /// This node has no route to the arbiter.
         NoRoute = "no-route";
-        /// The server does not accept the connection.
+        /// The arbiter is not accepting the connection.
         ServerUnreachable = "server-unreachable";
-        /// The program at the address of the server does not answer like corosync-qnetd.
+        /// The service at the arbiter's address does not appear to be corosync-qnetd.
         NotQnetd = "not-qnetd";
-        /// The server passes the vote on before the lease of its holder has ended.
+        /// The arbiter hands the vote over before the current holder's lease has expired.
         EarlyHandover = "early-handover";
-        /// The server listens only on a loopback address.
+        /// The arbiter listens only on a loopback address.
         LoopbackOnly = "loopback-only";
-        /// Another program uses the port of the server.
+        /// Another program is using the arbiter's port.
         PortInUse = "port-in-use";
-        /// The firewall of the server blocks its port.
+        /// The firewall on the arbiter host is blocking the arbiter's port.
         Firewall = "firewall";
-        /// The server has rejected a client that has not connected since.
+        /// The arbiter rejected a client, which has not connected successfully since.
         ClientRejected = "client-rejected";
         /// The nodes of a cluster keep losing their connection.
         Reconnecting = "reconnecting";
-        /// The server cannot save its votes for its next start.
+        /// The arbiter cannot save its votes across a restart.
         StateUnwritable = "state-unwritable";
-        /// The file system on which the server saves its votes is full.
+        /// The file system on which the arbiter saves its votes is full.
         DiskFull = "disk-full";
         /// The connection does not use TLS.
         TlsOff = "tls-off";
-        /// The server also accepts nodes without TLS or without a certificate.
+        /// The arbiter also accepts nodes without TLS or without a certificate.
         TlsOptional = "tls-optional";
         /// The TLS handshake stalls, probably because large packets are lost.
         TlsStalls = "tls-stalls";
-        /// The TLS handshake fails for a reason on the server.
+        /// The TLS handshake fails because of a problem on the arbiter.
         TlsFailed = "tls-failed";
         /// There is no certificate database.
         NoDatabase = "no-database";
@@ -153,29 +153,29 @@ words! {
         DatabaseUnusable = "database-unusable";
         /// The database lacks a certificate, a key or the CA.
         NoCertificate = "no-certificate";
-        /// A certificate is revoked, or has another name or another CA than it needs.
+        /// A certificate is revoked, has the wrong name, or was issued by the wrong CA.
         WrongCertificate = "wrong-certificate";
-        /// The certificate of a cluster has expired or expires soon.
+        /// A cluster's certificate has expired or will expire soon.
         ClusterCertificateExpiry = "cluster-certificate-expiry";
-        /// The certificate of the server has expired or expires soon.
+        /// The arbiter's certificate has expired or will expire soon.
         ServerCertificateExpiry = "server-certificate-expiry";
-        /// The certificate of the CA has expired or expires soon.
+        /// The CA certificate has expired or will expire soon.
         CaExpiry = "ca-expiry";
-        /// The crypto policy of the system refuses a key or a signature.
+        /// The system's crypto policy rejects a key or a signature.
         WeakKey = "weak-key";
-        /// The CA is not marked as trusted, or its file for new nodes is missing.
+        /// The CA is not marked as trusted, or the CA certificate file that new nodes need is missing.
         CaNotPublished = "ca-not-published";
         /// The list of revoked certificates has invalid lines.
         RevocationList = "revocation-list";
-        /// The user of the server cannot read its private keys, or the tokens.
+        /// The user that the arbiter runs as cannot read the private keys or the tokens.
         KeysUnreadable = "keys-unreadable";
-        /// Every user of the server's machine can read the private keys.
+        /// Every user on the arbiter host can read the private keys.
         KeysExposed = "keys-exposed";
         /// A clock is not synchronised, or a certificate is not valid yet.
         Clock = "clock";
-        /// A problem keeps returning, although it may be absent at the moment.
+        /// A problem keeps recurring, although it may not be present at the moment.
         Unstable = "unstable";
-        /// A cluster has used this server, but none of its nodes is connected now.
+        /// A cluster has used this arbiter, but none of its nodes is currently connected.
         ClusterLost = "cluster-lost";
         _ => Unknown;
     }

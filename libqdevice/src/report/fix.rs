@@ -27,9 +27,9 @@ pub enum Step {
     Run(&'static str, Place),
     /// Gives the nodes a certificate and the device. The words are those of `token`.
     #[error(
-        "run {} on the server, and the command that it prints{place}{}",
+        "run {} on the arbiter host, then run the printed command{place}{}",
         token_command(words),
-        algorithm.map_or(String::new(), |it| format!(", with --algorithm {} added", it.word()))
+        algorithm.map_or(String::new(), |it| format!(", adding --algorithm {}", it.word()))
     )]
     Enrol {
         words: Vec<String>,
@@ -67,8 +67,8 @@ pub enum Step {
     StartNodes(String),
     /// Takes these steps in place of all later ones, if the cluster has used the device until now.
     #[error(
-        "if all nodes have run with this device, and none has run without it since, {}. Otherwise that could cause split \
-         brain, so the vote must wait for all nodes",
+        "if all nodes have run with this device and none has run without it since, {}. In any other case, doing so could cause \
+         split brain, so the device must wait for all nodes before it votes",
         Fix::new(.0.clone())
     )]
     IfDeviceWasUsed(Vec<Self>),

@@ -43,13 +43,13 @@ words! {
         /// The membership has changed.
         RingChanged = "ring-changed", "the membership has changed";
         /// An arbiter has answered before the vote was cast.
-        ServerAnswers = "server-answers", "an arbiter answers again";
+        ServerAnswers = "server-answers", "an arbiter is responding again";
         /// The arbiters give this partition the vote.
-        Granted = "granted", "the arbiter gives this partition the vote";
+        Granted = "granted", "the arbiter has given this partition the vote";
         /// An arbiter refuses this partition the vote.
-        Refused = "refused", "an arbiter refuses this partition the vote";
+        Refused = "refused", "an arbiter has denied this partition the vote";
         /// The daemon stops.
-        Shutdown = "shutdown", "the daemon stops";
+        Shutdown = "shutdown", "the daemon is stopping";
         /// The command has ended before the vote was cast.
         Abandoned = "abandoned", "the command was interrupted";
     }
@@ -79,9 +79,7 @@ impl ForcedEnd {
 pub enum NoForce {
     #[error("corosync has not reported a membership yet. Fix: try again in a few seconds")]
     NoMembership,
-    #[error(
-        "This partition is quorate without the vote of the device, so there is nothing to force"
-    )]
+    #[error("This partition is quorate without the device's vote, so there is nothing to force")]
     Unnecessary,
     #[error("{STILL_JOINING}")]
     Joining,
@@ -90,8 +88,9 @@ pub enum NoForce {
     )]
     TooFewVotes { votes: u64, quorum: u64 },
     #[error(
-        "The arbiter {0} answers, so it decides about the vote. Fix: run corosync-qdevice-tool doctor. If too few of several \
-         arbiters are left, stop corosync-qnetd on those that still run, and repeat this command"
+        "The arbiter {0} is responding, so it decides which partition gets the vote. Fix: run corosync-qdevice-tool doctor. If \
+         you have several arbiters and too few of them are left, stop corosync-qnetd on the remaining ones and run this command \
+         again"
     )]
     ArbiterAnswers(String),
 }

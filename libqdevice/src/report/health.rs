@@ -34,41 +34,41 @@ words! {
     pub enum HealthState {
         /// All nodes are in this partition, and this node has the vote.
         Healthy = "healthy";
-        /// An administrator has forced the vote of this node.
+        /// An administrator has forced the vote on this node.
         Forced = "forced";
-        /// A node cannot store which arbiters count.
+        /// A node cannot save the list of active arbiters.
         CannotStore = "cannot-store";
-        /// The nodes have different cluster names. Only the nodes that have the same name as the node with the lowest id cast a vote.
+        /// The nodes have different cluster names. Only nodes with the same name as the lowest-numbered node cast a vote.
         OtherName = "other-name";
-        /// Two names in corosync.conf lead to the same arbiter.
+        /// Two names in corosync.conf refer to the same arbiter.
         NamedTwice = "named-twice";
-        /// This node casts no vote, because corosync.conf lets the absent nodes be quorate without it.
+        /// This node is withholding the vote, because corosync.conf allows the absent nodes to be quorate without it.
         UnsafeVotes = "unsafe-votes";
-        /// Too few arbiters are connected for the vote.
+        /// The node is not connected to enough arbiters to get the vote.
         NoArbiter = "no-arbiter";
-        /// The replies of an arbiter come too late for this node to cast its vote.
+        /// An arbiter's replies arrive too late for this node to cast its vote.
         SlowLink = "slow-link";
-        /// The arbiters in corosync.conf are connected, but the nodes have agreed on others that do not answer.
+        /// The arbiters in corosync.conf are connected, but the nodes have agreed to use others, which are not responding.
         VoteNotCounted = "vote-not-counted";
-        /// The arbiters have not decided about this partition yet.
+        /// The arbiters have not made a decision on this partition yet.
         Waiting = "waiting";
-        /// The arbiters do not give this partition the vote.
+        /// The arbiters have denied this partition the vote.
         NotChosen = "not-chosen";
         /// This node has the vote, but no quorum.
         NoQuorum = "no-quorum";
-        /// Another node of this partition is connected to none of the arbiters of this node.
+        /// Another node in this partition is not connected to any of this node's arbiters.
         NodeApart = "node-apart";
-        /// The vote comes from other arbiters than those in corosync.conf.
+        /// The arbiters in use differ from those listed in corosync.conf.
         ChangingArbiters = "changing-arbiters";
         /// A configured node is not in this partition.
         NodeMissing = "node-missing";
         /// One of several arbiters is not connected.
         ArbiterMissing = "arbiter-missing";
-        /// The heuristics of this node fail.
+        /// The heuristics are failing on this node.
         HeuristicsFail = "heuristics-fail";
-        /// corosync.conf has a value that corosync applies only at its next start.
+        /// A value in corosync.conf will not take effect until corosync is restarted.
         RestartCorosync = "restart-corosync";
-        /// A problem keeps returning, although it may be absent at the moment.
+        /// A problem keeps recurring, although it may not be present at the moment.
         Unstable = "unstable";
         _ => Unknown;
     }
@@ -103,24 +103,24 @@ pub struct Condition {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoTakeOver {
     #[error(
-        "Nothing to take over: this node already counts the vote of {0}. After a change of corosync.conf, run \
-         corosync-cfgtool -R and restart corosync-qdevice first"
+        "Nothing to take over: this node is already using {0}. If you have changed corosync.conf, run corosync-cfgtool -R and \
+         restart corosync-qdevice first"
     )]
     Unnecessary(String),
     #[error(
-        "{nodes} can still reach {arbiters}. Stop corosync-qnetd there first, or wait until all nodes are up: they then \
-         change the arbiter without this command"
+        "{nodes} can still reach {arbiters}. Stop corosync-qnetd there first, or wait until all nodes are up, at which point \
+         they will switch arbiters automatically"
     )]
     OldArbiter { nodes: String, arbiters: String },
-    #[error("This node is not connected to {0}. corosync-qdevice-tool doctor shows why")]
+    #[error("This node is not connected to {0}. Run corosync-qdevice-tool doctor to find out why")]
     NotConnected(String),
     #[error(
-        "This node still sees {0}, which has another cluster_name. Make it the same in corosync.conf on all nodes"
+        "This node can still see {0}, which has a different cluster_name. Set the same cluster_name in corosync.conf on all nodes"
     )]
     OtherName(String),
     #[error(
-        "The name of a new arbiter leads {0} to another server than this node, so a split could give two quorate halves. \
-         corosync-qdevice-tool doctor says what to do"
+        "The name of a new arbiter resolves to different machines on {0} and on this node, so a split could leave both halves \
+         quorate. Run corosync-qdevice-tool doctor for advice"
     )]
     OtherServer(String),
     #[error("{STILL_JOINING}")]
@@ -128,5 +128,5 @@ pub enum NoTakeOver {
 }
 
 /// Reply to an order that a node cannot follow while it waits after `join`.
-pub(super) const STILL_JOINING: &str = "The device casts no vote until all nodes have joined. Fix: run corosync-qdevice-tool \
-    join TOKEN on the other nodes. If they are off, run corosync-qdevice-tool join --take-over here";
+pub(super) const STILL_JOINING: &str = "The device will not vote until all nodes have joined. Fix: run corosync-qdevice-tool \
+    join TOKEN on the other nodes. If they are powered off, run corosync-qdevice-tool join --take-over here";

@@ -224,8 +224,8 @@ impl NodeReport {
 
 impl ClusterReport {
     /// Refusal of a take-over on the server while a cluster [is joining](Self::is_joining).
-    pub const TAKE_OVER_ON_NODE: &str = "The nodes themselves are waiting for the missing nodes, and this server cannot end that \
-        wait. Fix: run corosync-qdevice-tool take-over on a node that is up";
+    pub const TAKE_OVER_ON_NODE: &str = "The connected nodes are waiting for the missing ones, and this cannot be overridden \
+        from the arbiter. Fix: run corosync-qdevice-tool take-over on a node that is up";
 
     /// Returns the known names of the nodes, connected or not.
     pub fn names(&self) -> NodeNames {

@@ -9,69 +9,69 @@ settings! {
     pub struct QnetdSettings {
         /// Backlog of the network socket, see listen(2). The system may limit it further.
         listen_backlog: u32 = 4096, 1..=INT_MAX;
-        /// Messages that may wait to be sent to one client before it is disconnected.
+        /// Maximum number of messages that can be queued for a client before it is disconnected.
         max_client_send_buffers: u64 = 32, 2..=LLONG_MAX;
         /// Longest message sent to a client, in bytes.
         max_client_send_size: u64 = 32_768, 16..=LLONG_MAX;
         /// Longest message accepted from a client, in bytes.
         max_client_receive_size: u64 = 32_768, 16..=LLONG_MAX;
-        /// Messages per second that the clients of one cluster may send together. The first 20
-        /// messages per second of each client do not count. If the limit is exceeded, the server
-        /// reads further messages later. 0 means no limit. A long message counts once per 256
-        /// bytes.
+        /// Maximum number of messages per second from all clients of one cluster combined, or 0 for no limit. The first 20
+        /// messages per second from each client are exempt, and a long message is counted as one message per 256 bytes. When
+        /// the limit is exceeded, the arbiter delays reading further messages.
         max_cluster_requests: u64 = 500, 0..=U32_MAX;
-        /// Messages per second that the clients at one IP address may send together before they
-        /// join their clusters. Counted like `max_cluster_requests`.
+        /// Maximum number of messages per second from all clients at one IP address that have not joined their clusters yet.
+        /// Messages are counted in the same way as for `max_cluster_requests`.
         max_address_requests: u64 = 5000, 0..=U32_MAX;
-        /// Memory for the messages of all clients, in bytes, from their arrival until the replies are sent.
-        /// Each client always has 4 KiB. When the memory is used up, the server delays reading longer messages.
-        /// Clients that do not read their replies may together use only half of it.
+        /// Total memory, in bytes, for buffering client messages until the replies have been sent. Each client is guaranteed
+        /// 4 KiB, and the arbiter delays reading longer messages when the memory is used up. Clients that do not read their
+        /// replies are limited to half of this memory between them.
         max_buffered_size: u64 = 268_435_456, 1_048_576..=LLONG_MAX;
         /// Directory of the NSS database.
         nss_db_dir: String = "/etc/corosync/qnetd/nssdb".into();
-        /// Nickname of the server's certificate in the NSS database.
+        /// Nickname of the arbiter's certificate in the NSS database.
         cert_nickname: String = "QNetd Cert".into();
         /// Shortest heartbeat interval a client may request, in milliseconds.
         heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest heartbeat interval a client may request, in milliseconds.
         heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
-        /// Whether silent clients are disconnected. A node with a lease is disconnected in any case.
+        /// Whether to disconnect unresponsive clients. An unresponsive node that holds a lease is disconnected regardless of
+        /// this setting.
         dpd_enabled: bool = true;
-        /// Number of heartbeat intervals after which a silent client is disconnected.
+        /// Number of heartbeat intervals after which an unresponsive client is disconnected.
         dpd_interval_coefficient: Coefficient = Coefficient::from_thousandths(1500), 1..=1000;
         /// Lock file, which also contains the process id.
         lock_file: String = "/var/run/corosync-qnetd/corosync-qnetd.pid".into();
-        /// Socket for corosync-qnetd-tool.
+        /// Socket that corosync-qnetd-tool connects to.
         local_socket_file: String = "/var/run/corosync-qnetd/corosync-qnetd.sock".into();
-        /// Umask, in octal, for creating the local socket. Empty keeps the umask of the process.
+        /// Umask, in octal, for creating the local socket. If empty, the umask of the process is used.
         local_socket_umask: Option<Umask> = None;
-        /// Group of the local socket, by name or number. Empty or -1 keeps the group of the process.
+        /// Group of the local socket, by name or number. If empty or -1, the group of the process is used.
         local_socket_gid: Option<Group> = None;
         /// Backlog of the local socket, see listen(2).
         local_socket_backlog: u32 = 10, 1..=INT_MAX;
-        /// Tools that may be connected at the same time. 0 means no limit.
+        /// Maximum number of simultaneous connections to the local socket, or 0 for no limit.
         ipc_max_clients: u64 = 10, 0..=LLONG_MAX;
         /// Longest command accepted on the local socket, in bytes.
         ipc_max_receive_size: u64 = 4096, 1024..=LLONG_MAX;
         /// Longest reply sent on the local socket, in bytes.
         ipc_max_send_size: u64 = 10_485_760, 1024..=LLONG_MAX;
-        /// Whether the active partition keeps the vote when both halves are equal, for clients that do not send
-        /// this setting.
+        /// Whether the active partition keeps the vote when both halves are equal. This applies only to clients that do not
+        /// send their own setting.
         keep_active_partition_tie_breaker: KeepActivePartition = KeepActivePartition::Disabled;
-        /// When another partition may get the vote of a disconnected client. safe: after this vote
-        /// has expired. c: immediately, as in the C program.
+        /// Controls when the vote held by a disconnected client can be given to another partition: after it has expired
+        /// (safe), or immediately, as in the C version (c).
         vote_handover: Handover = Handover::Safe;
-        /// Whether the server is available on the D-Bus system bus. Not in the C program.
+        /// Whether the arbiter is available on the D-Bus system bus. Not available in the C version.
         dbus: bool = true;
-        /// File that passes granted votes from a clean stop to the next start. Two servers on one machine need two
-        /// files. Empty disables it. Not in the C program.
+        /// File in which granted votes are saved on a clean shutdown, to be restored at the next start. Each arbiter on a
+        /// machine needs its own file. An empty value disables the file. Not available in the C version.
         state_file: String = "/var/lib/corosync-qnetd/state.json".into();
-        /// Program to run for every event, or a directory of programs. Empty disables hooks. Not in the C
-        /// program.
+        /// Program to run for every event, or a directory of programs. An empty value disables hooks. Not available in the C
+        /// version.
         event_hook: String = "/etc/corosync/qnetd/hooks.d".into();
-        /// User that runs the hooks if the daemon runs as root. Not in the C program.
+        /// User that runs the hooks if the daemon runs as root. Not available in the C version.
         event_hook_user: String = "nobody".into();
-        /// Time limit for a hook, in milliseconds. Not in the C program.
+        /// Time limit for a hook, in milliseconds. Not available in the C version.
         event_hook_timeout: Millis = Millis(10_000), 100..=3_600_000;
     }
     deprecated: [dpd_interval];

@@ -24,7 +24,7 @@ pub enum Misdated {
     Expired { name: String, end: String },
     /// The certificate is not valid yet. The clock of this node is probably wrong.
     #[error(
-        "Server certificate is not valid yet. {name} is valid from {begin}. Check the clock of this node"
+        "Server certificate is not valid yet. {name} is valid from {begin}. Check this node's clock"
     )]
     Early { name: String, begin: String },
 }

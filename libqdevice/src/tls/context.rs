@@ -19,7 +19,7 @@ pub(super) fn context(
     let mut context =
         SslContextBuilder::new(method).map_err(CertError::openssl("starting OpenSSL"))?;
     set_behaviour(&mut context).map_err(CertError::openssl("configuring TLS"))?;
-    trust(&mut context, anchors).map_err(CertError::openssl("using the authority for TLS"))?;
+    trust(&mut context, anchors).map_err(CertError::openssl("loading the CA for TLS"))?;
     if let Some(own) = own {
         context
             .set_certificate(&own.certificate)
@@ -63,5 +63,5 @@ fn trust(context: &mut SslContextBuilder, anchors: &[X509]) -> Result<(), ErrorS
     Ok(())
 }
 
-const UNUSABLE: &str = "using the certificate for TLS, which the system's crypto policy has to \
-                        accept (a longer key may help: enrol again)";
+const UNUSABLE: &str = "loading the certificate for TLS (the system's crypto policy must accept it, so enrolling again with a \
+    longer key may help)";

@@ -65,8 +65,8 @@ impl TlsFault {
             quoted.join(", ")
         };
         let text = format!(
-            "{SERVER_FAILED} It is for {names}, not for \"{wanted}\". Check the address of the \
-             server, or set the expected name with -S net_nss_qnetd_cn"
+            "{SERVER_FAILED} It is for {names}, not for \"{wanted}\". Check the arbiter's address, or set the expected name \
+             with -S net_nss_qnetd_cn"
         );
         Self::new(text, None)
     }
@@ -136,9 +136,9 @@ fn described(error: &Error, of_socket: Option<io::Error>, side: Side) -> TlsFaul
         Some(stack) if error.code() != ErrorCode::SYSCALL || of_socket.is_none() => stack,
         Some(_) | None => {
             return match of_socket {
-                Some(io) if !is_closed_by_peer(&io) => {
-                    TlsFault::internal(format_args!("the connection to the {other} is lost ({io})"))
-                }
+                Some(io) if !is_closed_by_peer(&io) => TlsFault::internal(format_args!(
+                    "the connection to the {other} was lost ({io})"
+                )),
                 Some(_) | None => closed(),
             };
         }
@@ -158,8 +158,7 @@ fn described(error: &Error, of_socket: Option<io::Error>, side: Side) -> TlsFaul
         }
         UNSUPPORTED_PROTOCOL | NO_SHARED_CIPHER | NO_PROTOCOLS_AVAILABLE => {
             TlsFault::internal(format_args!(
-                "{own} and {other} have no TLS version or cipher in common ({reason}): see the crypto \
-                 policy of both hosts"
+                "{own} and {other} have no TLS version or cipher in common ({reason}): check the crypto policy on both hosts"
             ))
         }
         alert @ ALERT_FIRST..=ALERT_LAST => explain_alert(alert - ALERT_FIRST, side, reason),
@@ -176,7 +175,7 @@ fn explain_alert(alert: c_int, side: Side, reason: &str) -> TlsFault {
     // The reason is in the log of the client, which also knows the fix.
     let rejected = |why: &str, fix| match side {
         Side::Server => TlsFault::internal(format_args!(
-            "the client rejected this server's certificate: {why}; see the log of the node"
+            "the client rejected this arbiter's certificate: {why}; see the node's log"
         )),
         Side::Node => {
             let text = format!("the server rejected this node's certificate: {why}");
@@ -186,26 +185,25 @@ fn explain_alert(alert: c_int, side: Side, reason: &str) -> TlsFault {
     match alert {
         // OpenSSL also sends this for a certificate that is not valid yet.
         42 => rejected(
-            &format!("it is invalid or missing, or not valid yet by the clock of the {other}"),
+            &format!("it is invalid, missing, or not valid yet according to the {other}'s clock"),
             Fix::Clock,
         ),
         43 => rejected("its type is not supported", Fix::Enrol),
         44 => rejected("it is revoked", Fix::Enrol),
         // NSS also sends this for a certificate that is not valid yet.
         45 => rejected(
-            &format!("by the clock of the {other} it has expired or is not valid yet"),
+            &format!("it has expired or is not valid yet according to the {other}'s clock"),
             Fix::Clock,
         ),
         46 => rejected("no reason given", Fix::Enrol),
-        48 => rejected("its authority is unknown there", Fix::Enrol),
+        48 => rejected("it was issued by an unknown CA", Fix::Enrol),
         116 => rejected("it is missing", Fix::Enrol),
         40 => TlsFault::internal(format_args!(
-            "the {other} aborted the handshake (alert 40): no cipher in common, or a revoked \
-             certificate. See its log"
+            "the {other} aborted the handshake (alert 40): either there is no cipher in common or a certificate is revoked. \
+             Check its log"
         )),
         70 | 71 => TlsFault::internal(format_args!(
-            "the {other} rejected the offered TLS versions or ciphers (alert {alert}): see the \
-             crypto policy of both hosts"
+            "the {other} rejected the offered TLS versions or ciphers (alert {alert}): check the crypto policy on both hosts"
         )),
         _ => TlsFault::internal(format_args!(
             "the {other} aborted the handshake with this {own} (alert {alert}: {reason})"
@@ -222,29 +220,29 @@ fn of_client(refused: &Refused) -> TlsFault {
     let client = format!("the client's certificate ({name})");
     let clock = || {
         let now = Asn1Time::days_from_now(0);
-        now.map_or_else(|_| "another time".to_owned(), |now| now.to_string())
+        now.map_or_else(|_| "a different time".to_owned(), |now| now.to_string())
     };
     let (text, fix) = match why {
         Why::Unknown => (
-            format!("{client} is not signed by an authority of this server"),
+            format!("{client} is not signed by a CA that this arbiter trusts"),
             Some(Fix::Enrol),
         ),
         Why::Expired => (
             format!(
-                "{client} expired on {end}, and the clock of this server shows {}",
+                "{client} expired on {end}, and this arbiter's clock shows {}",
                 clock()
             ),
             Some(Fix::Clock),
         ),
         Why::Early => (
             format!(
-                "{client} is not valid before {begin}, but the clock of this server shows {}",
+                "{client} is not valid before {begin}, but this arbiter's clock shows {}",
                 clock()
             ),
             Some(Fix::Clock),
         ),
         Why::Revoked => (format!("{client} is revoked"), None),
-        Why::Other(why) => (format!("{client} is rejected: {why}"), Some(Fix::Enrol)),
+        Why::Other(why) => (format!("{client} was rejected: {why}"), Some(Fix::Enrol)),
     };
     TlsFault::new(text, fix)
 }
@@ -257,8 +255,7 @@ fn of_server(refused: &Refused) -> TlsFault {
     } = refused;
     let (text, fix) = match why {
         Why::Unknown => (
-            "is not signed by an authority of this node's database, which was created for another \
-             server"
+            "is not signed by a CA in this node's database, which was created for a different arbiter"
                 .to_owned(),
             Some(Fix::Enrol),
         ),
@@ -267,7 +264,7 @@ fn of_server(refused: &Refused) -> TlsFault {
             Some(Fix::Clock),
         ),
         Why::Revoked => ("is revoked".to_owned(), None),
-        Why::Other(why) => (format!("is rejected: {why}"), None),
+        Why::Other(why) => (format!("was rejected: {why}"), None),
     };
     TlsFault::new(format!("{SERVER_FAILED} It ({name}) {text}"), fix)
 }
@@ -306,15 +303,15 @@ mod tests {
         let of_node = |alert| explain_alert(alert, Side::Node, "reason").to_string();
         assert_eq!(
             of_node(48),
-            "the server rejected this node's certificate: its authority is unknown there. Fix: \
-             run corosync-qdevice-tool doctor on the node"
+            "the server rejected this node's certificate: it was issued by an unknown CA. Fix: run corosync-qdevice-tool doctor \
+             on the node"
         );
         for about_dates in [42, 45] {
             let text = of_node(about_dates);
-            assert!(text.contains("by the clock of the server"), "{text}");
+            assert!(text.contains("according to the server's clock"), "{text}");
             let of_server = explain_alert(about_dates, Side::Server, "reason").to_string();
             assert!(
-                of_server.contains("by the clock of the client"),
+                of_server.contains("according to the client's clock"),
                 "{of_server}"
             );
         }

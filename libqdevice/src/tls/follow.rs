@@ -27,7 +27,7 @@ pub fn warn_without_trust(anchors: AnchorSource, dir: &Path) {
     if anchors == AnchorSource::Nickname {
         tell!(
             Warning,
-            "No authority is marked as trusted in {}; using the one named \"QNet CA\"",
+            "No CA is marked as trusted in {}; using the one named \"QNet CA\"",
             dir.display()
         );
     }

@@ -162,17 +162,15 @@ async fn rejects_invalid_client_certificates() {
     for (own, expected) in [
         (
             cluster(&other, "demo", PRESENT),
-            "the client's certificate (CN=demo) is not signed by an authority of this server",
+            "the client's certificate (CN=demo) is not signed by a CA that this arbiter trusts",
         ),
         (
             cluster(&ours, "demo", PAST),
-            "the client's certificate (CN=demo) expired on Jan  1 00:00:00 2020 GMT, and the clock of this \
-             server shows ",
+            "the client's certificate (CN=demo) expired on Jan  1 00:00:00 2020 GMT, and this arbiter's clock shows ",
         ),
         (
             cluster(&ours, "demo", FUTURE),
-            "the client's certificate (CN=demo) is not valid before Dec 31 00:00:00 2059 GMT, but the clock \
-             of this server shows ",
+            "the client's certificate (CN=demo) is not valid before Dec 31 00:00:00 2059 GMT, but this arbiter's clock shows ",
         ),
     ] {
         let text = refusal_of_client(&acceptor, &connector(&ours, Some(&own))).await;
@@ -189,8 +187,7 @@ async fn client_learns_why_it_was_rejected() {
     // With TLS 1.3 the client finishes before the server checks its certificate.
     let (mut near, _) = connected.unwrap();
     let text = near.read(&mut [0]).await.unwrap_err().to_string();
-    let expected = "the server rejected this node's certificate: by the clock of the server it has \
-                    expired or is not valid yet. ";
+    let expected = "the server rejected this node's certificate: it has expired or is not valid yet according to the server's clock. ";
     assert!(text.starts_with(expected), "{text}");
 }
 
@@ -231,7 +228,7 @@ async fn accepts_only_wrong_dates_of_server_certificate() {
     );
 
     let failure = "Server certificate verification failure. It";
-    let unknown = format!("{failure} (CN=Qnetd Server) is not signed by an authority of this node");
+    let unknown = format!("{failure} (CN=Qnetd Server) is not signed by a CA in this node");
     for at in [PRESENT, PAST, FUTURE] {
         let text = refusal_of_server(&node, &shows(&server(&other, at))).await;
         assert!(text.starts_with(&unknown), "{text}");
@@ -275,8 +272,8 @@ async fn accepts_server_certificate_from_the_future() {
     let open = Acceptor::new(&own, &anchors, list, ClientCertificate::NotAsked).unwrap();
     let (_, connected) = handshake(&open, &connector(&authority, None)).await;
     let early = connected.unwrap().1.unwrap();
-    let expected = "Server certificate is not valid yet. CN=Qnetd Server is valid from Dec 31 00:00:00 2059 GMT. \
-                    Check the clock of this node";
+    let expected = "Server certificate is not valid yet. CN=Qnetd Server is valid from Dec 31 00:00:00 2059 GMT. Check this \
+        node's clock";
     assert_eq!(early.to_string(), expected);
 }
 

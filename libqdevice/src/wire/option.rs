@@ -86,7 +86,7 @@ pub enum DecodeFault {
     Truncated,
     #[error("option {} occurs twice", .0.number())]
     Repeated(OptType),
-    #[error("option {} has a wrong length", .0.number())]
+    #[error("option {} has the wrong length", .0.number())]
     WrongLength(OptType),
     #[error("option {} has an invalid value", .0.number())]
     InvalidValue(OptType),

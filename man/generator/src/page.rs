@@ -282,7 +282,7 @@ fn settings<S: Settings + Default>() -> String {
         return rows;
     }
     format!(
-        "{rows}.PP\nAccepted without effect: {}.\n",
+        "{rows}.PP\nThese settings are accepted but have no effect: {}.\n",
         names.join(", ")
     )
 }

@@ -138,7 +138,7 @@ impl NodeCertificates {
         let of_server = probe_without_tls(&target)?;
         match (tls, of_server) {
             (TlsSupport::Unsupported, TlsSupport::Required) => {
-                let why = "it requires TLS, but corosync.conf has tls: off";
+                let why = "it requires TLS, but corosync.conf sets tls: off";
                 return Err(ServerFault::Rejected(why.to_owned()));
             }
             (TlsSupport::Required, TlsSupport::Unsupported) => return Err(ServerFault::NoTls),

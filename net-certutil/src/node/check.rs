@@ -45,7 +45,7 @@ pub(crate) fn check_with(
             findings.warning(
                 Code::CheckFailed,
                 format!(
-                    "{}: {error}; cannot check the cluster name and the connection to the server",
+                    "{}: {error}; cannot check the cluster name and the connection to the arbiter",
                     file.display()
                 ),
                 "corosync-qdevice-net-certutil --check (again, once corosync is configured)",
@@ -70,7 +70,7 @@ pub(crate) fn check_with(
     match (&identity.own, demand) {
         (Ok(own), _) => check_own(own, &identity, &conf, &mut of_own),
         (Err(CertError::NoCertificate { .. }), Demand::NoCertificate) => {
-            of_own.ok("This node has no certificate of its own, and no server asks for one");
+            of_own.ok("This node has no certificate of its own, and no arbiter asks for one");
         }
         (Err(error), _) => of_own.failed(error),
     }
@@ -98,8 +98,7 @@ fn check_own(own: &Credential, identity: &Identity, conf: &NodeConf, findings: &
     check_dates(Role::Cluster, &own.certificate, Side::Node, findings);
     let remedy = conf.enrol_command();
     check_chain(own, &identity.anchors, Side::Node, &remedy, findings);
-    let on_server =
-        "corosync-qnetd-certutil --check (on the server: it needs a stronger authority)";
+    let on_server = "corosync-qnetd-certutil --check (on the arbiter host: it needs a stronger CA)";
     check_policy(own, &identity.anchors, [&remedy, on_server], findings);
     let Some(cluster) = &conf.cluster else { return };
     let certified = certified_names(&own.certificate);
@@ -113,16 +112,16 @@ fn check_own(own: &Credential, identity: &Identity, conf: &NodeConf, findings: &
         .any(|name| name.eq_ignore_ascii_case(cluster))
     {
         findings.ok(format!(
-            "The certificate is for cluster \"{}\", which differs from \"{shown}\" only in case. The server \
-             accepts it unless another cluster has that name",
+            "The certificate is for cluster \"{}\", which differs from \"{shown}\" only in case. The arbiter accepts it unless \
+             another cluster has that name",
             names(&own.certificate).join("\", \"")
         ));
     } else {
         findings.error(
             Code::WrongCertificate,
             format!(
-                "The certificate is for cluster \"{}\", but corosync.conf has cluster_name \"{}\": the \
-                 server will reject this node",
+                "The certificate is for cluster \"{}\", but corosync.conf has cluster_name \"{}\", so the arbiter will reject \
+                 this node",
                 names(&own.certificate).join("\", \""),
                 shown
             ),
@@ -137,7 +136,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         if conf.cluster.is_some() {
             findings.warning(
                 Code::CheckFailed,
-                "corosync.conf has no quorum.device.net.host: cannot check the connection to the server",
+                "corosync.conf has no quorum.device.net.host, so the connection to the arbiter cannot be checked",
                 "corosync-qdevice-net-certutil --check (again, once the quorum device is configured)",
             );
         }
@@ -146,8 +145,8 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
     match &conf.tls {
         Some(off) if ["off", "no", "0"].contains(&&*off.to_lowercase()) => findings.warning(
             Code::TlsOff,
-            "corosync.conf has tls: off: the daemon does not use these certificates, and anybody on \
-             the network path can change votes",
+            "corosync.conf sets tls: off, so the daemon does not use these certificates and anyone on the network path can \
+             tamper with votes",
             DOCTOR,
         ),
         Some(_) | None => {}
@@ -157,7 +156,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
         findings.error(
             Code::ConfValue,
             format!(
-                "corosync.conf has the invalid port \"{}\"",
+                "corosync.conf specifies the invalid port \"{}\"",
                 port.escape_debug()
             ),
             DOCTOR,
@@ -201,7 +200,7 @@ fn check_connection(identity: &Identity, conf: &NodeConf, findings: &mut Finding
                 let host = &target.host;
                 findings.error(
                     Code::ArbiterMissing,
-                    format!("{host} has other keys than {accepting}, but all arbiters of a cluster need the same"),
+                    format!("{host} has different keys from {accepting}, but all arbiters of a cluster must share the same keys"),
                     copy_keys(accepting, host),
                 );
             }
@@ -250,12 +249,12 @@ fn report(
                 let (code, remedy) = match misdated {
                     Misdated::Expired { .. } => (
                         Code::ServerCertificateExpiry,
-                        "corosync-qnetd-certutil --renew (on the server)",
+                        "corosync-qnetd-certutil --renew (on the arbiter host)",
                     ),
                     Misdated::Early { .. } => (Code::Clock, CLOCK),
                 };
                 let text = format!(
-                    "{misdated}. corosync-qdevice connects anyway, also that of the C package"
+                    "{misdated}. corosync-qdevice connects anyway, and so does the C version"
                 );
                 findings.warning(code, text, remedy);
             }
@@ -265,13 +264,13 @@ fn report(
                 "does not ask for a certificate"
             };
             findings.ok(format!(
-                "The server at {} has a certificate of this authority for \"{}\", and {client_result}",
+                "The arbiter at {} has a certificate from this CA for \"{}\", and {client_result}",
                 shown(address),
                 server_name()
             ));
         }
         Ok(Outcome::NoTls { address }) => {
-            let text = format!("The server at {} does not use TLS", shown(address));
+            let text = format!("The arbiter at {} does not use TLS", shown(address));
             let is_required = conf.tls.as_deref().map(str::to_lowercase);
             if is_required.as_deref() == Some("required") {
                 findings.error(Code::TlsOff, text, DOCTOR);
@@ -294,11 +293,11 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
     let for_doctor = |code| (code, DOCTOR.to_owned());
     let (text, (code, remedy)) = match error {
         probe::Error::Unresolved(why) => (
-            format!("Cannot resolve the server name {shown}: {why}"),
+            format!("Cannot resolve the arbiter name {shown}: {why}"),
             for_doctor(Code::NameUnresolved),
         ),
         probe::Error::Unreachable(why) => (
-            format!("Cannot connect to the server {shown}: {why}"),
+            format!("Cannot connect to the arbiter {shown}: {why}"),
             for_doctor(Code::ServerUnreachable),
         ),
         probe::Error::NotQnetd(why) => (
@@ -315,7 +314,10 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
         ),
         // The server gives no reason if the certificate is for another cluster.
         probe::Error::Refused(fault) => (
-            format!("The server at {shown} rejected this node: {}", fault.text()),
+            format!(
+                "The arbiter at {shown} rejected this node: {}",
+                fault.text()
+            ),
             of_tls(&fault, (Code::WrongCertificate, conf.enrol_command())),
         ),
     };
@@ -395,7 +397,7 @@ impl NodeConf {
             .and_then(|mut names| names.next());
         let cluster = cluster.as_deref().unwrap_or("CLUSTER");
         format!(
-            "{} (over ssh; or corosync-qnetd-certutil --token --add -n {} on the server)",
+            "{} (over ssh; or corosync-qnetd-certutil --token --add -n {} on the arbiter host)",
             enrol_command(cluster, server.unwrap_or("SERVER")),
             shell_word(cluster)
         )

@@ -32,11 +32,11 @@ pub(crate) fn run(env: &mut Env<'_>, addresses: &[OsString]) -> Result<(), Failu
     }
     if hosts.is_empty() {
         return Err(Failure::usage(
-            "You have to specify the server: --configure HOST[:PORT]",
+            "You have to specify the arbiter: --configure HOST[:PORT]",
         ));
     }
     if ports.len() > 1 {
-        return Err(Failure::usage("All servers must use the same port"));
+        return Err(Failure::usage("All arbiters must use the same port"));
     }
     let port = ports
         .pop_first()
@@ -78,13 +78,13 @@ fn check_server(env: &Env<'_>, host: &str, port: u16) -> Result<(), Failure> {
     let server = with_port(host, port);
     match probe(&target, &connector) {
         Ok(Outcome::Accepted { .. }) => Ok(()),
-        Ok(Outcome::NoTls { .. }) => failed(1, format!("The server {server} does not use TLS")),
+        Ok(Outcome::NoTls { .. }) => failed(1, format!("The arbiter {server} does not use TLS")),
         Err(probe::Error::Unresolved(why) | probe::Error::Unreachable(why)) => {
             failed(3, format!("Cannot connect to {server}: {why}"))
         }
         Err(error) => failed(
             1,
-            format!("The server {server} does not accept this node: {error}"),
+            format!("The arbiter {server} does not accept this node: {error}"),
         ),
     }
 }
@@ -169,9 +169,9 @@ impl Change {
         }
         match kept {
             Some(kept) => env.print(format_args!(
-                "{file} now has the quorum device. The old file is {kept}."
+                "{file} now contains the quorum device. The old file was saved as {kept}."
             )),
-            None => env.print(format_args!("{file} already has this quorum device.")),
+            None => env.print(format_args!("{file} already contains this quorum device.")),
         }
         if self.changes_tls {
             env.print(format_args!("{TLS} is now required."));
@@ -197,14 +197,15 @@ impl Change {
                 .map(|host| host_text(host, self.port))
                 .collect();
             return env.print(format_args!(
-                "/etc/pve/corosync.conf already has a quorum device. To let it use these arbiters, run on every node:\n  {}",
+                "/etc/pve/corosync.conf already has a quorum device. To switch it to these arbiters, run on every node:\n  {}",
                 set_arbiters(&hosts)
             ));
         }
         env.print(
-            "On Proxmox, all nodes share /etc/pve/corosync.conf, and load a change at once. So all of them must be up. Copy it \
-             to /etc/pve/corosync.conf.new, change the copy, add 1 to config_version, and rename it to /etc/pve/corosync.conf.\n\
-             Add this to the section \"quorum\":",
+            "On Proxmox, all nodes share /etc/pve/corosync.conf and load changes immediately, so all of them must be up. Copy \
+             the file to /etc/pve/corosync.conf.new, edit the copy, increment config_version, and rename it to \
+             /etc/pve/corosync.conf.\n\
+             Add this to the \"quorum\" section:",
         );
         for line in device_section(&self.hosts, self.port) {
             env.print(format_args!("  {line}"));
@@ -247,7 +248,7 @@ impl Change {
             }) => Err(Failure::failed(error)),
             Ok(report) => Ok(report),
             Err(_) => Err(Failure::failed(format!(
-                "{} has failed: {}",
+                "{} failed: {}",
                 program.display(),
                 String::from_utf8_lossy(&output.stderr).trim()
             ))),
@@ -292,13 +293,14 @@ struct ToolDetails {
 /// `join` judges the reload and the start when they are due. The single steps would have no guards.
 pub(super) fn next_steps(conflicts: &[Conflict]) -> String {
     let before = if conflicts.iter().any(|found| found.remedy.needs_restart()) {
-        "corosync reads some of these settings only when it starts, so restart no single node: it could be quorate beside \
-         the others. When all nodes have the file, stop the cluster on all nodes, including corosync. Then"
+        "corosync reads some of these settings only when it starts. Do not restart a node on its own, because it could become \
+         quorate separately from the others. When all nodes have the file, stop the cluster on all nodes, including corosync. \
+         Then"
     } else {
         "When all nodes have the device in their file,"
     };
     format!(
-        "{before} run this on every node. It loads the change and starts the device:\n  corosync-qdevice-tool join"
+        "{before} run this on every node to load the change and start the device:\n  corosync-qdevice-tool join"
     )
 }
 
@@ -366,7 +368,7 @@ mod tests {
         let (new, names, out) = configured("quorum {\n}\n");
         assert_eq!((&*new, names.len()), ("quorum {\n}\n", 1));
         assert!(out.contains("host: h\n"), "{out}");
-        assert!(out.contains("add 1 to config_version"), "{out}");
+        assert!(out.contains("increment config_version"), "{out}");
     }
 
     #[test]

@@ -36,8 +36,8 @@ pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
     let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     (real(used.as_ref()) != real(dir)).then(|| {
         format!(
-            "Warning: {DAEMON} reads its certificates from {used}, not from {}. The cluster may get no vote, and survive \
-             fewer failures. So first let its option -S net_nss_db_dir name the right directory.",
+            "Warning: {DAEMON} reads its certificates from {used}, not from {}. The cluster may get no vote and survive fewer \
+             failures, so first set the daemon's -S net_nss_db_dir option to the right directory.",
             dir.display()
         )
     })

@@ -26,7 +26,10 @@ pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result
     let old = set_aside(&dir)?;
     let created = create(env, &dir, file);
     if created.is_ok() {
-        env.print(format_args!("The old database is now {}", old.display()));
+        env.print(format_args!(
+            "The old database was moved to {}",
+            old.display()
+        ));
     } else {
         durable::rename(&old, &dir).map_err(|error| CertError::file(&old, error))?;
     }
@@ -39,7 +42,7 @@ pub(super) fn check_replaceable(dir: &Path) -> Result<(), Failure> {
         return Ok(());
     };
     let reason = format!(
-        "A new database would replace the directory {}, which also has {name}. Nothing was changed",
+        "A new database would replace the directory {}, which also contains {name}. Nothing was changed",
         dir.display()
     );
     let fix = "move cert9.db and key4.db out of that directory, then run this command again";

@@ -105,7 +105,7 @@ impl From<CertError> for Attempt {
 impl From<io::Error> for Attempt {
     fn from(error: io::Error) -> Self {
         Self::Retry(if error.kind() == io::ErrorKind::UnexpectedEof {
-            "the server closed the connection".to_owned()
+            "the arbiter closed the connection".to_owned()
         } else {
             error.to_string()
         })
@@ -192,8 +192,8 @@ impl Joining {
     fn unreachable(&self, reason: &str) -> Failure {
         let server = &self.server;
         Failure::failed(format!(
-            "Cannot join through {server}: {reason}. Check that corosync-qnetd runs and that the port is open, \
-             then try again."
+            "Cannot join through {server}: {reason}. Check that corosync-qnetd is running and that the port is open, then try \
+             again."
         ))
         .exiting_with(3)
     }
@@ -207,8 +207,8 @@ impl Joining {
         if let Some(configured) = &self.configured {
             if *configured != greeting.cluster {
                 return Err(Failure::failed(format!(
-                    "The token is for cluster \"{}\", but this node belongs to \"{}\" (corosync.conf). If it is new, first \
-                     copy corosync.conf of its cluster to it.",
+                    "The token is for cluster \"{}\", but this node belongs to \"{}\" (corosync.conf). If this is a new node, \
+                     first copy its cluster's corosync.conf to it.",
                     greeting.cluster.escape_debug(),
                     configured.escape_debug()
                 ))
@@ -302,7 +302,7 @@ impl Joining {
         match authority {
             Some(authority) if is_server => Ok((Link::new(stream), authority)),
             _ => Err(self
-                .intercepted("it has another certificate authority")
+                .intercepted("it uses a different certificate authority")
                 .into()),
         }
     }
@@ -333,7 +333,7 @@ impl Joining {
                         terms,
                     })
                 } else {
-                    Err(self.intercepted("it does not know the token").into())
+                    Err(self.intercepted("it does not recognise the token").into())
                 }
             }
         }
@@ -371,8 +371,8 @@ impl Joining {
 
     fn intercepted(&self, why: &str) -> Failure {
         Failure::failed(format!(
-            "{} is not the server that issued this token, or the connection is intercepted: {why}. Nothing was \
-             changed on this node.",
+            "{} is not the arbiter that issued this token, or the connection is being intercepted: {why}. Nothing was changed \
+             on this node.",
             self.server
         ))
     }
@@ -382,7 +382,7 @@ impl Joining {
     fn refused(&self, fault: Option<TokenFault>) -> Failure {
         // A server that cannot read its tokens replies as if it had none.
         let otherwise = match fault {
-            None => "\nIf a new token fails too, read the log of corosync-qnetd there",
+            None => "\nIf a new token fails too, check the corosync-qnetd log there",
             Some(_) => "",
         };
         let fault = match fault {

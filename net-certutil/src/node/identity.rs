@@ -76,8 +76,7 @@ impl NewIdentity {
         if !is_configured {
             let dir = shell_word(&dir.to_string_lossy());
             return Err(Failure::failed(format!(
-                "This node has certificates of another server in {dir}. To replace them, run this first: \
-                 mv {dir} {dir}.old"
+                "This node has certificates from another arbiter in {dir}. To replace them, run this first: mv {dir} {dir}.old"
             )));
         }
         self.replace(env, &dir)
@@ -142,7 +141,7 @@ impl NewIdentity {
         durable::rename(&new, &old).map_err(failed)?;
         let old = old.display();
         env.print(format_args!(
-            "The certificates of the previous server are now in {old}"
+            "The certificates from the previous arbiter were moved to {old}"
         ));
         Ok(())
     }

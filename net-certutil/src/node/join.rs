@@ -69,26 +69,26 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
     let cluster = joining.run(env)?;
     if gives_up_ca {
         let reason = format!(
-            "Warning: this node now trusts only {server}. From its next connection on, it gets no vote from an arbiter with \
-             the old CA"
+            "Warning: this node now trusts only {server}. Once it reconnects, it will no longer get a vote from an arbiter that \
+             uses the old CA"
         );
         let fix = "run corosync-qdevice-tool join TOKEN on every node";
         env.print_error(Problem::by_hand(reason, fix));
     }
     env.print(if renews {
         format!(
-            "This node has a new certificate and key for cluster \"{cluster}\" and the server {server}.\n\
-             corosync-qdevice uses them for its next connection. That of the C package must be restarted."
+            "This node has a new certificate and key for cluster \"{cluster}\" and the arbiter {server}.\n\
+             corosync-qdevice will use them for its next connection, but the C version must be restarted first."
         )
     } else {
-        format!("This node is enrolled in cluster \"{cluster}\" with the server {server}.")
+        format!("This node is enrolled in cluster \"{cluster}\" with the arbiter {server}.")
     });
     let is_configured =
         conf.has_several_servers() || conf.host.as_ref() == Some(&joining.token().host);
     if !options.configures && !renews && !is_configured {
         if let Some(host) = &conf.host {
             env.print(format_args!(
-                "corosync.conf names the server {host}. To use this one instead, run on every node:\n  {}",
+                "corosync.conf specifies the arbiter {host}. To use this one instead, run on every node:\n  {}",
                 set_arbiters(&[&server])
             ));
         } else {
@@ -107,8 +107,9 @@ fn check_same_name(loaded: &NodeConf, file: &NodeConf) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::failed(
-        "corosync still runs with another cluster_name than corosync.conf has, so this node would lose its vote with the new \
-         certificate. Nothing was changed.\nStop the cluster on all nodes, including corosync. Then run this command again",
+        "corosync is still running with a different cluster_name from the one in corosync.conf, so this node would lose its \
+         vote with the new certificate. Nothing was changed.\n\
+         Stop the cluster on all nodes, including corosync. Then run this command again",
     ))
 }
 
@@ -118,9 +119,9 @@ fn check_no_kept_vote() -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::failed(
-        "A node is down, and this one keeps its vote without the arbiter (wait_for_all). A server with another CA would end that \
-         vote, and the quorum with it. Nothing was changed.\nStart the other node first. To go on all the same, run: \
-         corosync-qdevice-tool join TOKEN",
+        "A node is down, and this node is keeping its vote without the arbiter (wait_for_all). Switching to an arbiter with a \
+         different CA would cause the loss of that vote, and therefore of quorum. Nothing was changed.\n\
+         Start the other node first. To continue anyway, run: corosync-qdevice-tool join TOKEN",
     ))
 }
 
@@ -138,13 +139,15 @@ fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Resul
     let host = &token.host;
     if !conf.has_several_servers() {
         return Err(Failure::failed(format!(
-            "{host} has another CA than the arbiter {accepting}, which works. With a certificate of {host}, this node would lose \
-             its vote. Nothing was changed.\nTo change to {host} all the same, run on every node: corosync-qdevice-tool join TOKEN"
+            "{host} uses a different CA from the working arbiter {accepting}. With a certificate from {host}, this node would \
+             lose its vote. Nothing was changed.\n\
+             To switch to {host} anyway, run on every node: corosync-qdevice-tool join TOKEN"
         )));
     }
     Err(Failure::failed(format!(
-        "{host} has other keys than {accepting}, which works. With a certificate of {host}, this node would lose the other \
-         arbiters and its vote. Nothing was changed.\nRun: {}",
+        "{host} has different keys from the working arbiter {accepting}. With a certificate from {host}, this node would lose \
+         the other arbiters and its vote. Nothing was changed.\n\
+         Run: {}",
         copy_keys(accepting.as_str(), host)
     )))
 }
@@ -180,7 +183,7 @@ fn configure_after_join(
         env.print_error(warning);
     }
     if options.configures {
-        env.print("corosync.conf names several servers and stays as it is.");
+        env.print("corosync.conf lists several arbiters and was not modified.");
         env.print(next_steps(&[]));
     }
     Ok(())

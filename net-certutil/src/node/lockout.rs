@@ -17,9 +17,8 @@ pub(crate) fn watch(
     change(env)?;
     if let Some(arbiter) = before.filter(|_| accepting_arbiter(env).is_none()) {
         env.print_error(format_args!(
-            "Warning: the arbiter {arbiter} has accepted this node until now, but no longer does. The node \
-             loses its vote at its next connection, unless it gets a certificate that works before that. Run \
-             corosync-qdevice-net-certutil --check after your last step"
+            "Warning: the arbiter {arbiter} no longer accepts this node. The node will lose its vote when it next connects, \
+             unless it gets a working certificate first. Run corosync-qdevice-net-certutil --check when you have finished"
         ));
     }
     Ok(())

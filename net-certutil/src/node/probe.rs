@@ -62,8 +62,8 @@ pub(crate) enum Error {
     NotQnetd(String),
     /// The server has replied to the first, short message only. Certificates need large packets.
     #[error(
-        "TLS stalls for {} seconds, although corosync-qnetd has replied to a short message. Probably large packets \
-         are lost: check the MTU of the path (VPN, tunnel) and its packet loss",
+        "TLS stalled for {} seconds, although corosync-qnetd replied to a short message. Large packets are probably being \
+         dropped, so check the MTU of the path (VPN, tunnel) and look for packet loss",
         STEP_TIMEOUT.as_secs()
     )]
     Stalled,
@@ -241,7 +241,7 @@ async fn with_timeout<T>(
 /// Returns the error for a peer that has not replied at all.
 fn silent() -> Error {
     Error::NotQnetd(format!(
-        "no reply within {} seconds. If it is corosync-qnetd, it hangs, or packets are lost",
+        "no reply within {} seconds. If this is corosync-qnetd, either it has hung or packets are being lost",
         STEP_TIMEOUT.as_secs()
     ))
 }
@@ -253,7 +253,7 @@ fn not_qnetd(error: LinkError) -> Error {
 fn rejected(error: &LinkError) -> Error {
     Error::Refused(match error {
         LinkError::Closed => {
-            TlsFault::internal("the server closed the connection without giving a reason")
+            TlsFault::internal("the arbiter closed the connection without giving a reason")
         }
         LinkError::Read(error) | LinkError::Write(error) => {
             let fault = error.get_ref().and_then(|inner| inner.downcast_ref());

@@ -40,16 +40,14 @@ pub(crate) fn run(
     let (program, word) = (&env.program, shell_word(name.as_str()));
     let file = shell_word(&format!("cluster-{name}.crt"));
     let lines = format!(
-        "\nThe current certificate stays valid and in use. Next steps:\n\
-         - Copy the request to the server and run there:\n    \
-         corosync-qnetd-certutil -s -c qdevice-net-node.crq -n {word}\n\
-         - Copy {file} from there to this node and run here:\n    \
-         {program} -M -c {file}\n\
-         - Copy qdevice-net-node.p12 to every other node and run there:\n    \
-         {program} -m -c qdevice-net-node.p12\n\
-         - If the old key may have been stolen: wait until {program} --check reports no problem on any \
-         node, then run on the server:\n    \
-         corosync-qnetd-certutil --revoke --fingerprint {fingerprint}"
+        "\n\
+         The current certificate stays valid and in use. Next steps:\n\
+         - Copy the request to the arbiter host and run there:\n    corosync-qnetd-certutil -s -c qdevice-net-node.crq -n \
+         {word}\n\
+         - Copy {file} from there to this node and run here:\n    {program} -M -c {file}\n\
+         - Copy qdevice-net-node.p12 to every other node and run there:\n    {program} -m -c qdevice-net-node.p12\n\
+         - If the old key may have been stolen: wait until {program} --check reports no problem on any node, then run on the \
+         arbiter host:\n    corosync-qnetd-certutil --revoke --fingerprint {fingerprint}"
     );
     env.print(env.with_database(&lines));
     Ok(())

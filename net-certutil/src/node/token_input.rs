@@ -19,8 +19,8 @@ pub(crate) fn token_of(argument: &OsStr) -> Result<JoinToken, Failure> {
     token.map_err(|fault| {
         Failure::usage(match fault {
             StoredFault::Damaged(_) => {
-                "This token is damaged: a character is wrong or missing. Copy the whole line. An address is not a token: \
-                 corosync-qnetd-tool token CLUSTER on the server prints one."
+                "This token is damaged: a character is wrong or missing. Copy the whole line. An address cannot be used as a \
+                 token; to get one, run corosync-qnetd-tool token CLUSTER on the arbiter host."
                     .to_owned()
             }
             StoredFault::Version { .. } => format!(

@@ -54,7 +54,8 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
         let socket = TcpStream::from_std(socket).map_err(text)?;
         // Strangers get much less time than nodes with a token.
         let proven = timeout(PROOF_TIMEOUT, prove(socket, &context, database)).await;
-        let (mut link, id, token) = proven.map_err(|_| "sent no token in time".to_owned())??;
+        let (mut link, id, token) =
+            proven.map_err(|_| "did not send a token in time".to_owned())??;
         let request: SignMe = match link.receive().await {
             Ok(request) => request,
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -221,7 +222,7 @@ fn plain_name(name: &str) -> String {
 
 fn fault_text(fault: TokenFault) -> String {
     match fault {
-        TokenFault::Unknown => "sent an unknown token or a wrong proof",
+        TokenFault::Unknown => "sent an unknown token or an invalid proof",
         TokenFault::Expired => "the token has expired",
         TokenFault::UsedUp => "the token is used up",
     }

@@ -148,7 +148,7 @@ fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
 
 /// Returns the error for a file that is cut off, or is something else.
 pub(crate) fn incomplete() -> Failure {
-    Failure::failed("This file is not a complete backup of a server")
+    Failure::failed("This file is not a complete backup of an arbiter")
 }
 
 /// Returns the regular files. `None` if the archive is invalid or cut off.

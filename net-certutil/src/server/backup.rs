@@ -84,7 +84,7 @@ pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
 /// Returns the warning that belongs to every backup.
 pub fn secrecy_warning(file: &Path) -> String {
     format!(
-        "{} has the keys of this server: who reads it can act as the arbiter and admit nodes. Keep it secret.",
+        "{} contains this arbiter's keys. Keep it secret, because anyone who can read it can impersonate the arbiter and enrol nodes.",
         shown(file)
     )
 }
@@ -110,16 +110,17 @@ impl Moved {
             Supervisor::Container => format!("restore {file} into a new volume"),
         };
         let steps = format!(
-            "This server is stopped and can no longer start. Copy {file} to the new server and run there:\n  \
-             {restore_command} {file}\nWhen all nodes are connected there, delete {file} and the files in {disabled}.\n\
-             Keep that directory, because it prevents a start without TLS.\n\
-             To stay here instead, stop the new server for good and {way_back}"
+            "This arbiter has been stopped and can no longer start. Copy {file} to the new arbiter host and run there:\n  \
+             {restore_command} {file}\n\
+             When all nodes are connected there, delete {file} and the files in {disabled}.\n\
+             Keep that directory, because it prevents the daemon from starting without TLS.\n\
+             To undo the move, stop the new arbiter permanently and {way_back}"
         );
         if self.was_running || !database_dir::is_mount_point(&self.dir) {
             return steps;
         }
         format!(
-            "{steps}\nThis program cannot see other containers that mount {dir}. If corosync-qnetd runs in one, stop it now."
+            "{steps}\nThis program cannot see other containers that mount {dir}. If corosync-qnetd is running in one of them, stop it now."
         )
     }
 }
@@ -140,7 +141,7 @@ fn is_resumed(dir: &Path) -> Result<bool, Failure> {
         }
         .into()),
         (Some(_), Some(_)) => Err(Failure::failed(format!(
-            "{0} is the database of an earlier move. If the new server works, delete it: rm -r {0}",
+            "{0} is the database left by an earlier move. If the new arbiter works, delete the old database: rm -r {0}",
             shell_word(&disabled.to_string_lossy())
         ))),
     }
@@ -165,7 +166,7 @@ fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
     match (folder, dir.canonicalize()) {
         (Some(folder), Ok(dir)) if folder.starts_with(&dir) && file != Path::new("-") => {
             Err(Failure::usage(format!(
-                "The move renames {}, so the file cannot be in it. Choose another directory",
+                "The move renames {}, so the file cannot be stored there. Choose another directory",
                 dir.display()
             )))
         }
@@ -215,11 +216,11 @@ pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<M
     };
     let state = if file == Path::new("-") {
         // Another program may have read a complete output, so the database stays disabled.
-        "The server is stopped and can no longer start. Run this command again.".to_owned()
+        "The arbiter has been stopped and can no longer start. Run this command again.".to_owned()
     } else {
         database_dir::put_in(&disabled, dir).map_err(failed)?;
         format!(
-            "The server was not moved. Start it again: {}",
+            "The arbiter was not moved. Start it again: {}",
             control("start")
         )
     };
@@ -253,7 +254,7 @@ fn read_files(dir: &Path) -> Result<Files, CertError> {
     match FILES.into_iter().find(is_left_out) {
         Some(name) => Err(CertError::File {
             path: dir.join(name),
-            reason: "a backup follows no links; replace it with a regular file".to_owned(),
+            reason: "backups do not follow links; replace it with a regular file".to_owned(),
         }),
         None => Ok(files),
     }
@@ -342,8 +343,8 @@ fn find_server() -> Result<Option<UnixStream>, Failure> {
         fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1");
     if is_first || Supervisor::find() == Supervisor::Container {
         return Err(Failure::failed(
-            "corosync-qnetd is the main process of this container, and stopping it would end this command too. Stop \
-             the container, then run this command in a new container with the same volume",
+            "corosync-qnetd is the main process of this container, and stopping it would terminate this command too. Stop the \
+             container, then run this command in a new container with the same volume",
         ));
     }
     Ok(Some(server))
@@ -366,7 +367,7 @@ fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failur
         std::thread::sleep(Duration::from_millis(100));
     }
     Err(Failure::failed(format!(
-        "corosync-qnetd does not stop. Stop it: {}",
+        "corosync-qnetd did not stop. Stop it manually: {}",
         control("stop")
     )))
 }

@@ -41,7 +41,7 @@ pub(super) fn check_server(env: &mut Env<'_>, findings: &mut Findings) -> Option
 pub fn check_moved(database: &Path) -> Option<String> {
     let moved = moved_database(database)?;
     Some(format!(
-        "This arbiter has moved to another machine, as {} shows",
+        "This arbiter has moved to another machine, as indicated by {}",
         moved.display()
     ))
 }
@@ -51,7 +51,7 @@ fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
         check_dates(Role::Authority, anchor, Side::Server, findings);
     }
     match can_sign(dir, identity) {
-        Ok(true) => findings.ok("The private key of the authority is in the database"),
+        Ok(true) => findings.ok("The CA's private key is in the database"),
         Ok(false) => findings.failed(&CertError::NoKey {
             dir: dir.to_owned(),
             nickname: AUTHORITY_NICKNAME.to_owned(),
@@ -70,7 +70,7 @@ fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
         findings.warning(
             Code::CaNotPublished,
             format!(
-                "{} does not contain the authority's certificate, which new nodes need",
+                "{} does not contain the CA's certificate, which new nodes need",
                 file.display()
             ),
             format!(
@@ -99,7 +99,7 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
         Ok(own) => own,
         Err(error) => return findings.failed(error),
     };
-    describe("The server", own, findings);
+    describe("The arbiter", own, findings);
     check_dates(Role::Server, &own.certificate, Side::Server, findings);
     check_chain(own, &identity.anchors, Side::Server, &remedy, findings);
     check_policy(own, &identity.anchors, [&remedy, &remedy], findings);
@@ -112,8 +112,8 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
         findings.warning(
             Code::WrongCertificate,
             format!(
-                "The server's certificate is for \"{}\" and not for \"{SERVER_NAME}\": nodes reject it \
-                 unless they run with -S net_nss_qnetd_cn",
+                "The arbiter's certificate is for \"{}\" and not for \"{SERVER_NAME}\", so nodes will reject it unless they run \
+                 with -S net_nss_qnetd_cn",
                 names.join("\", \"")
             ),
             remedy,
@@ -127,7 +127,7 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
         Ok(list) => {
             let count = list.fingerprints().len();
             findings.ok(match count {
-                0 => "No certificate is revoked".to_owned(),
+                0 => "No certificates are revoked".to_owned(),
                 1 => "1 certificate is revoked".to_owned(),
                 _ => format!("{count} certificates are revoked"),
             });
@@ -158,8 +158,8 @@ fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
             findings.warning(
                 Code::WrongCertificate,
                 format!(
-                    "The certificate of cluster {} was issued by another authority, before this \
-                     database was created: the server rejects its nodes",
+                    "The certificate of cluster {} was issued by a different CA before this database was created, so the \
+                     arbiter rejects the cluster's nodes",
                     entry.cluster()
                 ),
                 format!("{} (on one node)", enrol_command(name, "SERVER")),
@@ -173,7 +173,7 @@ fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
             valid += 1;
         }
     }
-    findings.ok(format!("Valid certificates of clusters: {valid}"));
+    findings.ok(format!("Valid cluster certificates: {valid}"));
 }
 
 /// Adds a warning about the dates of a cluster's certificate.

@@ -96,7 +96,7 @@ pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Resu
     }
     let (used, dir) = (daemon.database.to_string_lossy(), dir.display());
     let reason =
-        format!("{NAME} uses the database in {used}, not that in {dir}. Nothing was changed");
+        format!("{NAME} uses the database in {used}, not the one in {dir}. Nothing was changed");
     Err(Problem::by_hand(reason, format!("use --database {}", shell_word(&used))).into())
 }
 
@@ -108,11 +108,11 @@ pub(super) fn check_no_certified_nodes(daemon: Source<'_>) -> Result<(), Failure
     };
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
     if nodes.any(|node| node.protection != Protection::Plain) {
-        let reason = "The certificates of this server are missing, but nodes still use them. With a new CA, these nodes would \
-                      lose the vote";
+        let reason = "This arbiter's certificates are missing, but nodes still use them. With a new CA, these nodes would lose \
+            the vote";
         let fix = format!(
-            "put the files back. Or run {}, and then corosync-qnetd-tool restore FILE. Without a backup, stop the server, run \
-             this command again, and let every node of every cluster join again",
+            "put the files back. Or run {}, and then corosync-qnetd-tool restore FILE. If you have no backup, stop the arbiter, \
+             run this command again, and have every node of every cluster join again",
             control("stop")
         );
         return Err(Problem::by_hand(reason, fix).into());

@@ -67,8 +67,9 @@ fn print_token(env: &mut Env<'_>, purpose: Purpose, request: &TokenRequest, issu
         ("", "")
     };
     env.print_error(format_args!(
-        "Run this on each node of cluster \"{cluster}\", as root{purpose}. It works until {expires}, for up to \
-         {uses} nodes.\nNodes connect to {address}. If that is not how they reach this server, add --host HOST[:PORT]."
+        "Run this on each node of cluster \"{cluster}\", as root{purpose}. It is valid until {expires}, for up to {uses} \
+         nodes.\n\
+         Nodes connect to {address}. If that is not how they reach this arbiter, add --host HOST[:PORT]."
     ));
     env.print(format_args!(
         "corosync-qdevice-net-certutil --join {token}{option}"
@@ -118,14 +119,14 @@ pub(crate) fn revoke(env: &mut Env<'_>, selection: Deferred<Revocation>) -> Resu
     }
     if let Revocation::Node { cluster, node } = &selection {
         env.print(format_args!(
-            "If {node} shall come back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
+            "To bring {node} back, enrol it again: corosync-qnetd-certutil --token --add -n {}",
             shell_word(cluster)
         ));
     }
     env.print(format_args!(
         "The list is in {}. A running corosync-qnetd disconnects these clients\n\
-         within seconds. Without the options -s req and -c on, it also admits nodes that show no certificate.\n\
-         The corosync-qnetd of the C package ignores the list.",
+         within seconds. Without the options -s req and -c on, it also admits nodes that present no certificate.\n\
+         The C version of corosync-qnetd ignores the list.",
         dir.join(DenyList::FILE).display()
     ));
     Ok(())
@@ -149,8 +150,9 @@ pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
 /// Fails if the archive would go to a terminal, which changes its bytes. `docker exec -t` has one, also before a `>`.
 fn check_output(file: &Path) -> Result<(), Failure> {
     if file == Path::new("-") && io::stdout().is_terminal() {
-        let reason = "The output is a terminal, which would damage the backup. Nothing was changed";
-        let fix = "redirect it with >FILE, and leave out the option -t of docker, podman or ssh. docker compose needs the option -T";
+        let reason =
+            "The output is a terminal, which would corrupt the backup. Nothing was changed";
+        let fix = "redirect it with >FILE, and omit the -t option of docker, podman or ssh. With docker compose, add -T";
         return Err(Failure::from(Problem::by_hand(reason, fix)).exiting_with(2));
     }
     Ok(())
@@ -166,18 +168,20 @@ pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
         Restored::Replaced { old } => {
             if let Some(old) = old {
                 let old = old.display();
-                env.print(format_args!("The database that was here is now in {old}"));
+                env.print(format_args!("The previous database was moved to {old}"));
                 // Only a signed certificate leaves a trace, and only on the machine that has signed it.
                 env.print_error(
-                    "Warning: that database has another CA. If nodes still use it, they lose their vote when the server \
-                     starts. In that case, put it back first",
+                    "Warning: that database uses a different CA. If nodes still use it, they will lose their vote when the \
+                     arbiter starts. In that case, put it back first",
                 );
             }
             env.print(format_args!(
-                "This server now has the identity in the file, but not the options of the old one, such as -s req.\n\
-                 Two servers must never answer under one name or address: both halves of a cluster could get the vote.\n\
-                 Start it: {}\nIf its address has changed, run on each node: \
-                 corosync-qdevice-net-certutil --configure HOST..., with all arbiters of the cluster", control("start"))
+                "This arbiter now has the identity from the backup, but not the old arbiter's options, such as -s req.\n\
+                 Two arbiters must never run under the same name or address, because both halves of a cluster could get the \
+                 vote.\n\
+                 Start it: {}\n\
+                 If its address has changed, run on each node: corosync-qdevice-net-certutil --configure HOST..., listing all \
+                 arbiters of the cluster", control("start"))
             );
         }
     }

@@ -31,24 +31,26 @@ pub struct Merged {
 
 impl fmt::Display for Merged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("This server already has the identity in the file. ")?;
+        f.write_str("This arbiter already has the identity stored in the backup. ")?;
         if *self == Self::default() {
             return f.write_str("Nothing was changed.");
         }
         write!(
             f,
-            "Revoked fingerprints added from it: {}. Certificates of clusters and nodes added: {}.",
+            "Revoked fingerprints added from it: {}. Cluster and node certificates added: {}.",
             self.revocations, self.certificates
         )?;
         if !self.locked_out.is_empty() {
             write!(
                 f,
-                " The server now rejects {}.",
+                " The arbiter now rejects {}.",
                 self.locked_out.join(", and ")
             )?;
         }
         if self.is_renewed {
-            f.write_str(" The server also uses its newer certificate.")?;
+            f.write_str(
+                " The arbiter has also switched to the newer certificate from the backup.",
+            )?;
         }
         if self.has_invalid_list {
             f.write_str(

@@ -38,7 +38,7 @@ pub(crate) fn cluster(
     if !is_shared && !nodes.is_empty() {
         if days.is_some() {
             return Err(Failure::usage(format!(
-                "Each node of cluster \"{name}\" has its own certificate. Their lifetime cannot be changed (--days)"
+                "Each node of cluster \"{name}\" has its own certificate. The lifetime of these certificates cannot be changed (--days)"
             )));
         }
         drop(locked);
@@ -69,9 +69,10 @@ pub(crate) fn cluster(
     if !nodes.is_empty() {
         let nodes = nodes.into_iter().collect::<Vec<_>>().join(", ");
         env.print(format_args!(
-            "\nThese nodes have certificates of their own: {nodes}. For new ones, run\n  \
-             corosync-qnetd-certutil --token --add -n {}\n\
-             and on these nodes the line that it prints, with --renew added.",
+            "\n\
+             These nodes have their own certificates: {nodes}. To renew them, run\n  corosync-qnetd-certutil --token --add -n \
+             {}\n\
+             and then run the printed command on these nodes, with --renew added.",
             shell_word(name.as_str())
         ));
     }
@@ -97,8 +98,8 @@ fn certificate_to_renew(
     } else {
         let no_certificate = |_| {
             Failure::failed(format!(
-                "There is no certificate of cluster \"{name}\" in {}. Specify one with -c, or create a new \
-                 request on a node: corosync-qdevice-net-certutil --renew",
+                "There is no certificate for cluster \"{name}\" in {}. Specify one with -c, or create a new request on a node: \
+                 corosync-qdevice-net-certutil --renew",
                 file.path().display()
             ))
         };
@@ -121,7 +122,7 @@ pub(crate) fn server(env: &mut Env<'_>, days: Option<Days>) -> Result<(), Failur
     let end = renew_server(&dir, days)?;
     env.print(format_args!(
         "The new certificate is valid until {end}. A running corosync-qnetd uses it for new\n\
-         connections. The corosync-qnetd of the C package must be restarted."
+         connections. The C version of corosync-qnetd must be restarted."
     ));
     Ok(())
 }

@@ -130,7 +130,7 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
     durable::sync_dir(new).map_err(failed)?;
     check_usable(new).map_err(|error| {
         // Its remedy would be one for the directory `new`, which is removed.
-        Failure::failed(format!("A server cannot use this backup: {error}"))
+        Failure::failed(format!("This backup cannot be used by an arbiter: {error}"))
     })
 }
 
@@ -164,8 +164,8 @@ fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
         dir.to_owned()
     };
     Err(Failure::failed(format!(
-        "This server has signed certificates for {}. They would stop working. To replace its database anyway, run \
-         this first: mv {1} {1}.old",
+        "This arbiter has signed certificates for {}, which would stop working. To replace its database anyway, run this first: \
+         mv {1} {1}.old",
         clusters.join(", "),
         shell_word(&obstacle.to_string_lossy())
     )))

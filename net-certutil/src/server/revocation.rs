@@ -37,8 +37,8 @@ impl Revocation {
     /// No database can tell whether a copy of it has signed more.
     pub fn limit(&self) -> Option<&'static str> {
         self.cluster().map(|_| {
-            "This covers only the certificates that this server has on record. A certificate stays valid if another arbiter \
-             has signed it, or if it is newer than a backup that you have restored here. Revoke such a certificate with \
+            "This covers only the certificates that this arbiter has on record. A certificate stays valid if another arbiter \
+             signed it, or if it is newer than a backup that you have restored here. Revoke such a certificate with \
              --fingerprint: corosync-qdevice-net-certutil --list on its node shows the value."
         })
     }
@@ -191,7 +191,7 @@ pub(super) fn check_connected(
         })
         .collect();
     let reason = format!(
-        "Cluster \"{cluster}\" stays connected with certificates of which this server has no record. Another arbiter has \
+        "Cluster \"{cluster}\" is still connected using certificates that this arbiter has no record of. Either another arbiter \
          signed them, or they are newer than a restored backup"
     );
     let commands = commands.join("\n");
@@ -221,9 +221,9 @@ pub(super) fn danger_to_other_nodes(
         return Ok(None);
     }
     let others = others.join(", ");
-    let reason = format!("This also locks out {others}, connected with the key of {node}");
+    let reason = format!("This also locks out {others}, connected using the key of {node}");
     let fix = format!(
-        "unless that is the same machine, run corosync-qnetd-tool certs renew {}, and there the command that it prints",
+        "unless that is the same machine, run corosync-qnetd-tool certs renew {}, then run the printed command on the affected nodes",
         shell_word(cluster)
     );
     Ok(Some(Problem::by_hand(reason, fix).to_string()))
@@ -326,7 +326,7 @@ fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<
     let mut authorities = entries.iter().filter(|one| one.role == Role::Authority);
     if !authorities.any(|authority| issued_by(&certificate, &authority.certificate)) {
         return Err(Failure::failed(
-            "Another authority issued the certificate: the server rejects it anyway",
+            "The certificate was issued by a different CA, so the arbiter already rejects it",
         ));
     }
     Ok(Selected::of(&entry)?)
@@ -346,11 +346,11 @@ fn select_by_name(
     let mut selected: Vec<&Entry> = entries.iter().filter(is_of_cluster).collect();
     if selected.is_empty() {
         let spelling = match other_spellings(cluster, entries).first() {
-            Some(other) => format!(", but there is one of \"{other}\""),
+            Some(other) => format!(", but there is one for \"{other}\""),
             None => String::new(),
         };
         return Err(Failure::failed(format!(
-            "There is no certificate of cluster \"{name}\" in {}{spelling}. To revoke it by --fingerprint, run \
+            "There is no certificate for cluster \"{name}\" in {}{spelling}. To revoke it by --fingerprint, run \
              corosync-qdevice-net-certutil --list on a node, which shows the fingerprint",
             dir.display()
         )));
@@ -385,7 +385,7 @@ fn no_certificate_of_node(node: &str, name: &CertifiedName, of_cluster: &[&Entry
         .filter_map(|entry| entry.node.as_deref())
         .collect();
     let others = if known.is_empty() {
-        "Its nodes share one. To exclude a node, run this on another one, which prints the next steps: \
+        "Its nodes share one certificate. To exclude a node, run this on another node and follow the steps that it prints: \
          corosync-qdevice-net-certutil --renew"
             .to_owned()
     } else {
@@ -393,7 +393,7 @@ fn no_certificate_of_node(node: &str, name: &CertifiedName, of_cluster: &[&Entry
         format!("Nodes with certificates: {}", known.join(", "))
     };
     Failure::failed(format!(
-        "Cluster \"{name}\" has no certificate of node \"{}\". {others}",
+        "Cluster \"{name}\" has no certificate for node \"{}\". {others}",
         node.escape_debug()
     ))
 }
@@ -414,7 +414,7 @@ fn check_is_cluster(entry: &Entry) -> Result<(), Failure> {
     match entry.role {
         Role::Cluster => Ok(()),
         Role::Authority | Role::Server => Err(Failure::failed(format!(
-            "This is {}. Only certificates of clusters can be revoked",
+            "This is {}. Only cluster certificates can be revoked",
             entry.title()
         ))),
     }

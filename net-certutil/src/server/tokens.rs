@@ -158,7 +158,7 @@ pub(super) fn end_tokens(database: &LockedDir, name: &CertifiedName) -> Result<u
 
 /// Reports the number of revoked tokens.
 pub fn ended_text(cluster: &str, ended: usize) -> String {
-    format!("Tokens of cluster \"{cluster}\" that can no longer be used: {ended}")
+    format!("Tokens revoked for cluster \"{cluster}\": {ended}")
 }
 
 /// Returns the error for a cluster name that already has certificates.

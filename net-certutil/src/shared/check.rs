@@ -26,7 +26,7 @@ pub(crate) fn load_identity(
     if identity.anchor_source == AnchorSource::Nickname {
         findings.warning(
             Code::CaNotPublished,
-            "No authority is marked as trusted in the database; using the one named \"QNet CA\"",
+            "No CA is marked as trusted in the database; using the one named \"QNet CA\"",
             format!(
                 "certutil -M -n 'QNet CA' -t {} -d {}",
                 match side {
@@ -67,7 +67,8 @@ pub(crate) fn check_dates(role: Role, certificate: &X509, side: Side, findings: 
 }
 
 /// Remedy for certificates that are not valid yet.
-pub(crate) const CLOCK: &str = "date (here and on the server: correct the clock that is wrong)";
+pub(crate) const CLOCK: &str =
+    "date (here and on the arbiter host: correct the clock that is wrong)";
 
 /// Checks that the peers will accept our certificate.
 pub(crate) fn check_chain(
@@ -81,7 +82,7 @@ pub(crate) fn check_chain(
         Ok(None) => {}
         Ok(Some(why)) => findings.error(
             Code::WrongCertificate,
-            format!("The authority in this database does not confirm the certificate: {why}"),
+            format!("The certificate cannot be verified with the CA in this database: {why}"),
             remedy,
         ),
         Err(error) => findings.failed(&error),
@@ -113,7 +114,7 @@ pub(crate) fn policy_fault(certificate: &X509) -> Option<String> {
         .and_then(openssl::error::Error::reason);
     let description = Description::of(certificate).ok()?;
     Some(format!(
-        "The crypto policy of this system refuses the certificate {} ({}, {} bits): {}",
+        "The system crypto policy rejects the certificate {} ({}, {} bits): {}",
         description.subject,
         description.key_type,
         description.key_bits,

@@ -157,7 +157,7 @@ fn check_single(last: &Given, others: &[&Given]) -> Result<(), Failure> {
     others.iter().find(is_second).map_or(Ok(()), |other| {
         let (first, second) = (other.name(), last.name());
         Err(Failure::usage(format!(
-            "{first} and {second} are two operations. Run one after the other"
+            "{first} and {second} cannot be used together. Run one after the other"
         )))
     })
 }
@@ -231,8 +231,8 @@ mod tests {
             &["--bundle", "-n", "my", "cluster"],
             &["--revoke", "-n", "my", "cluster"],
         ] {
-            let text = "Invalid command line: the argument 'cluster' belongs to no option. If it is part of the \
-                        value of -n, use quotes: -n 'my cluster'";
+            let text = "Invalid command line: the argument 'cluster' does not belong to any option. If it is part of the value \
+                of -n, use quotes: -n 'my cluster'";
             assert_eq!(server(args).unwrap_err(), Failure::usage(text), "{args:?}");
         }
         assert!(server(&["--list", "c"]).is_err());
@@ -288,7 +288,7 @@ mod tests {
             &["--renew", "-s"],
         ] {
             let text = server(args).unwrap_err().lines(Side::Server);
-            assert!(text[0].contains("are two operations"), "{text:?}");
+            assert!(text[0].contains("cannot be used together"), "{text:?}");
         }
         for args in [
             &["-i", "-s"][..],
@@ -319,7 +319,7 @@ mod tests {
             ),
             (&["--move", "--dry-run"], "needs a file"),
             (&["--move", "-h"], "needs a file"),
-            (&["--move", "file", "-n", "c"], "whole server"),
+            (&["--move", "file", "-n", "c"], "whole arbiter"),
         ] {
             let text = server(args).unwrap_err().lines(Side::Server);
             assert!(text[0].contains(words), "{text:?}");
@@ -359,7 +359,7 @@ mod tests {
             ),
             (
                 &["--token", "--ttl", "2w"],
-                "The lifetime must be a time such as 30m, 1h or 2d, and at most 30d",
+                "The lifetime must be a duration such as 30m, 1h or 2d, and at most 30d",
             ),
             (
                 &["-i", "--key-type", "dsa"],

@@ -86,8 +86,8 @@ impl Entry {
     /// Returns the name of the certificate in messages.
     pub(crate) fn title(&self) -> String {
         match self.role {
-            Role::Authority => "the authority's certificate".to_owned(),
-            Role::Server => "the server's certificate".to_owned(),
+            Role::Authority => "the CA's certificate".to_owned(),
+            Role::Server => "the arbiter's certificate".to_owned(),
             Role::Cluster => match &self.node {
                 Some(node) => {
                     format!(

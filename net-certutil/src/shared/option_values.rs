@@ -64,7 +64,8 @@ pub(crate) fn cluster_name(name: &OsStr) -> Result<CertifiedName, Failure> {
 /// Returns the absolute path of a directory, so that commands in messages work in every working
 /// directory.
 pub(crate) fn directory(value: &OsStr) -> Result<PathBuf, Failure> {
-    std::path::absolute(value).map_err(|_| Failure::usage("The directory of the database is empty"))
+    std::path::absolute(value)
+        .map_err(|_| Failure::usage("The path of the database directory is empty"))
 }
 
 /// The signature that clap takes, so `corosync-qnetd-tool` has the same parsers.
@@ -117,7 +118,7 @@ pub fn ttl(text: &str) -> Result<Duration, String> {
             return Ok(Duration::from_secs(seconds));
         }
     }
-    Err("The lifetime must be a time such as 30m, 1h or 2d, and at most 30d".to_owned())
+    Err("The lifetime must be a duration such as 30m, 1h or 2d, and at most 30d".to_owned())
 }
 
 pub fn uses(text: &str) -> Result<u32, String> {
@@ -140,6 +141,6 @@ pub(crate) const DEFAULT_USES: u32 = 16;
 const MOST_USES: u32 = 1000;
 
 pub fn fingerprint(text: &str) -> Result<Fingerprint, String> {
-    let rule = "The fingerprint must be the SHA-256 of a certificate, as --list shows it";
+    let rule = "The fingerprint must be the SHA-256 hash of a certificate, as shown by --list";
     text.parse().map_err(|_| rule.to_owned())
 }

@@ -11,22 +11,22 @@ pub fn server_command() -> Command {
     script("corosync-qnetd-certutil", about)
         .after_help(SERVER_EXAMPLES)
         .next_help_heading(OPERATIONS)
-        .arg(flag("i", "Create the CA and the server's certificate"))
+        .arg(flag("i", "Create the CA and the arbiter's certificate"))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
             "token",
             "Print a command that enrols a node (with -n)",
         ))
-        .arg(word("revoke-tokens", "End all tokens of a cluster (-n)"))
+        .arg(word("revoke-tokens", "Revoke all tokens of a cluster (-n)"))
         .arg(word(
             "bundle",
             "Print text to paste on nodes to enrol them (with -n)",
         ))
         .arg(word("list", "List all certificates"))
-        .arg(word("check", "Find problems and their fixes"))
+        .arg(word("check", "Check for problems and suggest fixes"))
         .arg(word(
             "renew",
-            "Renew the server's certificate, or a cluster's (-n)",
+            "Renew the arbiter's or a cluster's (-n) certificate",
         ))
         .arg(word(
             "revoke",
@@ -35,24 +35,24 @@ pub fn server_command() -> Command {
         .arg(valued_word(
             "backup",
             "file",
-            "Write the identity of this server to a file",
+            "Back up this arbiter's identity to a file",
         ))
         .arg(valued_word(
             "restore",
             "file",
-            "Take over the identity in a file",
+            "Restore the arbiter's identity from a file",
         ))
         .arg(valued_word(
             "move",
             "file",
-            "Stop for good and write the identity to a file",
+            "Back up the identity and stop permanently",
         ))
         .next_help_heading("Tokens")
         .arg(word("add", "Allow a cluster that is already enrolled"))
         .arg(valued_word(
             "host",
             "host[:port]",
-            "Address at which nodes reach this server",
+            "Address at which nodes reach this arbiter",
         ))
         .arg(valued_word(
             "ttl",
@@ -93,7 +93,7 @@ pub fn server_command() -> Command {
         ))
         .next_help_heading("Database")
         .arg(valued_word("database", "directory", DATABASE))
-        .arg(flag("G", "Do not let the group write new files"))
+        .arg(flag("G", "Do not make new files group-writable"))
         .next_help_heading("Output")
         .arg(word(
             "json",
@@ -113,11 +113,11 @@ pub fn node_command() -> Command {
         .arg(valued_word(
             "join",
             "token",
-            "Join with the server's token (- for standard input)",
+            "Join using a token (- for standard input)",
         ))
         .arg(word(
             "configure",
-            "Add the device to corosync.conf (--join, or servers)",
+            "Add the device to corosync.conf (--join, or hosts)",
         ))
         .arg(flag("Q", "Quick start: enrol all hosts over ssh (with -n)"))
         .arg(flag("i", "Create the node's database (with -c)"))
@@ -131,10 +131,10 @@ pub fn node_command() -> Command {
         ))
         .arg(flag("m", "Import certificate and key from another node"))
         .arg(word("list", "List the certificates of this node"))
-        .arg(word("check", "Find problems and their fixes"))
+        .arg(word("check", "Check for problems and suggest fixes"))
         .arg(word(
             "renew",
-            "New key and certificate (with --join), or request",
+            "Renew the key (with --join), or create a request",
         ))
         .next_help_heading("Certificates")
         .arg(valued(
@@ -180,7 +180,7 @@ const OPERATIONS: &str = "Operations";
 const DATABASE: &str = "Use the database in this directory";
 
 const SERVER_EXAMPLES: &str = "\
-# Create the CA and the server's certificate, once
+# Create the CA and the arbiter's certificate, once
 corosync-qnetd-certutil -i
 # Print a command to run on each node of a cluster
 corosync-qnetd-certutil --token -n CLUSTER
@@ -190,23 +190,23 @@ corosync-qnetd-certutil --renew -n CLUSTER
 corosync-qnetd-certutil --revoke -n CLUSTER --node NODE";
 
 const NODE_EXAMPLES: &str = "\
-# Enrol this node with the line that --token prints on the server
+# Enrol this node with the command that --token prints on the arbiter host
 corosync-qdevice-net-certutil --join TOKEN --configure
-# Enrol the server and all nodes over ssh
+# Enrol the arbiter and all nodes over ssh
 corosync-qdevice-net-certutil -Q -n CLUSTER qnetd.example.org node1 node2
-# Enrol a node again that was set up for another server or cluster
+# Re-enrol a node that was set up for another arbiter or cluster
 corosync-qdevice-net-certutil -Q --replace -n CLUSTER qnetd.example.org node1
-# Replace certificate and key, with the line that the server's --renew prints
+# Renew the certificate and key, as instructed by --renew on the arbiter
 corosync-qdevice-net-certutil --join TOKEN --renew
 # Replace a key that the nodes share. This prints the next steps
 corosync-qdevice-net-certutil --renew
-# Enrol without ssh: first on the server
+# Enrol without ssh: first on the arbiter host
 corosync-qnetd-certutil -i
 # Copy qnetd-cacert.crt to every node and run there
 corosync-qdevice-net-certutil -i -c qnetd-cacert.crt
 # On one node
 corosync-qdevice-net-certutil -r -n CLUSTER
-# Copy qdevice-net-node.crq to the server and run there
+# Copy qdevice-net-node.crq to the arbiter host and run there
 corosync-qnetd-certutil -s -c qdevice-net-node.crq -n CLUSTER
 # Copy cluster-CLUSTER.crt to the same node and run there
 corosync-qdevice-net-certutil -M -c cluster-CLUSTER.crt

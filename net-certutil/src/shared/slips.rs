@@ -24,14 +24,14 @@ pub(super) fn check_slips(
             )
         } else if is_one_of(&["-n", "-c"]) && ["--move", "--restore"].contains(&operation.as_str())
         {
-            format!("{operation} concerns the whole server, so it does not take {name}")
+            format!("{operation} applies to the whole arbiter, so it does not take {name}")
         } else if operation == "--revoke"
             && is_one_of(&["-n", "-c", "--node", "--fingerprint"])
             && given[..position]
                 .iter()
                 .any(|earlier| earlier.name() == name && earlier.value != option.value)
         {
-            format!("Option {name} is given twice. Run --revoke once for each value")
+            format!("Option {name} was given twice. Run --revoke once for each value")
         } else {
             continue;
         };

@@ -117,15 +117,15 @@ fn valid_node_is_accepted_by_both_servers() {
     };
     for server in servers() {
         let result = check_beside(&host, &server, "req");
-        let accepted = "ok       The server at 127.0.0.1:5403 has a certificate of this authority for \"Qnetd Server\", and \
-                        accepts this node's certificate for its cluster\n";
+        let accepted = "ok       The arbiter at 127.0.0.1:5403 has a certificate from this CA for \"Qnetd Server\", and accepts \
+            this node's certificate for its cluster\n";
         assert_output(
             &result,
             0,
             &["ok       The certificate is for cluster \"c\"", accepted],
         );
         let without_tls = check_beside(&host, &server, "off");
-        let text = "ERROR    The server at 127.0.0.1:5403 does not use TLS\n         Run: ";
+        let text = "ERROR    The arbiter at 127.0.0.1:5403 does not use TLS\n         Run: ";
         assert_output(&without_tls, 2, &[text]);
     }
 }
@@ -154,10 +154,10 @@ fn checks_each_of_several_servers() {
     let server = servers::ours("corosync-qnetd").display().to_string();
     let result = check_beside(&host, &server, "req");
     let parts = [
-        "ok       The server at 127.0.0.1:5403 has a certificate",
-        "ERROR    Cannot resolve the server name nowhere.invalid:5403",
+        "ok       The arbiter at 127.0.0.1:5403 has a certificate",
+        "ERROR    Cannot resolve the arbiter name nowhere.invalid:5403",
         "Run: corosync-qdevice-tool doctor\n",
-        "ok       The server at 127.0.0.3:5403 has a certificate",
+        "ok       The arbiter at 127.0.0.3:5403 has a certificate",
     ];
     assert_output(&result, 2, &parts);
 }
@@ -176,7 +176,7 @@ fn reports_certificate_of_another_cluster() {
             2,
             &[
                 "ERROR    The certificate is for cluster \"c\", but corosync.conf has cluster_name \"d\"",
-                "ERROR    The server at 127.0.0.1:5403 rejected this node: ",
+                "ERROR    The arbiter at 127.0.0.1:5403 rejected this node: ",
             ],
         );
     }
@@ -217,9 +217,9 @@ fn reports_expired_certificate() {
             &result,
             2,
             &[
-                "ERROR    The certificate of cluster \"c\" expired on 2020-01-02T00:00:00Z\n         \
-                 Run: corosync-qnetd-certutil --renew -n c (on the server)\n",
-                "ERROR    The server at 127.0.0.1:5403 rejected this node: ",
+                "ERROR    The certificate of cluster \"c\" expired on 2020-01-02T00:00:00Z\n         Run: \
+                 corosync-qnetd-certutil --renew -n c (on the arbiter host)\n",
+                "ERROR    The arbiter at 127.0.0.1:5403 rejected this node: ",
             ],
         );
     }
@@ -237,13 +237,13 @@ fn rejected_early_certificate_names_clock_of_server() {
         let result = check_beside(&host, &server, "req");
         let parts = [
             "WARNING  The certificate of cluster \"c\" is not valid before ",
-            "by the clock of the server",
-            "\n         Run: date (here and on the server: ",
+            "according to the server's clock",
+            "\n         Run: date (here and on the arbiter host: ",
         ];
         assert_output(&result, 2, &parts);
     }
     let reason = logged_rejection(&host);
-    let expected = ", but the clock of this server shows ";
+    let expected = ", but this arbiter's clock shows ";
     assert!(reason.contains(expected), "{reason}");
 }
 
@@ -259,8 +259,9 @@ fn reports_revoked_certificate() {
         &result,
         2,
         &[
-            "ERROR    The server at 127.0.0.1:5403 rejected this node: ",
-            "\n         Run: corosync-qdevice-net-certutil -Q --replace -n c 127.0.0.1 NODE... (over ssh; or corosync-qnetd-certutil --token --add -n c on the server)\n",
+            "ERROR    The arbiter at 127.0.0.1:5403 rejected this node: ",
+            "\n         Run: corosync-qdevice-net-certutil -Q --replace -n c 127.0.0.1 NODE... (over ssh; or \
+             corosync-qnetd-certutil --token --add -n c on the arbiter host)\n",
         ],
     );
     repair_node(&host);
@@ -383,7 +384,9 @@ fn reports_each_problem_with_its_fix() {
     run(
         OURS.node,
         2,
-        &["Run: corosync-qdevice-net-certutil -i -c qnetd-cacert.crt (the file from the server)\n"],
+        &[
+            "Run: corosync-qdevice-net-certutil -i -c qnetd-cacert.crt (copy this file from the arbiter host)\n",
+        ],
     );
     host.run_ok(OURS.server, &["-i"]);
     run(
@@ -391,7 +394,7 @@ fn reports_each_problem_with_its_fix() {
         0,
         &[
             "ok       The certificate is for \"Qnetd Server\"",
-            "ok       No certificate is revoked\n",
+            "ok       No certificates are revoked\n",
         ],
     );
     let authority = format!("{SERVER_DB}/qnetd-cacert.crt");
@@ -412,13 +415,13 @@ fn reports_each_problem_with_its_fix() {
         OURS.node,
         2,
         &[
-            "ERROR    Cannot connect to the server 127.0.0.1:5403: ",
+            "ERROR    Cannot connect to the arbiter 127.0.0.1:5403: ",
             "Run: corosync-qdevice-tool doctor",
         ],
     );
     let off = CONF.replace("tls: required", "tls: off");
     fs::write(host.path("corosync.conf"), off).unwrap();
-    run(OURS.node, 2, &["WARNING  corosync.conf has tls: off"]);
+    run(OURS.node, 2, &["WARNING  corosync.conf sets tls: off"]);
     fs::write(host.path("qnetd/nssdb/revoked.txt"), "nonsense\n").unwrap();
     run(
         OURS.server,
@@ -434,7 +437,7 @@ fn reports_each_problem_with_its_fix() {
         OURS.server,
         1,
         &[
-            "qnetd-cacert.crt does not contain the authority's certificate",
+            "qnetd-cacert.crt does not contain the CA's certificate",
             "Run: certutil -L -a",
         ],
     );
@@ -474,10 +477,10 @@ fn finds_keys_that_the_policy_refuses() {
         let policy = "OPENSSL_CONF=/etc/corosync/policy";
         host.run("env", &[policy, program, "--check"])
     };
-    let refused = "The crypto policy of this system refuses the certificate CN=QNet CA";
+    let refused = "The system crypto policy rejects the certificate CN=QNet CA";
     assert_output(&check(OURS.node), 2, &[refused]);
     let server = check(OURS.server);
-    assert_output(&server, 2, &[refused, "refuses the certificate CN=c "]);
+    assert_output(&server, 2, &[refused, "rejects the certificate CN=c "]);
     let policy = "OPENSSL_CONF=/etc/corosync/policy";
     let report = host.run("env", &[policy, OURS.server, "--check", "--json"]);
     assert_output(&report, 2, &[r#""code":"weak-key""#]);

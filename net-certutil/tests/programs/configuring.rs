@@ -23,7 +23,7 @@ fn join_can_add_the_device() {
     let args = ["--join", &token, "--configure"];
     let changed = node.run_ok(OURS.node, &args);
     assert!(
-        changed.contains("corosync.conf now has the quorum device"),
+        changed.contains("corosync.conf now contains the quorum device"),
         "{changed}"
     );
     let new = fs::read_to_string(node.path("corosync.conf")).unwrap();
@@ -32,7 +32,10 @@ fn join_can_add_the_device() {
     // The same by the address of the server, which is checked first.
     let address = server.address.to_string();
     let again = node.run_ok(OURS.node, &["--configure", &address]);
-    assert!(again.contains("already has this quorum device"), "{again}");
+    assert!(
+        again.contains("already contains this quorum device"),
+        "{again}"
+    );
     let checked = node.run_ok(OURS.node, &["--check"]);
     assert!(
         checked.contains("accepts this node's certificate"),
@@ -43,7 +46,10 @@ fn join_can_add_the_device() {
         let several = new.replace(&host, list);
         fs::write(node.path("corosync.conf"), &several).unwrap();
         let kept = node.run_ok(OURS.node, &args);
-        assert!(kept.contains("several servers and stays"), "{kept}");
+        assert!(
+            kept.contains("several arbiters and was not modified"),
+            "{kept}"
+        );
         let kept = fs::read_to_string(node.path("corosync.conf")).unwrap();
         assert_eq!(kept, several);
     }
@@ -96,7 +102,7 @@ fn replacing_working_certificates_warns() {
     ] {
         let ran = node.run(OURS.node, args);
         assert_eq!(ran.exit, Some(0), "{ran:?}");
-        assert_eq!(ran.err.contains("loses its vote"), warns, "{ran:?}");
+        assert_eq!(ran.err.contains("will lose its vote"), warns, "{ran:?}");
     }
 }
 
@@ -121,7 +127,11 @@ fn importing_a_revoked_certificate_warns() {
         }
         let ran = node.run(OURS.node, &["-M", "-c", signed.to_str().unwrap()]);
         assert_eq!(ran.exit, Some(0), "{ran:?}");
-        assert_eq!(ran.err.contains("loses its vote"), is_revoked, "{ran:?}");
+        assert_eq!(
+            ran.err.contains("will lose its vote"),
+            is_revoked,
+            "{ran:?}"
+        );
     }
 }
 

@@ -112,7 +112,7 @@ fn backup_leaves_out_no_linked_file() {
     fs::rename(&file, host.path("key4.db")).unwrap();
     std::os::unix::fs::symlink("../../key4.db", file).unwrap();
     let backup = host.run(OURS.server, &["--backup", BACKUP]);
-    assert_fails(&backup, "key4.db: a backup follows no links");
+    assert_fails(&backup, "key4.db: backups do not follow links");
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn lost_large_packets_are_named() {
         OURS.node
     );
     let check = host.run("unshare", &["-n", "sh", "-c", &script]);
-    assert_fails(&check, "TLS stalls");
+    assert_fails(&check, "TLS stalled");
     assert!(check.out.contains("MTU"), "{check:?}");
     assert!(!check.out.contains("is not corosync-qnetd"), "{check:?}");
 }

@@ -32,7 +32,7 @@ fn reads_password_file_of_database() {
     assert!(
         refused
             .err
-            .contains("write it into /etc/corosync/qnetd/nssdb/pwdfile.txt"),
+            .contains("put the password in /etc/corosync/qnetd/nssdb/pwdfile.txt"),
         "{refused:?}"
     );
     fs::write(host.path("qnetd/nssdb/pwdfile.txt"), "secret\n").unwrap();

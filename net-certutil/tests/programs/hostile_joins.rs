@@ -69,7 +69,7 @@ fn replayed_proof_is_refused() {
     );
     server
         .daemon
-        .wait_for_log("cannot join with a token: sent an unknown token or a wrong proof");
+        .wait_for_log("cannot join with a token: sent an unknown token or an invalid proof");
 }
 
 #[test]

@@ -149,7 +149,9 @@ fn rejects_certificate_of_another_cluster() {
     let refused = host.run(OURS.node, &["-M", "-c", &signed("d")]);
     assert_eq!(refused.exit, Some(1));
     assert!(
-        refused.err.contains("is for another name (c)\nRun: "),
+        refused
+            .err
+            .contains("was issued for a different name (c)\nRun: "),
         "{refused:?}"
     );
     let kept = fs::read(host.path("qdevice/net/nssdb/qdevice-net-node.p12")).unwrap();

@@ -61,7 +61,7 @@ fn token_enrols_nodes_with_own_keys() {
     assert!(listed.contains(&one) && listed.contains(&other), "{listed}");
     let checked = server.host.run_ok(OURS.server, &["--check"]);
     assert!(
-        checked.contains("Valid certificates of clusters: 2"),
+        checked.contains("Valid cluster certificates: 2"),
         "{checked}"
     );
     // The server forgets one node and keeps the other. All hosts of this test have the same name.
@@ -140,10 +140,7 @@ fn known_cluster_needs_add() {
     assert!(refused.err.contains("--token --add -n c"), "{refused:?}");
     server.run_ok(OURS.server, &[&args[..], &["--add"]].concat());
     let ended = server.run_ok(OURS.server, &["--revoke-tokens", "-n", "c"]);
-    assert_eq!(
-        ended,
-        "Tokens of cluster \"c\" that can no longer be used: 1\n"
-    );
+    assert_eq!(ended, "Tokens revoked for cluster \"c\": 1\n");
 }
 
 #[test]
@@ -168,7 +165,10 @@ fn unusable_token_has_plain_error() {
         expired.err.contains("--token --add -n CLUSTER"),
         "{expired:?}"
     );
-    assert!(expired.err.contains("read the log"), "{expired:?}");
+    assert!(
+        expired.err.contains("check the corosync-qnetd log"),
+        "{expired:?}"
+    );
     // With another open token the server says more.
     server.token(&[]);
     let expired = join(&node, &token);
@@ -206,8 +206,8 @@ fn token_is_only_for_its_cluster() {
     fs::write(node.path("corosync.conf"), "totem {\n cluster_name: d\n}\n").unwrap();
     let result = join(&node, &server.token(&[]));
     assert_eq!(result.exit, Some(1));
-    let text = "The token is for cluster \"c\", but this node belongs to \"d\" (corosync.conf). If it is new, first copy corosync.conf \
-                of its cluster to it.\n";
+    let text = "The token is for cluster \"c\", but this node belongs to \"d\" (corosync.conf). If this is a new node, first \
+        copy its cluster's corosync.conf to it.\n";
     assert_eq!(result.err, text);
     // Debian installs such a file with corosync.
     let alone = "totem {\n cluster_name: debian\n}\nnodelist {\n node {\n  nodeid: 1\n  ring0_addr: 127.0.0.1\n }\n}\n";
@@ -232,7 +232,7 @@ fn other_servers_are_recognized() {
     assert!(
         result
             .err
-            .contains("is not the server that issued this token"),
+            .contains("is not the arbiter that issued this token"),
         "{result:?}"
     );
     // The C server.
@@ -283,7 +283,8 @@ fn replaces_certificates_of_previous_server() {
     assert_eq!(database.join("key4.db").metadata().unwrap().uid(), NOBODY);
     assert_eq!(replaced.exit, Some(0), "{replaced:?}");
     assert!(
-        replaced.out.contains("previous server are now in") && replaced.err.contains("no vote"),
+        replaced.out.contains("previous arbiter were moved to")
+            && replaced.err.contains("no longer get a vote"),
         "{replaced:?}"
     );
     assert_ne!(certificate(&node), before);
@@ -305,7 +306,7 @@ fn new_ca_renames_no_directory_of_other_programs() {
     fs::write(node.path("shared/authkey"), "key").unwrap();
     let token = new.token(&["--uses", "1"]);
     let refused = join(&token, &[]);
-    assert!(refused.err.contains("also has authkey"), "{refused:?}");
+    assert!(refused.err.contains("also contains authkey"), "{refused:?}");
     for name in ["cert9.db", "key4.db"] {
         fs::rename(node.path("shared").join(name), node.path(name)).unwrap();
     }

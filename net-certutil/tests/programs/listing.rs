@@ -63,7 +63,7 @@ fn warns_30_days_before_expiry_with_command() {
         assert_eq!(warned.is_some(), output.is_some(), "{text}");
         if let Some(warned) = warned {
             assert!(warned.contains(output.unwrap()), "{warned}");
-            let command = "Run: corosync-qnetd-certutil --renew -n c (on the server)";
+            let command = "Run: corosync-qnetd-certutil --renew -n c (on the arbiter host)";
             assert!(warned.ends_with(command), "{warned}");
         }
     }

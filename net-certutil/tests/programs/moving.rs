@@ -27,7 +27,7 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
     fs::write(host.path("arbiter.tar"), file).unwrap();
     let restored = host.run(OURS.server, &["--restore", FILE]);
     assert_eq!(restored.exit, Some(0), "{restored:?}");
-    assert!(restored.out.contains("that was here"), "{restored:?}");
+    assert!(restored.out.contains("previous database"), "{restored:?}");
     assert!(restored.err.contains("lose their vote"), "{restored:?}");
     let database = fs::File::open(host.path("qnetd/nssdb")).unwrap();
     database.set_modified(UNIX_EPOCH).unwrap();
@@ -143,7 +143,7 @@ fn restore_keeps_server_that_has_clusters() {
     let result = host.run(OURS.server, &["--restore", FILE]);
     assert_eq!(result.exit, Some(1));
     assert!(
-        result.err.contains("has signed certificates for d."),
+        result.err.contains("has signed certificates for d, which"),
         "{result:?}"
     );
     assert!(!host.path("qnetd/nssdb.new").exists());
@@ -277,7 +277,7 @@ fn moves_server_whose_database_is_a_volume() {
     assert!(!host.path("volume/cert9.db").exists());
     assert_restores(fs::read(host.path("arbiter.tar")).unwrap(), &node);
 
-    run_proposed(host, &moved.err, "for good and run: ", ", then");
+    run_proposed(host, &moved.err, "permanently and run: ", ", then");
     let again = host.run(OURS.server, &["--move", "/etc/corosync/again.tar"]);
     assert_eq!(again.exit, Some(0), "{again:?}");
     assert!(again.err.contains("other containers"), "{again:?}");

@@ -65,7 +65,10 @@ const SCP: &str = "#!/bin/sh\nexec cp \"${1#root@*:}\" \"${2#root@*:}\"\n";
 #[test]
 fn finds_command_in_message() {
     for (message, command) in [
-        ("prog: text\nRun: a -b c (on the server)\nmore", "a -b c"),
+        (
+            "prog: text\nRun: a -b c (on the arbiter host)\nmore",
+            "a -b c",
+        ),
         ("text. Fix: a -b", "a -b"),
     ] {
         assert_eq!(proposed(message), Some(command));

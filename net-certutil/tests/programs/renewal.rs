@@ -113,7 +113,7 @@ fn renews_server_certificate() {
     host.assert_valid();
     let check = host.run(OURS.server, &["--check"]);
     assert_eq!(check.exit, Some(1), "{check:?}");
-    let warned = "WARNING  The server's certificate expires in 9 days";
+    let warned = "WARNING  The arbiter's certificate expires in 9 days";
     assert!(check.out.contains(warned), "{check:?}");
     assert!(
         check
@@ -135,7 +135,7 @@ fn failed_renewal_changes_nothing() {
         (
             OURS.server,
             &["--renew", "-n", "d"][..],
-            "There is no certificate of cluster \"d\"",
+            "There is no certificate for cluster \"d\"",
         ),
         (
             OURS.server,
@@ -145,12 +145,12 @@ fn failed_renewal_changes_nothing() {
         (
             OURS.server,
             &["--renew", "-n", "c", "-c", "/etc/corosync/other"],
-            "another authority has issued the certificate",
+            "the certificate was issued by a different CA",
         ),
         (
             OURS.node,
             &["--renew", "-n", "d"],
-            "is for another name (c)",
+            "was issued for a different name (c)",
         ),
     ] {
         let refused = host.run(program, args);

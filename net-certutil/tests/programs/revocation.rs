@@ -58,16 +58,16 @@ fn rejects_revoking_other_certificates() {
     let other = enrolled().unwrap();
     fs::copy(other.path("qnetd/nssdb/cluster-c.crt"), host.path("other")).unwrap();
     for (args, exit, expected) in [
-        (&["-n", "d"][..], 1, "There is no certificate of cluster"),
+        (&["-n", "d"][..], 1, "There is no certificate for cluster"),
         (
             &["-c", AUTHORITY],
             1,
-            "Only certificates of clusters can be revoked",
+            "Only cluster certificates can be revoked",
         ),
         (
             &["-c", "/etc/corosync/other"],
             1,
-            "Another authority issued the certificate",
+            "The certificate was issued by a different CA",
         ),
         (&["-c", "/absent"], 2, "Can't open certificate file /absent"),
         (&[], 2, "You have to specify what to revoke"),
@@ -97,7 +97,7 @@ fn revokes_certificates_of_one_node() {
     server.run_ok(OURS.server, &["--bundle", "-n", "c"]);
     let unknown = revoke("n1");
     assert_eq!(unknown.exit, Some(1), "{unknown:?}");
-    let known = "no certificate of node \"n1\". Nodes with certificates: bundle\n";
+    let known = "no certificate for node \"n1\". Nodes with certificates: bundle\n";
     assert!(unknown.err.contains(known), "{unknown:?}");
     let revoked = revoke("bundle");
     assert_eq!(revoked.out.matches("Revoked: ").count(), 1, "{revoked:?}");
@@ -130,7 +130,7 @@ fn revoking_one_certificate_ends_tokens_of_its_cluster() {
     let (_, fingerprint) = of_cluster.split_once("Fingerprint:").unwrap();
     let fingerprint = fingerprint.split_whitespace().next().unwrap();
     let output = server.run_ok(OURS.server, &["--revoke", "--fingerprint", fingerprint]);
-    let ended = "Tokens of cluster \"o'brien\" that can no longer be used: 1\n";
+    let ended = "Tokens revoked for cluster \"o'brien\": 1\n";
     assert!(output.contains(ended), "{output}");
     let again = server.run_ok(OURS.server, &["--revoke", "-n", name]);
     assert!(again.contains("Already revoked: "), "{again}");

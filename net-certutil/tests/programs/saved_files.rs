@@ -80,7 +80,7 @@ fn errors_name_the_file_and_its_content() {
         (
             OURS.node,
             ["-i", "-c", &server],
-            "this is the certificate CN=Qnetd Server, and not that of its authority CN=QNet CA",
+            "this is the certificate of CN=Qnetd Server, not that of its CA, CN=QNet CA",
         ),
         (
             OURS.node,

@@ -126,7 +126,7 @@ fn warns_of_the_firewall_of_its_family() {
 #[test]
 fn compares_the_address_with_the_daemon() {
     let Some(host) = server() else { return };
-    let deaf = Some("does not listen");
+    let deaf = Some("is not listening");
     for (script, address, warning) in [
         ("daemon -p 15403; token a", "10.9.0.1:15403", None),
         ("daemon -l 127.0.0.1; token a", "10.9.0.1", deaf),

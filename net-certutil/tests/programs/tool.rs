@@ -89,7 +89,7 @@ fn backup_replaces_an_earlier_one_with_consent() {
     assert_eq!(tool(&host, line).exit, Some(0));
     let earlier = fs::read(&file).unwrap();
     host.run_ok(OURS.server, &["--bundle", "-n", "d"]);
-    assert!(tool(&host, line).err.contains("needs your consent"));
+    assert!(tool(&host, line).err.contains("requires confirmation"));
     assert_eq!(fs::read(&file).unwrap(), earlier);
     assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
     assert!(fs::read(&file).unwrap().len() > earlier.len());
@@ -99,7 +99,7 @@ fn backup_replaces_an_earlier_one_with_consent() {
     assert_eq!(tool(&host, "certs revoke d --yes").exit, Some(0));
     assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
     fs::write(host.path("qnetd/nssdb/revoked.txt"), "").unwrap();
-    assert_fails_alike(&host, line, "revocations that the server lacks");
+    assert_fails_alike(&host, line, "revocations that the arbiter does not have");
 }
 
 #[test]
@@ -183,7 +183,11 @@ fn token_warns_of_server_without_tls() {
         let line = format!("token c --host {}", server.address);
         let result = tool(&server.host, &line);
         assert_eq!(result.exit, Some(0), "{result:?}");
-        assert_eq!(result.out.contains("join needs TLS"), !works, "{result:?}");
+        assert_eq!(
+            result.out.contains("joining requires TLS"),
+            !works,
+            "{result:?}"
+        );
         let token = result.out.split_whitespace().last().unwrap();
         assert_eq!(join(&node, token).exit == Some(0), works);
     }

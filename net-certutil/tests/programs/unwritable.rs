@@ -31,7 +31,7 @@ fn unwritten_token_is_not_created() {
             "Cannot write the output: No space left on device (os error 28). No token was created";
         assert!(result.err.contains(reason), "{result:?}");
         let ended = server.run_ok(OURS.server, &["--revoke-tokens", "-n", "c"]);
-        assert!(ended.ends_with("used: 0\n"), "{ended}");
+        assert!(ended.ends_with("\": 0\n"), "{ended}");
     }
     // The reader has ended.
     let (reader, writer) = UnixStream::pair().unwrap();

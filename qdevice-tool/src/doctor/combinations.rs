@@ -11,7 +11,7 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
     if nodes == 1 {
         return Some(Finding::warning(
             Code::NoRedundancy,
-            "The only node depends on the arbiter: if one of them fails, both stop",
+            "The cluster has a single node, which depends on the arbiter, so it stops if either machine fails",
             Fix::from(Step::Remove).or("Or add a second node"),
         ));
     }
@@ -22,8 +22,8 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
         && config.each_server().len() == 1
     {
         return Some(Finding::ok(
-            "With wait_for_all, the vote outlasts the arbiter only while at most one node is missing. For more, use three \
-             arbiters: see several-arbiters.md in the manual",
+            "With wait_for_all, the cluster keeps the vote after losing the arbiter only if no more than one node is missing. \
+             To tolerate more failures, use three arbiters (see several-arbiters.md in the manual)",
         ));
     }
     if nodes % 2 == 0 || config.strategy.algorithm() != Algorithm::FfSplit {
@@ -32,8 +32,8 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
     Some(Finding::warning(
         Code::OddNodes,
         format!(
-            "{nodes} nodes with ffsplit depend on the arbiter: while it is down, {} may fail. Without a quorum device, {} \
-                 may fail at any time",
+            "With ffsplit, a cluster of {nodes} nodes depends on the arbiter. It can lose {} while the arbiter is down, whereas \
+             without a quorum device it could lose {} at any time",
             nodes_that_may_fail(nodes, 1),
             nodes_that_may_fail(nodes, 0)
         ),
@@ -45,7 +45,7 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
 fn nodes_that_may_fail(nodes: usize, device_votes: usize) -> String {
     let expected = nodes + device_votes;
     match nodes - (expected / 2 + 1) {
-        0 => "no node".to_owned(),
+        0 => "no nodes".to_owned(),
         1 => "1 node".to_owned(),
         many => format!("{many} nodes"),
     }
@@ -72,13 +72,13 @@ mod tests {
 
     #[test]
     fn warns_about_odd_numbers_of_nodes() {
-        assert!(text(1, "ffsplit").starts_with("The only node depends on the arbiter"));
+        assert!(text(1, "ffsplit").starts_with("The cluster has a single node"));
         assert!(
             text(3, "ffsplit").ends_with(
-                "no node may fail. Without a quorum device, 1 node may fail at any time"
+                "no nodes while the arbiter is down, whereas without a quorum device it could lose 1 node at any time"
             )
         );
-        assert!(text(5, "ffsplit").contains("while it is down, 1 node may fail"));
+        assert!(text(5, "ffsplit").contains("It can lose 1 node while the arbiter is down"));
         for (nodes, algorithm) in [(2, "ffsplit"), (4, "ffsplit"), (3, "lms")] {
             assert_eq!(text(nodes, algorithm), "");
         }

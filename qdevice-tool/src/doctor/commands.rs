@@ -48,24 +48,24 @@ pub(crate) fn check(
             None if last_run.is_some_and(|run| is_endless(name, run, plan)) => {
                 let command = String::from_utf8_lossy(command).escape_debug().to_string();
                 let cost = if plan.mode == HeuristicsMode::On {
-                    "In a split, a half whose nodes pass goes on instead of this one".to_owned()
+                    "If the cluster splits, a half whose nodes pass the heuristics will win over this one".to_owned()
                 } else {
                     let limit = plan.sync_timeout.0.div_ceil(1000);
                     format!(
-                        "After each failure, the cluster stands still for up to {limit} s until this command is killed"
+                        "After each failure, the cluster stalls for up to {limit} s until this command is killed"
                     )
                 };
                 Finding::warning(
                     Code::HeuristicsSlow,
-                    format!("Heuristics command {name} did not end in time: {shown}. {cost}"),
+                    format!("Heuristics command {name} timed out: {shown}. {cost}"),
                     edit.remedy(Remedy::ByHand(match edit {
                         Edit::EachNode | Edit::BeforeStart => format!(
                             "correct the command, or set exec_{name}: /usr/bin/timeout 2 {command}"
                         ),
                         // Proxmox cannot read a value with a blank.
                         Edit::Proxmox => format!(
-                            "correct the command, or put \"/usr/bin/timeout 2 {command}\" into a script on every node and \
-                             name that in exec_{name}"
+                            "correct the command, or put \"/usr/bin/timeout 2 {command}\" into a script on every node and set \
+                             exec_{name} to that script"
                         ),
                     })),
                 )
@@ -104,7 +104,7 @@ fn fault_with_search(path: &Path) -> Option<&'static str> {
     if std::env::split_paths(&dirs).any(|dir| fault(&dir.join(path)).is_none()) {
         None
     } else {
-        Some("is in no directory of PATH")
+        Some("was not found in PATH")
     }
 }
 
@@ -152,7 +152,7 @@ mod tests {
         (run.commands[1].end, run.commands[1].took_ms) = (CommandEnd::Unfinished, 5_001);
         let text = found(&config, &run);
         assert!(
-            text.contains("WARNING  Heuristics command ping did not end in time"),
+            text.contains("WARNING  Heuristics command ping timed out"),
             "{text}"
         );
         assert!(text.contains("a half whose nodes pass"), "{text}");
@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(fault("/bin/sh"), None);
         assert_eq!(fault("sh"), Some("is not an absolute path"));
         assert_eq!(searched("sh"), None);
-        assert_eq!(searched("no-such"), Some("is in no directory of PATH"));
+        assert_eq!(searched("no-such"), Some("was not found in PATH"));
         assert_eq!(searched("/no/such"), Some("does not exist"));
         assert_eq!(fault("/etc"), Some("is not a file"));
         assert_eq!(fault("/etc/passwd"), Some("is not executable"));

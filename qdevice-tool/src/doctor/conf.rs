@@ -59,10 +59,10 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
     if reason.contains("No valid name found for local host") {
         return Some(Finding::error(
             Code::NotANode,
-            "The node list in corosync.conf has neither the host name nor an address of this machine",
+            "The node list in corosync.conf contains neither the host name nor an address of this machine",
             by_hand(
-                "if this node was removed from the cluster, run systemctl disable --now corosync-qdevice corosync. Otherwise give \
-             it back the host name or the address that it has in the node list",
+                "if this node was removed from the cluster, run systemctl disable --now corosync-qdevice corosync. Otherwise \
+                 restore the host name or address that the node list specifies for it",
             ),
         ));
     }
@@ -74,7 +74,7 @@ pub(crate) fn check_syntax(conf: &CorosyncConf, tested: TestResult, edit: Edit) 
     };
     Some(Finding::error(
         Code::ConfSyntax,
-        format!("corosync does not start with corosync.conf: {reason}"),
+        format!("corosync cannot start with the current corosync.conf: {reason}"),
         remedy,
     ))
 }

@@ -31,7 +31,7 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
         _ if !situation.machine.is_root => no_permission("corosync"),
         Ok(None) => Finding::error(
             Code::CorosyncStopped,
-            "corosync does not answer: it does not run",
+            "corosync is not running",
             START_COROSYNC,
         ),
         // corosync is late during every failover. One that hangs also halts the daemon.
@@ -40,7 +40,8 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
             Code::CheckFailed,
             why,
             by_hand(
-                "run this command again in some seconds. If corosync still does not answer, run systemctl restart corosync corosync-qdevice",
+                "run this command again in a few seconds. If corosync still does not respond, run systemctl restart corosync \
+                 corosync-qdevice",
             ),
         ),
     })
@@ -74,7 +75,7 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
         Finding::warning(
             Code::ConfOutdated,
             format!(
-                "corosync on {older} runs with config_version {low}, but on {newer} with {high}"
+                "corosync is running with config_version {low} on {older}, but with {high} on {newer}"
             ),
             by_hand(format!("copy corosync.conf from {newer} to {older}")).then([Step::Reload]),
         )
@@ -90,7 +91,7 @@ pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
     (!others.is_empty()).then(|| {
         Finding::warning(
             Code::NameShared,
-            format!("The arbiter also has {nodes} under this cluster_name, with another nodelist"),
+            format!("The arbiter also sees {nodes} using this cluster_name, but with a different nodelist"),
             by_hand("if you are adding a node, give every node the same corosync.conf, then run corosync-cfgtool -R. Otherwise \
              stop corosync-qdevice there"),
         )
@@ -114,8 +115,8 @@ fn outdated_here(log: &str, version: u64) -> Option<Finding> {
     Some(Finding::error(
         Code::ConfOutdated,
         format!(
-            "corosync.conf on this node is outdated: it has config_version {version}, and the other nodes have {newer}. So \
-             corosync exits when it meets them"
+            "corosync.conf on this node is outdated: it has config_version {version}, but the other nodes have {newer}. As a \
+             result, corosync exits as soon as it contacts them"
         ),
         by_hand(format!(
             "copy corosync.conf from a running node to this node, then run {START}. If this node was removed from the \
@@ -129,8 +130,8 @@ fn outdated_there(node: &str, its: u64, own: u64) -> Finding {
     Finding::warning(
         Code::ConfOutdated,
         format!(
-            "corosync on {node} has last run with config_version {its}, and this node has {own}. It cannot return with \
-             the older corosync.conf"
+            "corosync on {node} last ran with config_version {its}, but this node has {own}. That node cannot rejoin with its \
+             outdated corosync.conf"
         ),
         by_hand(format!(
             "copy corosync.conf from this node to {node}, then run {START} on {node}"
@@ -151,7 +152,7 @@ mod tests {
         assert!(
             found
                 .text
-                .contains("config_version 3, and the other nodes have 14")
+                .contains("config_version 3, but the other nodes have 14")
         );
         assert_eq!(outdated_here(log, 14), None);
     }

@@ -65,13 +65,13 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
     let refusal = match (dry_run(site, step), repair) {
         (Err(error), _) => refusal_of(error),
         (Ok(_), Some(repair)) if is_join && join_needs_arbiters(site, unreachable.len()) => {
-            refusal("It needs the arbiter", repair)
+            refusal("It needs to reach the arbiter", repair)
         }
         (Ok(dangers), _) => {
             for danger in dangers {
                 add(
                     finding,
-                    &format!("The command {command} will ask for consent: \"{danger}\""),
+                    &format!("The command {command} will ask for confirmation: \"{danger}\""),
                 );
             }
             return fix;
@@ -79,7 +79,10 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
     };
     add(
         finding,
-        &format!("The command {command} must wait. {}", refusal.reason),
+        &format!(
+            "The command {command} cannot be run yet. {}",
+            refusal.reason
+        ),
     );
     match refusal.fix.steps() {
         // Elsewhere the doctor judges again after the preparation. Here it would start the stopped cluster.
@@ -132,7 +135,10 @@ fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
     let Some(refusal) = obstacle(node, &fix, finding.code) else {
         return fix;
     };
-    add(finding, &format!("The fix must wait. {}", refusal.reason));
+    add(
+        finding,
+        &format!("The fix cannot be applied yet. {}", refusal.reason),
+    );
     refusal.fix
 }
 

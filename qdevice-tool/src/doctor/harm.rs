@@ -41,31 +41,30 @@ impl Harm {
                 words::nodes(names, nodes),
                 words::verb(nodes, "has", "have")
             ),
-            Self::TwoNode => "After a split, both nodes are quorate (two_node). \
-                 Only fence devices then prevent split brain."
+            Self::TwoNode => "After a split, both nodes are quorate (two_node), so only fence devices prevent split brain."
                 .to_owned(),
             Self::SplitBrain => "After a split, both halves are quorate: SPLIT BRAIN.".to_owned(),
             Self::PeerWithoutDevice(node) => format!(
-                "No device works on {}. If its corosync has two_node, both nodes are quorate after a split.",
+                "The quorum device is not working on {}. If corosync uses two_node there, both nodes are quorate after a split.",
                 names.phrase(*node)
             ),
-            Self::SbdResets => "SBD can RESET this node although it is quorate.".to_owned(),
+            Self::SbdResets => "SBD can RESET this node even though it is quorate.".to_owned(),
             Self::QuorumIgnored => {
                 "After a split, Pacemaker does NOT STOP the half without quorum.".to_owned()
             }
             Self::NoVoteAfterReboot => {
-                "After a reboot, this node has NO VOTE of the device.".to_owned()
+                "After a reboot, this node will get NO VOTE from the quorum device.".to_owned()
             }
-            Self::NoDeviceAfterReboot => "After a reboot, this node has NO DEVICE.".to_owned(),
+            Self::NoDeviceAfterReboot => "After a reboot, this node will have NO DEVICE.".to_owned(),
             Self::NoStartAfterReboot => {
-                "After a reboot, corosync does NOT START on this node.".to_owned()
+                "After a reboot, corosync will NOT START on this node.".to_owned()
             }
             Self::SplitBrainAfterReboot => {
                 "After a reboot during a split, two partitions can be quorate: SPLIT BRAIN."
                     .to_owned()
             }
             Self::OutdatedConf => {
-                "After a reboot, corosync does NOT START on a node with an outdated corosync.conf."
+                "After a reboot, corosync will NOT START on a node with an outdated corosync.conf."
                     .to_owned()
             }
         }
@@ -92,18 +91,18 @@ pub(super) enum Doubt {
 impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self {
-            Self::SilentVotequorum => "votequorum does not answer",
-            Self::NotRoot => "only root can ask votequorum",
-            Self::AutoTieBreaker => "corosync breaks ties by a rule of its own (auto_tie_breaker)",
-            Self::NoReport => "corosync-qdevice sends no report",
-            Self::OtherSettings => "a reboot would load other settings than this node runs with",
-            Self::ConfReplaced => "a reboot changes corosync.conf on this node",
+            Self::SilentVotequorum => "votequorum is not responding",
+            Self::NotRoot => "only root can query votequorum",
+            Self::AutoTieBreaker => "corosync uses its own rule to break ties (auto_tie_breaker)",
+            Self::NoReport => "corosync-qdevice is not reporting its status",
+            Self::OtherSettings => "this node would load different settings after a reboot",
+            Self::ConfReplaced => "a reboot would change corosync.conf on this node",
             Self::UnreadWait => "this node would wait for the other nodes after a reboot",
-            Self::NameShared => "the arbiter also serves nodes with another nodelist",
-            Self::PacemakerStopped => "Pacemaker does not run on this node",
-            Self::SharedMachine => "two arbiters fail together",
-            Self::NoReconnect => "this node could not connect to its arbiter again after a reboot",
-            Self::OtherError => "the doctor has found an error",
+            Self::NameShared => "the arbiter also serves nodes with a different nodelist",
+            Self::PacemakerStopped => "Pacemaker is not running on this node",
+            Self::SharedMachine => "two arbiters would fail together",
+            Self::NoReconnect => "this node could not reconnect to its arbiter after a reboot",
+            Self::OtherError => "the doctor command found an error",
         };
         write!(
             f,
@@ -124,11 +123,11 @@ impl fmt::Display for Remark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::UnreadSbdFile => {
-                "This assumes that sbd has restarted since you last changed its timeout."
+                "This assumes that sbd has been restarted since you last changed its timeout."
             }
             Self::NoLeases => {
-                "After a split, both halves can be quorate for some seconds: \
-                 the arbiter is the C program, or has vote_handover=c."
+                "After a split, both halves can be quorate for a few seconds, because the arbiter is the C version or uses \
+                 vote_handover=c."
             }
             Self::NoFencing => {
                 "Pacemaker has no fencing, so a node that hangs or stops slowly \
@@ -149,7 +148,7 @@ pub(super) fn describe(names: &NodeNames, failures: &[SingleFailure]) -> String 
         })
         .collect();
     let text = match &machines[..] {
-        [] => return "a split into halves".to_owned(),
+        [] => return "an even split".to_owned(),
         [only] => format!("the failure of {only}"),
         [some @ .., last] => format!("the failure of {} or {last}", some.join(", ")),
     };

@@ -61,7 +61,7 @@ fn lack(node: NodeId, view: &QuorumView, report: Option<&DeviceReport>) -> Optio
     if !has("alive") {
         Some(inactive_device(node, report))
     } else if !has("cast-vote") {
-        Some("does not cast the vote of the device")
+        Some("is not casting the device's vote")
     } else {
         None
     }
@@ -70,7 +70,7 @@ fn lack(node: NodeId, view: &QuorumView, report: Option<&DeviceReport>) -> Optio
 /// Describes a node whose device does not poll. votequorum cannot tell a stopped daemon from one that waits for `join` or a reload.
 fn inactive_device(node: NodeId, report: Option<&DeviceReport>) -> &'static str {
     match report.filter(|report| report.joining.is_some()) {
-        Some(report) if report.node == node => "casts no vote until all nodes have joined",
+        Some(report) if report.node == node => "will not cast the vote until all nodes have joined",
         Some(report) if not_joined(report).contains(&node) => {
             "has not joined, or its corosync-qdevice is stopped"
         }
@@ -94,13 +94,15 @@ fn lack_of_arbiter(server: &BackingServer, report: &DeviceReport) -> Option<Stri
     if !server.is_connected() {
         Some("is not connected".to_owned())
     } else if has_missed_echo(&server.link, now) {
-        Some("does not answer".to_owned())
+        Some("is not responding".to_owned())
     } else if let Some(seconds) = server.link.seconds_of_wait(now) {
-        Some(format!("has restarted, and waits about {seconds} s"))
+        Some(format!(
+            "has restarted and is waiting for about {seconds} s"
+        ))
     } else if !server.counts {
-        Some("does not count yet".to_owned())
+        Some("is not active yet".to_owned())
     } else if server.vote != Vote::Ack {
-        Some("does not grant the vote".to_owned())
+        Some("is not granting the vote".to_owned())
     } else {
         let node = server.link.unconnected_members.first()?;
         Some(format!(
@@ -142,19 +144,19 @@ mod tests {
         );
         assert_eq!(
             missing_after(|third, now| third.link.echo_reply_at_ms = Some(Moment(now.0 - 5_000))),
-            "Arbiter third does not answer"
+            "Arbiter third is not responding"
         );
         assert_eq!(
             missing_after(|third, now| third.link.waits_until_ms = Some(Moment(now.0 + 11_200))),
-            "Arbiter third has restarted, and waits about 12 s"
+            "Arbiter third has restarted and is waiting for about 12 s"
         );
         assert_eq!(
             missing_after(|third, _| third.counts = false),
-            "Arbiter third does not count yet"
+            "Arbiter third is not active yet"
         );
         assert_eq!(
             missing_after(|third, _| third.vote = Vote::Nack),
-            "Arbiter third does not grant the vote"
+            "Arbiter third is not granting the vote"
         );
         assert_eq!(
             missing_after(|third, _| third.link.unconnected_members = vec![NodeId(2)]),
@@ -172,7 +174,7 @@ mod tests {
         assert_eq!(
             nodes_without_vote(&report.names(), &nodes, &view, Some(&report)),
             [
-                "east1 casts no vote until all nodes have joined",
+                "east1 will not cast the vote until all nodes have joined",
                 "east2 has not joined, or its corosync-qdevice is stopped",
                 "Node 3 has no active quorum device",
             ]
@@ -191,7 +193,7 @@ mod tests {
         assert_eq!(
             nodes_without_vote(&names, &NodeList::of_ids([1, 2, 3, 4, 5]), &view, None),
             [
-                "db2 does not cast the vote of the device",
+                "db2 is not casting the device's vote",
                 "Node 3 has no active quorum device",
                 "Node 4 is not a member of this partition",
                 "Node 5 is not a member of this partition",

@@ -52,7 +52,7 @@ fn check_links(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
             let wanted = conf.text(&name).unwrap_or_else(|| default.to_owned());
             if wanted != loaded {
                 let remedy = by_hand(UNDO).or(format!(
-                    "If you want it, give every node the same file. Then {}",
+                    "To keep the change, give every node the same file. Then {}",
                     restart()
                 ));
                 return Some(not_loaded(&name, &wanted, loaded, remedy));
@@ -98,7 +98,7 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
         by_hand("give every node this corosync.conf").then([Step::Reload])
     } else {
         by_hand(UNDO).or(format!(
-            "If you want it, give every node the same file, and run corosync-cfgtool -R. If corosync refuses that, {}",
+            "To keep the change, give every node the same file, and run corosync-cfgtool -R. If corosync rejects the reload, {}",
             restart()
         ))
     };
@@ -107,7 +107,8 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
 
 fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: Fix) -> Finding {
     let (wanted, loaded) = (wanted.escape_debug(), loaded.escape_debug());
-    let text = format!("corosync.conf has {name} {wanted}, but corosync runs with {loaded}");
+    let text =
+        format!("corosync.conf sets {name} to {wanted}, but corosync is running with {loaded}");
     Finding::error(Code::ConfNotLoaded, text, remedy)
 }
 
@@ -153,8 +154,8 @@ fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Findin
     Some(Finding::error(
         Code::RestartCorosync,
         format!(
-            "corosync still runs with {} and ignores the quorum device. If only some nodes restart, both halves of the \
-                 cluster can be quorate",
+            "corosync is still running with {} and ignores the quorum device. If only some nodes restart, both halves of the \
+             cluster can be quorate",
             keys.join(" and ")
         ),
         restart(),
@@ -168,9 +169,9 @@ fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding>
     }
     let key = "quorum.wait_for_all";
     let text = match (conf.is_set(key), runs_with(view, key)) {
-        (true, false) => format!("corosync.conf sets {key}, but corosync runs without it"),
+        (true, false) => format!("corosync.conf sets {key}, but corosync is running without it"),
         (false, true) => {
-            format!("corosync still runs with {key}, which corosync.conf does not set")
+            format!("corosync is still running with {key}, which corosync.conf does not set")
         }
         (true, true) | (false, false) => return None,
     };
@@ -181,7 +182,7 @@ fn restart() -> Fix {
     Fix::restart_cluster([])
 }
 
-const UNDO: &str = "undo this edit of corosync.conf";
+const UNDO: &str = "undo this change to corosync.conf";
 
 fn check_votes(
     conf: &CorosyncConf,
@@ -193,7 +194,7 @@ fn check_votes(
     if (view.device_votes == 0 || !has_device) && votes.device_votes() != 0 {
         return Some(Finding::error(
             Code::ConfNotLoaded,
-            "corosync has not loaded section quorum.device of corosync.conf",
+            "corosync has not loaded the quorum.device section of corosync.conf",
             JOIN,
         ));
     }
@@ -207,7 +208,7 @@ fn check_votes(
     }
     let (running, wanted) = (view.device_votes, votes.device_votes());
     if u64::from(running) != wanted {
-        differences.push(format!("{running} votes of the device instead of {wanted}"));
+        differences.push(format!("{running} device votes instead of {wanted}"));
     }
     // votequorum raises the expected votes as nodes join. With tracking it takes them from a file of its own.
     let least = votes.expected_at_start();
@@ -222,7 +223,7 @@ fn check_votes(
     Some(Finding::error(
         Code::ConfNotLoaded,
         format!(
-            "corosync runs with other votes than corosync.conf gives: {}",
+            "The votes that corosync is using differ from those in corosync.conf: {}",
             differences.join(", ")
         ),
         by_hand("give every node the same corosync.conf").then([Step::Reload]),
@@ -310,7 +311,7 @@ pub(super) mod tests {
         for (expected_votes, device_votes, nodes, difference) in [
             (1, 1, 2, "1 expected votes instead of 3"),
             (4, 1, 2, "4 expected votes instead of 3"),
-            (3, 2, 2, "2 votes of the device instead of 1"),
+            (3, 2, 2, "2 device votes instead of 1"),
             (3, 1, 3, "3 nodes instead of 2"),
         ] {
             let view = QuorumView {

@@ -30,7 +30,7 @@ impl Situation {
         let file = read_file();
         let questions = MachineQuestions::ask(file.as_ref().ok());
         let path = socket.to_owned();
-        let heuristics = ask("the report of the heuristics", move || {
+        let heuristics = ask("the heuristics report", move || {
             Source::at(&path).read(&QdeviceJson::Heuristics.line()).ok()
         });
         let (site, silence) = Site::look_without_pacemaker(socket, votequorum);
@@ -46,7 +46,7 @@ impl Situation {
         };
         situation.machine.last_versions = last_versions(&situation);
         let (copy, path) = (situation.clone(), socket.to_owned());
-        let file_tests = ask("the files of hooks and heuristics", move || {
+        let file_tests = ask("the hook and heuristics files", move || {
             test_files(&copy, &path)
         });
         situation.machine.corosync_log = log_without_quorum(&situation);
@@ -112,7 +112,7 @@ impl Situation {
             .into_iter()
             .map(|(_, name)| name)
             .collect();
-        ask("the names of the nodes", || {
+        ask("the lookup of node names", || {
             unlisted(|| within(NODE_NAMES, || resolve(names)))
         })
     }
@@ -138,8 +138,8 @@ fn read_file() -> Result<CorosyncConf, Finding> {
             Code::NoConf,
             format!("Cannot read {CONF}: {}", Plain(&error)),
             by_hand(
-                "copy corosync.conf from a running node to this node. If this machine is the arbiter, run corosync-qnetd-tool \
-             doctor instead",
+                "copy corosync.conf from a running node to this node. If this machine is the arbiter host, run \
+                 corosync-qnetd-tool doctor instead",
             ),
         )),
     }
@@ -159,14 +159,18 @@ impl MachineQuestions {
     fn ask(file: Option<&CorosyncConf>) -> Self {
         let bytes = file.map(CorosyncConf::bytes);
         Self {
-            corosync_test: ask("the test of corosync.conf", move || match bytes {
+            corosync_test: ask("the check of corosync.conf", move || match bytes {
                 Some(bytes) => corosync_conf::test_with(&bytes, |args, input| {
                     program::run("corosync", args, input)
                 }),
                 None => TestResult::Unknown("there is no file".to_owned()),
             }),
-            starts_corosync_at_boot: ask("the units of the boot", || COROSYNC.is_part_of_boot()),
-            is_daemon_masked: ask("the mask of corosync-qdevice", || QDEVICE.is_masked()),
+            starts_corosync_at_boot: ask("the list of units started at boot", || {
+                COROSYNC.is_part_of_boot()
+            }),
+            is_daemon_masked: ask("the check for a masked corosync-qdevice unit", || {
+                QDEVICE.is_masked()
+            }),
             pacemaker: ask("Pacemaker", Pacemaker::look),
             proxmox: ask("/etc/pve", || {
                 let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");

@@ -19,7 +19,7 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
             findings.push(Finding::warning(
                 Code::SharedMachine,
                 format!(
-                    "The server {shown} is a node of this cluster: if {} fails, two votes are lost at once",
+                    "The arbiter {shown} runs on a node of this cluster, so if {} fails, two votes are lost at once",
                     names.phrase(*node)
                 ),
                 by_hand("set up an arbiter on another machine").then([Step::MoveArbiter]),
@@ -35,9 +35,9 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
             findings.push(Finding::warning(
                 Code::SharedMachine,
                 format!(
-                    "The servers {other} and {shown} are the same machine, so they fail together"
+                    "The arbiters {other} and {shown} run on the same machine, so they fail together"
                 ),
-                by_hand("set up each arbiter on a machine of its own").then([Step::MoveArbiter]),
+                by_hand("set up each arbiter on a separate machine").then([Step::MoveArbiter]),
             ));
         }
     }

@@ -276,11 +276,11 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
         None if expects_device => "another node".to_owned(),
         None => return new_device::check(conf),
     };
-    let template = "If a template has replaced the file, also put the device into that template";
+    let template = "If the file was generated from a template, add the device to the template too";
     if situation.site.daemon.works() && others.is_empty() && !situation.absent().is_empty() {
         return Finding::error(
             Code::ConfNotLoaded,
-            format!("{CONF} has lost the quorum device with which this node still runs"),
+            format!("{CONF} no longer contains the quorum device that this node is still using"),
             by_hand(RESTORE_DEVICE).or(template),
         );
     }
@@ -289,9 +289,11 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
     }
     Finding::error(
         Code::ConfNotLoaded,
-        format!("{CONF} has lost the quorum device with which this node and {other} still run"),
+        format!(
+            "{CONF} no longer contains the quorum device that this node and {other} are still using"
+        ),
         by_hand(format!(
-            "copy corosync.conf from {other} to this node. If that file has lost the device too, {RESTORE_DEVICE}. \
+            "copy corosync.conf from {other} to this node. If the device is missing from that file too, {RESTORE_DEVICE}. \
              {template}"
         )),
     )
@@ -310,7 +312,7 @@ fn check_device(
         situation.late.is_some() && situation.machine.corosync_test != TestResult::Accepted;
     if worst(&findings).max(syntax) != Severity::Error && !is_untested {
         let (name, server) = (&config.cluster_name, with_port(&config.host, config.port));
-        let text = format!("{CONF} is valid: cluster \"{name}\", server {server}");
+        let text = format!("{CONF} is valid: cluster \"{name}\", arbiter {server}");
         findings.insert(0, Finding::ok(text));
     }
     findings.extend(sbd::check(situation, config));
@@ -336,7 +338,8 @@ fn check_device(
         && tests.iter().any(state::prevents_connection)
     {
         findings.extend(outdated.take().map(|finding| Finding {
-            remedy: Some(by_hand("undo this edit of corosync.conf, because the new settings do not work. If you want them, follow the next fix first")),
+            remedy: Some(by_hand("undo this change to corosync.conf, because the new settings do not work. To keep them, apply \
+                the next fix first")),
             ..finding
         }));
     }

@@ -15,7 +15,7 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
     if nodes == 1 {
         return Finding::warning(
             Code::NoRedundancy,
-            format!("{CONF} has only one node, so the cluster survives no failure"),
+            format!("{CONF} has only one node, so the cluster cannot survive any failure"),
             by_hand("add a second node, then run this command again"),
         );
     }
@@ -24,15 +24,15 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
     let depends_on_one = of_nodes.iter().any(|one| one * 2 >= all);
     if all % 2 == 1 && !depends_on_one {
         return Finding::ok(format!(
-            "{CONF} has no quorum device and needs none: {all} votes cannot split into equal halves"
+            "{CONF} has no quorum device and does not need one, because {all} votes cannot split into equal halves"
         ));
     }
     let harm = if all % 2 == 1 {
-        "the cluster stops without the node that has most of the votes"
+        "the cluster stops if it loses the node that has most of the votes"
     } else if conf.is_set("quorum.auto_tie_breaker") {
-        "auto_tie_breaker chooses between two equal halves by node id, also if the chosen half has failed"
+        "auto_tie_breaker chooses between two equal halves by node id, even if the chosen half has failed"
     } else {
-        "nothing decides between two equal halves of the cluster"
+        "nothing breaks the tie if the cluster splits into equal halves"
     };
     // ffsplit counts nodes, and needs one vote on each.
     let is_uneven = of_nodes.iter().any(|one| *one != 1);
@@ -42,7 +42,8 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
         algorithm: is_uneven.then_some(Algorithm::Lms),
     };
     // Without --add, the server refuses a name that another cluster has.
-    let remedy = Fix::from(enrol).or("If the server knows this cluster from before, add --add");
+    let remedy =
+        Fix::from(enrol).or("If the cluster is already enrolled with the arbiter, add --add");
     Finding {
         // More nodes survive the failure of some of them.
         severity: if nodes > 2 {
@@ -82,7 +83,7 @@ pub(super) fn check_votes(conf: &CorosyncConf, edit: Edit) -> Option<Finding> {
     };
     Some(Finding::error(
         Code::ConfConflict,
-        format!("{CONF} has {cause}. So two partitions can be quorate at once"),
+        format!("{CONF} has {cause}, so two partitions can be quorate at once"),
         edit.remedy(change),
     ))
 }
@@ -108,7 +109,7 @@ pub(super) fn beside_device(conf: &CorosyncConf, other: &str, device_votes: u32)
         Code::NoDevice,
         format!("{CONF} has no quorum device, but {other} has one"),
         remedy
-            .or("If a template has replaced the file, also put the device into that template")
+            .or("If the file was generated from a template, add the device to the template too")
             .or(format!(
                 "If you are removing the device, {} instead",
                 Step::Remove

@@ -21,14 +21,14 @@ pub(super) fn check(situation: &Situation) -> Vec<Finding> {
         Ok(Pacemaker::Stopped) | Err(_) if situation.corosync().is_none() => Vec::new(),
         Ok(Pacemaker::Stopped) => vec![Finding::warning(
             Code::PacemakerStopped,
-            "corosync runs on this node, but Pacemaker does not. So this node runs no resource",
+            "corosync is running on this node but Pacemaker is not, so the node cannot run any resources",
             by_hand("run systemctl start pacemaker"),
         )],
         Err(why) => vec![Finding::warning(
             Code::CheckFailed,
-            format!("Cannot read the settings of Pacemaker: {why}"),
+            format!("Cannot read the Pacemaker configuration: {why}"),
             by_hand(
-                "run this command again in some seconds. If Pacemaker still does not answer, read its log",
+                "run this command again in a few seconds. If Pacemaker still does not respond, check its log",
             ),
         )],
     }
@@ -53,13 +53,13 @@ fn check_policy(settings: &PacemakerSettings) -> Option<Finding> {
     let text = match (settings.policy, settings.has_fencing) {
         (QuorumPolicy::Stop, _) | (QuorumPolicy::Freeze, true) => return None,
         (QuorumPolicy::Ignore, true) => {
-            "Pacemaker has no-quorum-policy=ignore. After a split, the half without quorum can fence the other one"
+            "Pacemaker has no-quorum-policy=ignore, so after a split, the half without quorum can fence the other one"
         }
         (QuorumPolicy::Ignore, false) => {
-            "Pacemaker has no-quorum-policy=ignore and no fencing. After a split, both halves run the services"
+            "Pacemaker has no-quorum-policy=ignore and no fencing, so after a split, both halves run the services"
         }
         (QuorumPolicy::Freeze, false) => {
-            "Pacemaker has no-quorum-policy=freeze and no fencing. After a split, both halves can run a service"
+            "Pacemaker has no-quorum-policy=freeze and no fencing, so after a split, both halves can run the same service"
         }
     };
     Some(Finding::warning(
@@ -84,12 +84,12 @@ fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<
     Some(Finding::warning(
         Code::StandbyWins,
         format!(
-            "Pacemaker has {} in standby, but that half would win a split. The services would then run nowhere",
+            "Pacemaker has {} in standby, but that half would win a split, leaving no node to run the services",
             words::nodes(&situation.names(), &split.go_on)
         ),
         by_hand(
-            "end the standby. Or let the half that runs the services win, with the heuristics command \
-         /usr/share/corosync-qdevice/prefer-active: see fencing.md of the manual",
+            "take the nodes out of standby. Alternatively, use the heuristics command /usr/share/corosync-qdevice/prefer-active \
+             so that the half running the services wins (see fencing.md in the manual)",
         ),
     ))
 }

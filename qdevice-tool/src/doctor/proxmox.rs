@@ -24,12 +24,12 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
         Finding::warning(
             Code::ProxmoxSyntax,
             format!(
-                "Proxmox VE cannot read corosync.conf, which it needs to add a node, to remove the device and for its \
-                 firewall: {}",
+                "Proxmox VE cannot parse corosync.conf, which it needs for adding nodes, removing the device and configuring \
+                 its firewall: {}",
                 lines.join("; ")
             ),
             Edit::Proxmox.remedy(
-                "put each command with arguments into a script, and write these lines as \"KEY: WORD\" or \"NAME {\"",
+                "put each command that has arguments into a script, and write these lines as \"KEY: WORD\" or \"NAME {\"",
             ),
         ))
 }
@@ -62,7 +62,7 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
     Some(Finding::warning(
         Code::ProxmoxCopy,
         format!(
-            "{CONF} differs from {SHARED_CONF} in {}{}. Proxmox VE overwrites it at the next reboot",
+            "{CONF} differs from {SHARED_CONF} in {}{}. Proxmox VE will overwrite it at the next reboot",
             keys.join(", ").escape_debug(),
             if changes.len() > keys.len() {
                 " and more"

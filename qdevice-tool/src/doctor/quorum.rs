@@ -29,11 +29,11 @@ pub(crate) fn without_report(
             ));
         }
         (false, []) => (
-            "votequorum expects more votes than all nodes have".to_owned(),
+            "votequorum expects more votes than the nodes have in total".to_owned(),
             by_hand("run corosync-qdevice-tool quorum, and compare its votes with corosync.conf"),
         ),
         (false, _) if view.waits_for_all() => (
-            format!("it waits for all nodes (wait_for_all), and {down}"),
+            format!("it is waiting for all nodes (wait_for_all), and {down}"),
             start.or(CANCEL_WAIT),
         ),
         (false, _) => (down, start),
@@ -44,7 +44,7 @@ pub(crate) fn without_report(
 /// Describes a partition without quorum.
 pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Fix) -> Finding {
     let (has, needs) = (view.total_votes, view.quorum);
-    let text = format!("This partition has {has} of {needs} necessary votes, and {cause}");
+    let text = format!("This partition has {has} of the {needs} votes it needs, and {cause}");
     Finding::error(code, text, remedy)
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) ->
         };
         findings.push(Finding::error(
             Code::ConfConflict,
-            "votequorum runs with two_node and ignores the quorum device: both nodes are quorate after a split",
+            "votequorum is running with two_node and ignores the quorum device, so both nodes are quorate after a split",
             remedy,
         ));
     }
@@ -68,7 +68,7 @@ pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) ->
         findings.push(Finding::error(
             Code::ConfConflict,
             format!(
-                "{} votes are expected: from {MAX_EXPECTED} on, corosync counts every partition as quorate",
+                "The cluster expects {} votes. With {MAX_EXPECTED} or more, corosync treats every partition as quorate",
                 view.expected_votes
             ),
             edit.remedy("remove quorum.expected_votes, every quorum_votes and, except with ffsplit, quorum.device.votes"),
@@ -117,7 +117,7 @@ mod tests {
         let found = texts(|view| view.flags.push("two-node".into()));
         assert!(found[0].contains("two_node"), "{found:?}");
         let found = texts(|view| view.expected_votes = 510);
-        assert!(found[0].starts_with("510 votes"), "{found:?}");
+        assert!(found[0].contains("expects 510 votes"), "{found:?}");
     }
 
     #[test]
@@ -127,9 +127,11 @@ mod tests {
             found.unwrap().text
         };
         let mut view = alone();
-        assert!(explain(&view).ends_with("1 of 2 necessary votes, and node 2 is down or cut off"));
+        assert!(
+            explain(&view).ends_with("1 of the 2 votes it needs, and node 2 is down or cut off")
+        );
         view.total_votes = 2;
-        assert!(explain(&view).contains("waits for all nodes"));
+        assert!(explain(&view).contains("is waiting for all nodes"));
         view.quorate = true;
         assert_eq!(explain(&view), "Node 2 is down or cut off");
     }

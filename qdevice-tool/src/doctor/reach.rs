@@ -56,7 +56,7 @@ pub(super) fn test_without_connecting(
 ) -> (Addresses, Vec<Finding>) {
     let servers = config.each_server();
     let names = servers.iter().map(|one| one.host.clone()).collect();
-    let question = ask("the names of the arbiters", || resolve(names));
+    let question = ask("the lookup of arbiter names", || resolve(names));
     let demand = demand(daemon);
     let certificates = certificates(config, daemon, edit, move |it| it.check_files(demand));
     let addresses = question.answer().unwrap_or_default();
@@ -107,9 +107,11 @@ fn usable_addresses(
         None => {
             return Err(Finding::error(
                 Code::NameUnresolved,
-                format!("Cannot resolve the server name {shown}: the name server does not reply"),
+                format!(
+                    "Cannot resolve the arbiter name {shown}: the name server is not responding"
+                ),
                 by_hand(
-                    "check the name servers in /etc/resolv.conf; an entry in /etc/hosts also works when the network fails",
+                    "check the name servers in /etc/resolv.conf; an entry in /etc/hosts keeps working even if the network fails",
                 ),
             ));
         }
@@ -124,7 +126,7 @@ fn usable_addresses(
         Some(Err(error)) => {
             return Err(Finding::error(
                 Code::NameUnresolved,
-                format!("Cannot resolve the server name {shown}: {error}"),
+                format!("Cannot resolve the arbiter name {shown}: {error}"),
                 by_hand(ADD_NAME),
             ));
         }
@@ -132,16 +134,16 @@ fn usable_addresses(
     if addresses.is_empty() {
         return Err(Finding::error(
             Code::NameUnresolved,
-            format!("The server {shown} has no address of the family set by force_ip_version"),
+            format!("The arbiter {shown} has no address of the family set by force_ip_version"),
             edit.remedy_for_device("remove quorum.device.net.force_ip_version"),
         ));
     }
     if !addresses.iter().any(has_route) {
         return Err(Finding::error(
             Code::NoRoute,
-            format!("This node has no route to the server {shown}"),
+            format!("This node has no route to the arbiter {shown}"),
             by_hand(
-                "repair the network of this node: ip address shows its links, and ip route its routes",
+                "repair this node's network (check its links with ip address and its routes with ip route)",
             ),
         ));
     }
@@ -165,7 +167,7 @@ fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
         {
             Ok(_) => {
                 return Finding::ok(format!(
-                    "The server {shown} accepts connections at {address}"
+                    "The arbiter {shown} accepts connections at {address}"
                 ));
             }
             Err(error) => reasons.push(format!("{address}: {}", Plain(&error))),
@@ -173,11 +175,11 @@ fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
     }
     Finding::error(
         Code::ServerUnreachable,
-        format!("Cannot connect to the server: {}", reasons.join("; ")),
+        format!("Cannot connect to the arbiter: {}", reasons.join("; ")),
         Fix::new([
             Step::Run(
                 "systemctl start corosync-qnetd",
-                Place::On("the server".to_owned()),
+                Place::On("the arbiter host".to_owned()),
             ),
             Step::ByHand(
                 "open the port in its firewall (corosync-qnetd-tool doctor shows how)".to_owned(),
@@ -208,10 +210,10 @@ fn certificates(
             edit.remedy_for_device(Remedy::Set("quorum.device.net.tls", "required".to_owned()));
         return vec![Finding::warning(
             Code::TlsOff,
-            "corosync.conf says tls: off: anybody on the network path can change votes",
+            "corosync.conf sets tls: off, so anyone on the network path can tamper with votes",
             Fix::from(enrol(config, Place::EveryNode))
                 .then(require.steps().to_vec())
-                .or("If the server runs the C program, update it first"),
+                .or("If the arbiter runs the C version, update it first"),
         )];
     }
     let (database, files) = (&daemon.settings.net_nss_db_dir, daemon.certificates());
@@ -243,24 +245,24 @@ fn remedy_with_tools(finding: &Finding, config: &ClientConfig, database: &str) -
             return Some(enrol.into());
         }
         Code::ClusterCertificateExpiry => &format!(
-            "run corosync-qnetd-tool certs renew {} on the server, and the command that it prints on every node",
+            "run corosync-qnetd-tool certs renew {} on the arbiter host, then run the printed command on every node",
             token_words(config).map(|word| shell_word(&word)).join(" ")
         ),
-        Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the server",
+        Code::ServerCertificateExpiry => "run corosync-qnetd-tool certs renew on the arbiter host",
         Code::TlsFailed | Code::TlsOff | Code::NotQnetd | Code::ServerUnreachable => {
-            "run corosync-qnetd-tool doctor on the server"
+            "run corosync-qnetd-tool doctor on the arbiter host"
         }
         Code::NameUnresolved => ADD_NAME,
         Code::TlsStalls => {
-            "lower the MTU on this node and on the server to that of the path, or let the routers between them clamp the MSS of TCP"
+            "lower the MTU on this node and on the arbiter host to match the path MTU, or have the routers between them clamp the TCP MSS"
         }
         _ => return None,
     };
     Some(by_hand(text))
 }
 
-const ADD_NAME: &str = "add the name to /etc/hosts on every node, which also works when DNS fails. If the name is wrong, \
-    run corosync-qdevice-tool arbiters set HOST on every node";
+const ADD_NAME: &str = "add the name to /etc/hosts on every node, which works even if DNS fails. If the name is wrong, run \
+    corosync-qdevice-tool arbiters set HOST on every node";
 
 /// Time limit for the name of a server. The resolver asks its second name server after 5 s.
 const NAME_TIMEOUT: Millis = Millis(7_000);

@@ -16,7 +16,7 @@ pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Opti
     Some(Finding::error(
         Code::RestartDaemon,
         format!(
-            "corosync-qdevice still uses old settings: {}",
+            "corosync-qdevice is still using old settings: {}",
             differing.join(", ")
         ),
         // Only the command guards a change of the arbiters.
@@ -46,7 +46,7 @@ mod tests {
             |config: &ClientConfig| old_settings(&fixture::device(), config).map(|it| it.text);
         assert_eq!(
             found(&config).unwrap(),
-            "corosync-qdevice still uses old settings: host qnetd.example.org instead of 127.0.0.1"
+            "corosync-qdevice is still using old settings: host qnetd.example.org instead of 127.0.0.1"
         );
         config.host = "qnetd.example.org".to_owned();
         assert_eq!(found(&config), None);

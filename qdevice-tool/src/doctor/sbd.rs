@@ -33,17 +33,17 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Find
     }
     Some(match watchdogs.iter().find_map(|one| one.as_ref().err()) {
         // Usually only root may read the disk.
-        Some(_) if !situation.machine.is_root => no_permission("the watchdog timeout of SBD"),
+        Some(_) if !situation.machine.is_root => no_permission("the SBD watchdog timeout"),
         Some(why) => Finding::warning(
             Code::CheckFailed,
             format!("The SBD watchdog timeout is unknown: {why}"),
             by_hand(format!(
-                "check {} and the disks that it names",
+                "check {} and the disks listed in it",
                 sbd.file.display()
             )),
         ),
         None => Finding::ok(format!(
-            "The watchdog timeout that SBD reads at its start is at least quorum.device.sync_timeout ({} ms)",
+            "The watchdog timeout that SBD reads at startup is at least quorum.device.sync_timeout ({} ms)",
             config.sync_timeout.0
         )),
     })

@@ -24,7 +24,7 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
                 findings.push(health);
                 findings.extend(report.agreement.map(|agreement| {
                     let servers = agreement.servers.join(", ");
-                    Finding::ok(format!("All nodes count the vote of {servers}"))
+                    Finding::ok(format!("All nodes are using the vote of {servers}"))
                 }));
             } else if health.code == Code::Joining {
                 // Another node can join only after the fixes of the causes.
@@ -123,9 +123,9 @@ fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
     let cluster = shell_word(&config.cluster_name.to_text().0);
     let (own, other) = (config.host.escape_debug(), situation.names().phrase(other));
     Some(format!(
-        "{other} has the vote, so run corosync-qdevice-tool status on {other} to see its arbiter. If that is not {own}, \
-         leave {own} off: run corosync-qnetd-tool token {cluster} --add on the arbiter of {other}, and the command that it \
-         prints on this node. Otherwise run corosync-qnetd-tool doctor on {own}, and repair the network to it"
+        "{other} has the vote, so run corosync-qdevice-tool status on {other} to see which arbiter it uses. If that is not \
+         {own}, leave {own} off: run corosync-qnetd-tool token {cluster} --add on the arbiter of {other}, then run the printed \
+         command on this node. Otherwise run corosync-qnetd-tool doctor on {own}, and repair the network connection to it"
     ))
 }
 
@@ -145,7 +145,7 @@ fn without_report(situation: &Situation) -> Vec<Finding> {
         if let Some(finding) = causes.iter().find_map(|cause| cause(situation)) {
             of_daemon = finding;
         } else if let Some(view) = view.filter(|view| !view.quorate) {
-            let cause = format!("{DAEMON} does not run");
+            let cause = format!("{DAEMON} is not running");
             let stopped = quorum::no_quorum(Code::DaemonStopped, view, &cause, START_DAEMON.into());
             return vec![with_quorum(situation, view.quorate, stopped)];
         }
@@ -162,7 +162,7 @@ fn removing(situation: &Situation) -> Option<Finding> {
     (is_held_back && situation.conf()?.before_join.is_none()).then(|| {
         Finding::error(
             Code::DaemonStopped,
-            format!("{DAEMON} does not run, because the removal of the device is not finished"),
+            format!("{DAEMON} is not running, because the removal of the device is not finished"),
             Step::Remove,
         )
     })
@@ -175,7 +175,7 @@ fn not_joined(situation: &Situation) -> Option<Finding> {
     (lacks_certificate && config.tls == TlsSupport::Required).then(|| {
         Finding::error(
             Code::DaemonStopped,
-            format!("{DAEMON} does not run, because this node has not joined its arbiter"),
+            format!("{DAEMON} is not running, because this node has not joined its arbiter"),
             enrol(&config, Place::ThisNode),
         )
     })
@@ -186,7 +186,7 @@ pub(super) fn unread_wait(situation: &Situation) -> Option<Finding> {
     situation.site.daemon.has_unread_wait().then(|| {
         Finding::warning(
             Code::Joining,
-            format!("A command has not finished, so {DAEMON} would wait for the other nodes at its next start"),
+            format!("A previous command did not finish, so {DAEMON} would wait for the other nodes the next time it starts"),
             JOIN,
         )
     })
@@ -198,7 +198,7 @@ fn first_start(situation: &Situation) -> Option<Finding> {
     (node.lacks_first_wait() && node.corosync.is_some() && node.conf.nodes.len() > 1).then(|| {
         Finding::error(
             Code::DaemonStopped,
-            format!("{DAEMON} does not run, and must not vote before all nodes have the device"),
+            format!("{DAEMON} is not running, and must not vote until all nodes have the device"),
             JOIN,
         )
     })
@@ -215,7 +215,7 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
         ),
     ];
     if let Some((unit, _)) = units.into_iter().find(|(_, is_masked)| *is_masked) {
-        let text = format!("{unit} is masked, so it does not start");
+        let text = format!("{unit} is masked, so it cannot start");
         return Some(Finding::error(
             Code::NotEnabled,
             text,
@@ -229,7 +229,7 @@ pub(super) fn check_boot(situation: &Situation) -> Option<Finding> {
         (Ok(true), Ok(Start::ByHand)) => Some(Finding::warning(
             Code::NotEnabled,
             format!(
-                "corosync starts at boot, but {DAEMON} does not. After a reboot, this node has no vote"
+                "corosync starts at boot, but {DAEMON} does not, so this node will not have the device's vote after a reboot"
             ),
             JOIN,
         )),

@@ -44,8 +44,8 @@ pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> 
     Some(Finding::warning(
         Code::Timeouts,
         format!(
-            "Another version of corosync-qdevice runs on {nodes}. If that is the C program and its node dies, the server waits \
-             up to {server} ms, but corosync only {corosync} ms: the other nodes may lose quorum"
+            "A different version of corosync-qdevice is running on {nodes}. If it is the C version and its node fails, the \
+             other nodes may lose quorum, because the arbiter waits up to {server} ms but corosync waits only {corosync} ms"
         ),
         by_hand(format!(
             "install this version there. Or {}",

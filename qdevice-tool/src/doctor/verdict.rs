@@ -366,7 +366,7 @@ fn lack_of_votes(
         let nodes = words::nodes(&situation.names(), &without_vote);
         return Finding::warning(
             Code::NodeApart,
-            format!("{text}, because the device casts no vote on {nodes}"),
+            format!("{text}, because the device is not voting on {nodes}"),
             by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
         );
     }

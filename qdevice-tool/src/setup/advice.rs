@@ -107,9 +107,10 @@ pub(crate) fn obstacle(node: Node<'_>, fix: &Fix, code: Code) -> Option<Problem>
 }
 
 fn wait_for(nodes: &str, fix: &Fix) -> Problem {
-    let reason = format!("It could end the quorum while this partition is without {nodes}");
-    let start = format!("{nodes}, but only with a working network to this node");
-    let at_once = format!("If the services may stop, you need not wait: {fix}");
+    let reason =
+        format!("It could cause the loss of quorum while this partition is missing {nodes}");
+    let start = format!("{nodes}, but only with a working network connection to this node");
+    let at_once = format!("If stopping the services is acceptable, you can proceed now: {fix}");
     refusal(reason, Fix::from(fix::Step::StartNodes(start)).or(at_once))
 }
 

@@ -90,7 +90,7 @@ impl Machine<'_> {
             Step::HoldVoteBack => hold_back("the device", b"", change),
             Step::HoldChangeBack => hold_back("the new arbiters", CHANGE_MARKER, change),
             Step::ReleaseVote => {
-                let action = "Stop holding the vote back";
+                let action = "Stop withholding the vote";
                 change.step(action, || Ok(delete(JOINING_FILE)?)).map(drop)
             }
             Step::Change(file, edits) => conf_file::change(*file, edits, change),
@@ -132,7 +132,7 @@ impl Machine<'_> {
 
     /// Returns remarks for the administrator.
     fn enrol(self) -> Result<Vec<String>> {
-        let token = self.token.context("There is no token")?;
+        let token = self.token.context("No token was given")?;
         let certificates = self.site.daemon.certificates();
         certificates.enrol(token, cluster_name(self.site).as_deref())
     }
@@ -146,7 +146,7 @@ fn check_daemon_can_start() -> Result<()> {
     let options = OptionFiles::read(Path::new("/etc"), QDEVICE.0);
     let words = [&[QDEVICE.0.into()], options.used()].concat();
     if let Err(error) = corosync_qdevice::cli::read(words) {
-        let reason = format!("corosync-qdevice does not start with its options: {error}");
+        let reason = format!("corosync-qdevice cannot start with its configured options: {error}");
         let fix = format!("correct them in {}", options_file(QDEVICE.0));
         bail!(Problem::by_hand(reason, fix));
     }
@@ -157,7 +157,7 @@ fn check_daemon_can_start() -> Result<()> {
 fn hold_back(what: &str, marker: &[u8], change: &mut Change) -> Result<()> {
     let path = Path::new(JOINING_FILE);
     change.step(
-        &format!("Hold the vote back until every node has {what}"),
+        &format!("Withhold the vote until every node has {what}"),
         || {
             fs::create_dir_all(path.parent().unwrap_or(path))?;
             let mut file = File::create(path)?;

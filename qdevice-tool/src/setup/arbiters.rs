@@ -26,7 +26,7 @@ pub(crate) enum ArbitersCommand {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SetOptions {
-    /// All arbiters. HOST:PORT also changes the port, which they share
+    /// Complete list of arbiters. HOST:PORT also changes their shared port
     #[arg(value_name = "HOST", required = true)]
     arbiters: Vec<Address>,
     #[command(flatten)]
@@ -47,7 +47,7 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self> {
         let Some((host, port)) = parse_address(text) else {
-            bail!("write HOST, HOST:PORT or [IPV6]:PORT, and separate arbiters with blanks");
+            bail!("use HOST, HOST:PORT or [IPV6]:PORT, and separate arbiters with spaces");
         };
         Ok(Self { host, port })
     }
@@ -83,7 +83,7 @@ fn hosts_and_port(arbiters: &[Address]) -> Result<(Vec<String>, Option<u16>)> {
         let mut earlier = hosts[..count].iter();
         ensure!(
             !earlier.any(|other| is_same_host(host, other)),
-            "Name each arbiter only once"
+            "List each arbiter only once"
         );
     }
     Ok((hosts, ports.first().copied()))
@@ -118,8 +118,8 @@ fn text(report: &DeviceReport) -> String {
         .unwrap_or(0);
     let line = |server: &BackingServer| {
         let link = match (server.is_connected(), server.vote == Vote::Ack) {
-            (true, true) => "connected, gives this node its vote",
-            (true, false) => "connected, does not give this node its vote",
+            (true, true) => "connected, grants its vote to this node",
+            (true, false) => "connected, does not grant its vote to this node",
             (false, _) => "not connected",
         };
         let is_leaving = report
@@ -128,9 +128,9 @@ fn text(report: &DeviceReport) -> String {
             .is_some_and(|agreement| !agreement.configured.contains(&server.host));
         let role = match (server.counts, is_leaving) {
             (true, false) => "",
-            (true, true) => "; counts until all nodes have changed",
-            (false, false) => "; does not count yet",
-            (false, true) => "; no longer counts",
+            (true, true) => "; active until all nodes have switched",
+            (false, false) => "; not active yet",
+            (false, true) => "; no longer active",
         };
         format!("{:width$}  {link}{role}\n", address(server))
     };

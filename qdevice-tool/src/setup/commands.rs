@@ -13,10 +13,10 @@ use tool_common::tool::Exit;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinOptions {
-    /// Token of the arbiter, or - for standard input. Not needed a second time
+    /// Token from the arbiter, or - for standard input. Only needed the first time
     #[arg(value_name = "TOKEN")]
     token: Option<String>,
-    /// Algorithm of a new device. Default for an even number of nodes: ffsplit
+    /// Algorithm for a new device. Default for an even number of nodes: ffsplit
     #[arg(long, value_enum)]
     algorithm: Option<NewAlgorithm>,
     /// Get a new certificate and key, even if the old ones work
@@ -46,7 +46,7 @@ impl From<NewAlgorithm> for Algorithm {
 /// The administrator's word that a lost arbiter serves nobody.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct TakeOverOption {
-    /// Do not wait for nodes that are down. The earlier arbiter must be off
+    /// Do not wait for nodes that are down. The previous arbiter must be off
     #[arg(long)]
     pub(super) take_over: bool,
 }

@@ -28,7 +28,7 @@ pub(super) fn check(file: ConfFile, edits: &Edits) -> Result<Option<String>> {
             )),
             ChangeTest::Rejected(reason) => {
                 bail!(
-                    "{path} stays as it is, because corosync would not start with the change: {reason}"
+                    "{path} was not modified, because corosync would not start with the change: {reason}"
                 )
             }
         },
@@ -56,7 +56,7 @@ pub(super) fn change(file: ConfFile, edits: &Edits, change: &mut Change) -> Resu
         None => replace_own(&old, &new),
     })?;
     if let Some(kept) = kept {
-        change.note(&format!("The old file is kept as {kept}."));
+        change.note(&format!("The old file was saved as {kept}."));
         change.detail("old_file", kept);
     }
     Ok(())
@@ -92,7 +92,7 @@ fn replace_shared(lock: &Lock, new: &CorosyncConf) -> Result<String> {
     retry(COPY_TIME, || {
         if corosync_conf::read(Path::new(CONF))? != bytes {
             let reason = format!("Proxmox VE has not copied the file to {CONF}");
-            bail!(Problem::by_hand(reason, "read journalctl -u pve-cluster"));
+            bail!(Problem::by_hand(reason, "check journalctl -u pve-cluster"));
         }
         Ok(())
     })?;

@@ -148,21 +148,22 @@ impl Harm {
         Ok(match self {
             Self::NoStart(conflict) => {
                 let path = node.conf.file.path();
-                let reason = format!("{path} stays as it is. With the change, {conflict}");
+                let reason = format!("{path} was not modified. With the change, {conflict}");
                 return refuse(reason, by_hand(conflict.remedy.to_string()));
             }
             Self::NoQuorum => loss_of_quorum(node),
-            Self::NoQuorumAfterReboot => "The nodes alone have fewer votes than corosync.conf expects. So the cluster has no \
-                 quorum after a reboot, until every node has finished this command."
+            Self::NoQuorumAfterReboot => "Without the device, the nodes have fewer votes than corosync.conf expects. Until this \
+                command has finished on every node, the cluster will therefore have no quorum after a reboot."
                 .to_owned(),
             Self::DegradedAtRestart(_, faults) => format!(
-                "This command restarts corosync-qdevice in a degraded cluster. {} So the vote may end. A partition that needs it \
-                 then stops its services, and a watchdog may reset its nodes. It is safer to repair the cluster first.",
+                "This command restarts corosync-qdevice in a degraded cluster. {} The vote may therefore be lost, in which case \
+                 a partition that depends on it stops its services, and a watchdog may reset its nodes. It is safer to repair \
+                 the cluster first.",
                 faults.join(" ")
             ),
-            Self::EndOfChangedVotes => "The cluster now counts other votes than corosync.conf has, as after \
-                 corosync-quorumtool -e or -v, or pvecm expected. This command ends that, so the cluster may survive fewer \
-                 failures until you change the votes again."
+            Self::EndOfChangedVotes => "The votes currently in use differ from those in corosync.conf, as happens after \
+                corosync-quorumtool -e or -v, or pvecm expected. This command resets them, so the cluster may survive fewer \
+                failures until you change the votes again."
                 .to_owned(),
             Self::Distrust(shortfall) | Self::DistrustAfterReboot(shortfall) => {
                 let harm = format!("With the quorum device, {}", shortfall.harm);
@@ -172,29 +173,30 @@ impl Harm {
                 format!("{harm}. To prevent that, first {}.", shortfall.fix)
             }
             Self::ResetOfSurvivor => {
-                let reason = "The running sbd would not notice that two_node is deleted, and would reset this node when the \
-                              other one fails";
+                let reason = "The running sbd would not notice that two_node has been removed, and would reset this node when \
+                    the other one fails";
                 return refuse(reason, fix::Step::Join(Place::EveryNode));
             }
             Self::VoteBesideNodeWithoutDevice
                 if node.absent().is_empty() || !node.peers_without_device().is_empty() =>
             {
-                let reason = "This node would cast the vote while another one runs without the device, which can cause \
-                              split brain";
+                let reason = "This node would cast the vote while another node is running without the device, which can cause \
+                    split brain";
                 let place = Place::On("every node that is up".to_owned());
                 return refuse(reason, fix::Step::Join(place));
             }
             Self::VoteBesideNodeWithoutDevice => format!(
-                "{absent} must be switched off, and must not start corosync before you have run join there. A node without \
-                 the device can be quorate beside this one, which causes split brain. Any earlier arbiter must be off too."
+                "{absent} must be powered off and must not start corosync until you have run join there. A node without the \
+                 device can be quorate at the same time as this one, which causes split brain. Any previous arbiter must be off \
+                 too."
             ),
             Self::AbsentNodeKeepsDevice => format!(
-                "{absent} may have the device too. Go on only if you have not run join --take-over there, because it could \
-                 then be quorate beside this partition."
+                "{absent} may have the device too. Continue only if you have not run join --take-over there, because two \
+                 partitions could otherwise be quorate at once."
             ),
             Self::MinorityKeepsVote => format!(
-                "Go on only if you have already run this command on {}. A daemon that is merely stopped starts again at \
-                 boot, and can then make its node quorate beside the others.",
+                "Continue only if you have already run this command on {}. A daemon that is merely stopped starts again at \
+                 boot, and can then make its node quorate separately from the others.",
                 node.conf.phrase(&node.peers())
             ),
         })
@@ -235,21 +237,21 @@ fn loss_of_quorum(node: Node<'_>) -> String {
         .report()
         .is_some_and(|report| report.forced.is_some());
     let cause = if is_forced {
-        "This command restarts corosync-qdevice, which ends the forced vote."
+        "This command restarts corosync-qdevice, which cancels the forced vote."
     } else {
-        "The quorum of this partition depends on a vote or a setting that this command ends."
+        "This partition's quorum depends on a vote or setting that this command removes."
     };
     let waits_for_all = node.conf.text.is_set("quorum.wait_for_all");
     let until = match &node.absent()[..] {
-        [] => "every node has run it".to_owned(),
+        [] => "the command has been run on every node".to_owned(),
         absent if waits_for_all => format!(
             "it has seen {} again (wait_for_all)",
             node.conf.phrase(absent)
         ),
-        _ => "the new arbiter counts".to_owned(),
+        _ => "the new arbiter is active".to_owned(),
     };
     format!(
-        "{cause} The node then has no quorum until {until}, so its services stop, and a watchdog may reset it."
+        "{cause} The node will then have no quorum until {until}, so its services will stop and a watchdog may reset it."
     )
 }
 
@@ -407,11 +409,11 @@ impl<'a> State<'a> {
         let needs_vote = self.has_quorum() && !self.is_quorate(false);
         let mut faults = Vec::new();
         if needs_vote {
-            faults.push("This partition is quorate only with the vote.".to_owned());
+            faults.push("This partition needs the device's vote to stay quorate.".to_owned());
         }
         if self.has_vote && keeps_vote_for_absent_node(self.node) {
             faults.push(
-                "Only the present daemon keeps the vote without the arbiter (wait_for_all)."
+                "Only the running daemon can keep the vote without the arbiter (wait_for_all)."
                     .to_owned(),
             );
         }
@@ -424,13 +426,15 @@ impl<'a> State<'a> {
             (true, false) => Stake::Quorum,
             (true, true) => Stake::CertainlyQuorum,
         };
-        faults.extend(settings.map(|settings| format!("The daemon still runs {settings}.")));
+        faults.extend(settings.map(|settings| format!("The daemon is still running {settings}.")));
         if is_slow {
-            faults.push("The next daemon first waits for its heuristics.".to_owned());
+            faults.push(
+                "After the restart, the daemon must first wait for its heuristics.".to_owned(),
+            );
         }
         for (arbiter, fault) in &self.answers.lost_at_restart {
             faults.push(format!(
-                "The next daemon cannot connect to {arbiter}, because {fault}."
+                "After the restart, the daemon will be unable to connect to {arbiter}, because {fault}."
             ));
         }
         (!faults.is_empty()).then_some(Harm::DegradedAtRestart(stake, faults))

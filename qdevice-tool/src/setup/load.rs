@@ -34,7 +34,7 @@ pub(super) fn here(votequorum: Votequorum) -> Result<()> {
     })?;
     let missing = look(votequorum)?.keys_to_load(&conf);
     if !missing.is_empty() {
-        let reason = format!("corosync has not taken {}", missing.join(", "));
+        let reason = format!("corosync has not applied {}", missing.join(", "));
         bail!(Problem::by_hand(reason, "run this command again"));
     }
     Ok(())
@@ -70,14 +70,14 @@ pub(super) fn everywhere(votequorum: Votequorum) -> Result<()> {
         return Ok(());
     }
     let reason = retry(LOG_DELAY, || Corosync::reason_of_refusal(&conf).ok_or(()));
-    let reason = reason.as_deref().unwrap_or("its log has the reason");
-    let fix = "take back the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes and \
-               start it again. Then run this command again";
+    let reason = reason.as_deref().unwrap_or("see its log for the reason");
+    let fix = "revert the changes in the file that corosync has not loaded yet, or stop the cluster on all nodes and start it \
+        again. Then run this command again";
     bail!(ReloadRefused(Problem::by_hand(reason, fix)))
 }
 
 fn look(votequorum: Votequorum) -> Result<Corosync> {
     let corosync = retry(BUSY, || Corosync::look(votequorum))?;
-    let ended = || Problem::by_hand("corosync has ended", "read journalctl -u corosync");
+    let ended = || Problem::by_hand("corosync has exited", "check journalctl -u corosync");
     Ok(corosync.ok_or_else(ended)?)
 }

@@ -75,7 +75,7 @@ impl Procedure<'_> {
                 // The arbiter may wait because of an earlier one that only another node knows.
                 Err(error) if takes_over && has_peers => {
                     bail!(
-                        "{error:#}. If the earlier arbiter is off, try this command on another node that is up"
+                        "{error:#}. If the previous arbiter is off, try this command on another node that is up"
                     )
                 }
                 other => other?,
@@ -132,8 +132,8 @@ impl Procedure<'_> {
             if let Err(error) = self.machine(&site).apply(steps, self.change) {
                 if steps.iter().any(Step::begins_wait) {
                     self.change.note(
-                        "This node may stay without its vote until this command has succeeded. To keep the earlier arbiter \
-                         instead, run corosync-qdevice-tool join without a token when that works again.",
+                        "This node may remain without its vote until this command has succeeded. To keep the previous arbiter \
+                         instead, run corosync-qdevice-tool join without a token once that arbiter is working again.",
                     );
                 }
                 return Err(error);
@@ -163,7 +163,7 @@ impl Procedure<'_> {
             let mut questions = [plan.questions.clone(), dangers.questions].concat();
             if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
                 bail!(
-                    "{danger}\nTo go on all the same, use corosync-qdevice-tool join or arbiters set, which can ask for consent"
+                    "{danger}\nTo continue anyway, use corosync-qdevice-tool join or arbiters set, which can ask for confirmation"
                 );
             }
             let mut notes = plan.notes.clone();
@@ -206,7 +206,7 @@ impl Procedure<'_> {
     /// Looks at the site. Waits while corosync starts or forms a membership.
     fn look(&self) -> Site {
         if Corosync::look(self.votequorum).is_err() {
-            self.change.wait_for("For an answer of corosync");
+            self.change.wait_for("For corosync to respond");
         }
         let look = || match Site::look(&self.socket, self.votequorum) {
             site if site.corosync.is_ok() => Ok(site),
@@ -234,8 +234,8 @@ impl Procedure<'_> {
         };
         if node.conf.file == ConfFile::CopyOfShared {
             self.change.note(
-                "/etc/pve is read-only without quorum, so only the file of this node is up to date. Run this command again \
-                 when the cluster is quorate. Otherwise Proxmox VE will restore the old file.",
+                "/etc/pve is read-only without quorum, so only this node's copy of the file is up to date. Run this command \
+                 again when the cluster is quorate. Otherwise Proxmox VE will restore the old file.",
             );
             return Ok(());
         }
@@ -257,7 +257,7 @@ impl Procedure<'_> {
         let site = retry(DELETION_TIME, look).unwrap_or_else(|site| *site);
         // A corosync that does not answer shows nothing about the steps.
         site.node()
-            .context("All steps are done, but their result is unknown")?;
+            .context("All steps were completed, but their result is unknown")?;
         if let Some(step) = Step::first_without_effect(steps, &site) {
             let reason = format!("{} Another program may have interfered", step.failure());
             let fix = "run this command again, or corosync-qdevice-tool doctor";

@@ -55,44 +55,46 @@ pub(super) fn report_vote(
     let text = match state {
         State::Voting => voting_text(node),
         State::Joining(_) => format!(
-            "This node is ready. Next, run the same command on {who}.\nNo node casts the vote before that, so that a split \
-             cannot give two quorate halves."
+            "This node is ready. Next, run the same command on {who}.\n\
+             No node casts the vote until then, so that a split cannot leave both halves quorate."
         ),
         // The other nodes of a stopped cluster have not failed.
         State::JoiningWithout(_) if before.corosync.is_none() => format!(
-            "This node is ready. Next, run the same command on {who}. It also starts corosync there. If corosync \
-             already runs there, this node does not reach it: repair the network first.\nNo node casts the vote before that, \
-             so that a split cannot give two quorate halves."
+            "This node is ready. Next, run the same command on {who}. The command also starts corosync there. If corosync is \
+             already running there, this node cannot reach it, so repair the network first.\n\
+             No node casts the vote until then, so that a split cannot leave both halves quorate."
         ),
         State::JoiningWithout(_) => format!(
-            "This node is ready, but casts no vote until you have run the same command on {who}, which {is} down.\nIf you \
-             need the vote before that, run corosync-qdevice-tool join --take-over here."
+            "This node is ready, but will not cast the vote until you have run the same command on {who}, which {is} down.\n\
+             If you need the vote sooner, run corosync-qdevice-tool join --take-over here."
         ),
         State::Behind(_) => match forgotten_arbiters(before, node) {
             Some(all) => format!(
-                "The other nodes have more arbiters than the token names. Next, run {} here.",
+                "The other nodes use more arbiters than the token lists. Next, run {} here.",
                 set_arbiters(all)
             ),
             None => format!("This node is ready. Next, run the same command on {who}."),
         },
         State::Down(_) => format!(
-            "{subject} {is} down, so the earlier arbiters still count. Keep them running until you have run the same \
+            "{subject} {is} down, so the previous arbiters are still active. Keep them running until you have run the same \
              command there."
         ),
         State::NeedsTakeOver(_) => Problem::by_hand(
-            format!("{subject} {is} down and could still get the vote of the earlier arbiters, so the new ones do not count yet"),
-            "make sure that the earlier arbiters are off, also those that stay in the list, then run this command again with --take-over",
+            format!("{subject} {is} down and could still get the vote of the previous arbiters, so the new ones are not active yet"),
+            "make sure that the previous arbiters are off, including any that remain in the list, then run this command again \
+             with --take-over",
         )
         .to_string(),
         State::OtherServer(_) => bail!(Problem::by_hand(
-            format!("The arbiters in corosync.conf do not count, because the same name leads this node and {who} to different servers"),
-            "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or DNS. Then run systemctl \
-             restart corosync-qdevice on the nodes for which it has changed"
+            format!("The arbiters in corosync.conf are not active, because the same name resolves to different arbiters on this \
+                node and on {who}"),
+            "make each arbiter's name resolve to the same machine on all nodes, in /etc/hosts or DNS. Then run systemctl \
+             restart corosync-qdevice on the nodes where the address has changed"
         )),
         State::OtherNodeList(_) => bail!(Problem::by_hand(
             format!(
-                "The nodelist of this node differs from that of {who}, so the arbiter could not decide at the next failure. \
-                 corosync-qdevice is now stopped and disabled here"
+                "The nodelist of this node differs from that of {who}, so the arbiter would be unable to choose a partition at \
+                 the next failure. corosync-qdevice has been stopped and disabled on this node"
             ),
             "give every node the same nodelist, and run corosync-cfgtool -R on each. Then run corosync-qdevice-tool join here"
         )),
@@ -126,7 +128,7 @@ pub(super) fn loss_text(after: &Site, loss: &str) -> String {
     let view = after.node().ok().flatten().and_then(Node::view);
     let health = after.daemon.report().map(|report| judge(report, view));
     format!(
-        "All steps are done, but they have cost this node {loss}, or will within seconds. {}",
+        "All steps were completed, but as a result this node has lost {loss} or will lose it within seconds. {}",
         match health.filter(|health| !health.is_ok()) {
             Some(health) => health.to_string(),
             None => fix_sentence(DOCTOR),
@@ -154,23 +156,24 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
             && before.site.daemon.arbiters().is_some_and(is_new)
         {
             tasks.push(format!(
-                "A C arbiter does not tell which nodes use it. Give {} the same arbiter, unless you have done so. If a node runs \
-                 the C program, change corosync.conf there, run corosync-cfgtool -R, and restart corosync-qdevice.",
+                "The C version of the arbiter does not report which nodes use it. Give {} the same arbiter if you have not \
+                 already done so. If a node runs the C version, change corosync.conf there, run corosync-cfgtool -R, and \
+                 restart corosync-qdevice.",
                 node.conf.phrase(&node.peers())
             ));
         }
         if has_new_port(before, report) {
             tasks.push(
-                "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on every \
-                 node where you have not done so."
+                "A node that still uses the old port keeps its vote only for a few seconds. Run the same command on all \
+                 remaining nodes."
                     .to_owned(),
             );
         }
         if !report.other_host_names.is_empty() {
             let who = node.conf.phrase(&report.other_host_names);
             let reason = format!(
-                "corosync.conf of {who} has another name for the arbiter, so the nodes have not agreed on it. If the names \
-                 ever lead to different servers, a split can give two quorate halves"
+                "corosync.conf on {who} uses a different name for the arbiter, so the nodes have not agreed on it. If the names \
+                 ever resolve to different arbiters, a split can leave both halves quorate"
             );
             let fix = format!("on {who}, run {}", set_arbiters(&hosts));
             tasks.push(Problem::by_hand(reason, fix).to_string());
@@ -179,8 +182,8 @@ fn tasks_after_vote(before: Node<'_>, node: Node<'_>) -> Vec<String> {
     // Only Pacemaker knows the fence devices. A machine on which it has never run has none.
     if let Err(why) = &node.site.fencing {
         tasks.push(format!(
-            "{why}, and this command does not start it. To start the services of the cluster, run pcs cluster start --all \
-             or crm cluster start --all."
+            "{why}, and this command does not start it. To start the cluster services, run pcs cluster start --all or crm \
+             cluster start --all."
         ));
     }
     tasks
@@ -194,7 +197,7 @@ pub(super) fn change_to_c_arbiter(earlier: &DeviceReport, report: &DeviceReport)
     };
     let new = c_arbiter(report).filter(|_| c_arbiter(earlier).is_none())?;
     let reason = format!(
-        "{} runs the C program. It gives no leases, so both halves of a split can be quorate",
+        "{} runs the C version, which does not support leases, so both halves of a split can be quorate",
         new.host
     );
     Some(Problem::by_hand(reason, "update corosync-qnetd there").to_string())
@@ -245,21 +248,21 @@ pub(super) fn report_goal(site: &Site, goal: &Goal, change: &mut Change) -> Resu
         Goal::Enrolled => {
             change.detail("state", "enrolled");
             change.note(
-                "This machine has no corosync.conf with other nodes yet. Next, add it to its cluster. Then run \
-                 corosync-qdevice-tool join here, which needs no token.",
+                "This machine has no corosync.conf that lists other nodes yet. Next, add it to its cluster. Then run \
+                 corosync-qdevice-tool join here, which does not need a token.",
             );
         }
         Goal::Stopped => {
             change.detail("state", "stopped");
             change.note(
-                "corosync does not run here. The node will use these arbiters when it starts.",
+                "corosync is not running here. The node will use these arbiters when it starts.",
             );
         }
         Goal::DaemonOff(others) => {
             tell_state(change, "waiting", others);
             change.note(&format!(
-                "The device stays for now, because a single node could be quorate with its vote beside the \
-                 others. Next, run the same command on {}, also where the daemon is stopped. Then run it here again.",
+                "The device has not been removed yet, because its vote could make a single node quorate separately from the \
+                 others. Next, run the same command on {}, even where the daemon is stopped. Then run it here again.",
                 node_of(site)?.conf.phrase(others)
             ));
         }
@@ -291,7 +294,7 @@ pub(super) fn report_removal(
         change.note(&match &peers[..] {
             [] => "This node has no quorum device. Next, run the same command on each node that still has it.".to_owned(),
             nodes => format!(
-                "This node has no quorum device. Next, run the same command on {}, unless the device is already removed there.",
+                "This node has no quorum device. Next, run the same command on {}, unless the device has already been removed there.",
                 node.conf.phrase(nodes)
             ),
         });
@@ -305,7 +308,7 @@ pub(super) fn report_removal(
         view.quorum, view.expected_votes
     ));
     if node.conf.file != ConfFile::Own && node_of(before)?.conf.text.has_device() {
-        change.note("Run the same command on the other nodes too. It disables their daemons and deletes their certificates.");
+        change.note("Run the same command on the other nodes too, to disable their daemons and delete their certificates.");
     }
     Ok(())
 }
@@ -318,7 +321,7 @@ fn check_votes_after_removal(node: Node<'_>, view: &QuorumView) -> Result<()> {
     };
     if !view.quorate && node.absent().is_empty() {
         let reason = format!(
-            "The device is removed, but the cluster has only {} of the {} votes that it needs",
+            "The device was removed, but the cluster has only {} of the {} votes that it needs",
             view.total_votes, view.quorum
         );
         bail!(Problem::by_hand(reason, fix));
@@ -328,7 +331,7 @@ fn check_votes_after_removal(node: Node<'_>, view: &QuorumView) -> Result<()> {
     // crmsh writes `two_node` without a reload.
     if conf.is_quorate(one_less, false) && !conf.is_set(TWO_NODE) {
         let reason = format!(
-            "The device is removed, but the cluster still needs {} of {} votes, which is more than corosync.conf asks for",
+            "The device was removed, but the cluster still needs {} of {} votes, which is more than corosync.conf requires",
             view.quorum, view.expected_votes
         );
         bail!(Problem::by_hand(reason, fix));

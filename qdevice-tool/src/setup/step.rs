@@ -122,17 +122,17 @@ impl Step {
         match self {
             Self::Enrol { .. } => "This node has no certificate.",
             Self::HoldVoteBack | Self::HoldChangeBack => {
-                "corosync-qdevice has started before its vote was held back."
+                "corosync-qdevice started before its vote could be withheld."
             }
-            Self::ReleaseVote | Self::Delete(_) => "A deleted file exists again.",
-            Self::Change(..) => "corosync.conf has lost the change.",
+            Self::ReleaseVote | Self::Delete(_) => "A deleted file has reappeared.",
+            Self::Change(..) => "The change is no longer in corosync.conf.",
             Self::StartCorosync | Self::RestartCorosync | Self::Load | Self::Reload => {
-                "corosync does not run with corosync.conf."
+                "corosync is not using the settings in corosync.conf."
             }
             Self::Enable => "corosync-qdevice does not start with corosync.",
-            Self::StartDaemon | Self::RestartDaemon => "corosync-qdevice has ended.",
+            Self::StartDaemon | Self::RestartDaemon => "corosync-qdevice has exited.",
             Self::Disable => "corosync-qdevice is still enabled.",
-            Self::StopDaemon => "corosync-qdevice still runs.",
+            Self::StopDaemon => "corosync-qdevice is still running.",
         }
     }
 

@@ -93,13 +93,13 @@ impl<'a> Wait<'a> {
 
     /// Lets the daemon count the new arbiters without the nodes that are down.
     pub(super) fn take_over(&self, change: &mut Change) -> Result<State> {
-        change.wait_for("Until a vote of the earlier arbiters must have ended");
-        let action = "Count the new arbiters without the nodes that are down";
+        change.wait_for("Until any vote from the previous arbiters has expired");
+        let action = "Activate the new arbiters without the nodes that are down";
         let state = change.step(action, || {
             let _connection = order::give(Source::at(&self.socket), "take-over")?;
             retry(self.vote_time(), || match self.state()? {
                 State::NeedsTakeOver(_) | State::Down(_) => {
-                    bail!(Problem::new("The new arbiters still do not count", DOCTOR))
+                    bail!(Problem::new("The new arbiters are not active yet", DOCTOR))
                 }
                 other @ (State::Voting
                 | State::Joining(_)
@@ -121,8 +121,8 @@ impl<'a> Wait<'a> {
         let node = node_of(self.before)?;
         let view = self.votequorum.view().map_err(|why| anyhow!("{why}"))?;
         let report = reports::status(Source::at(&self.socket)).map_err(|fault| {
-            let reason = format!("corosync-qdevice does not answer: {fault}");
-            Problem::by_hand(reason, "read journalctl -u corosync-qdevice")
+            let reason = format!("corosync-qdevice is not responding: {fault}");
+            Problem::by_hand(reason, "check journalctl -u corosync-qdevice")
         })?;
         if !node.has_used_device() && !report.other_node_list.is_empty() {
             return Ok(State::OtherNodeList(report.other_node_list));
@@ -149,7 +149,7 @@ impl<'a> Wait<'a> {
             Some(State::Voting) => check_no_namesake(&report).map(|()| State::Voting),
             Some(state) => Ok(state),
             None => bail!(
-                "The node is set up, but the cluster does not get the vote. {}",
+                "The node is set up, but the cluster is not getting the vote. {}",
                 match own_health(report, &view) {
                     health if health.is_ok() =>
                         fix_sentence("run corosync-qdevice-tool doctor on the other nodes"),
@@ -218,12 +218,11 @@ fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<(
     for server in report.all_servers() {
         if is_new(&server) && server.link.is_too_slow() {
             let reason = format!(
-                "The new arbiter {} replies too late for the timeout of this node, which cannot cast its vote. Do not run this \
-                 command on other nodes",
+                "The new arbiter {} does not reply within this node's timeout, so the node cannot cast its vote. Do not run \
+                 this command on other nodes",
                 server.host
             );
-            let fix =
-                "take that arbiter out of the list again, and run corosync-qdevice-tool doctor";
+            let fix = "remove that arbiter from the list, and run corosync-qdevice-tool doctor";
             bail!(Problem::by_hand(reason, fix));
         }
     }
@@ -233,12 +232,11 @@ fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<(
             && failure.is_none_or(|it| it.cause != Some(FailureCause::DuplicateNodeId))
         {
             let reason = format!(
-                "The new arbiter {} does not accept this node: {}. With it in the list, the cluster survives fewer failures",
+                "The new arbiter {} does not accept this node: {}. While it is in the list, the cluster survives fewer failures",
                 server.host,
                 failure.map_or("it has not answered", |it| &it.text)
             );
-            let fix =
-                "run corosync-qdevice-tool doctor, or take that arbiter out of the list again";
+            let fix = "run corosync-qdevice-tool doctor, or remove that arbiter from the list";
             bail!(Problem::by_hand(reason, fix));
         }
     }
@@ -256,12 +254,11 @@ pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
         let is_duplicate = cause == Some(FailureCause::DuplicateNodeId);
         if is_duplicate && !server.is_connected() && server.same_as.is_none() {
             let reason = format!(
-                "{} rejects this node, because another machine with this cluster_name and node id is connected. At its next \
-                 failure, both clusters can lose their vote",
+                "{} rejects this node, because another machine with this cluster_name and node id is connected. At the next \
+                 failure in that cluster, both clusters can lose their vote",
                 server.host
             );
-            let fix =
-                "take that arbiter out of the list again, or give this cluster a name of its own";
+            let fix = "remove that arbiter from the list, or give this cluster a unique name";
             bail!(Problem::by_hand(reason, fix));
         }
     }

@@ -89,10 +89,10 @@ impl Conf {
             let other = other.display();
             return refuse(
                 format!(
-                    "corosync has the option -c {other}, but this program works only with {CONF}"
+                    "corosync uses the option -c {other}, but this program works only with {CONF}"
                 ),
                 by_hand(format!(
-                    "move {other} there, take the option out of COROSYNC_OPTIONS or the unit, and restart corosync"
+                    "move {other} there, remove the option from COROSYNC_OPTIONS or the unit, and restart corosync"
                 )),
             );
         }
@@ -247,7 +247,7 @@ fn has_shared_conf() -> Result<bool> {
     }
     if exists("/var/lib/pve-cluster/config.db")? && !exists("/etc/pve/.version")? {
         return refuse(
-            "/etc/pve is not mounted, so Proxmox VE would overwrite a change of corosync.conf",
+            "/etc/pve is not mounted, so Proxmox VE would overwrite any change to corosync.conf",
             by_hand("run systemctl start pve-cluster"),
         );
     }

@@ -25,8 +25,7 @@ pub(crate) const END_TRACKED_VOTES: &str = "stop the cluster on all nodes, inclu
                                             on each, and start the cluster again";
 
 /// Gives the file the device back with which corosync runs.
-pub(crate) const RESTORE_DEVICE: &str =
-    "run corosync-cmapctl quorum, and give section quorum exactly these keys on every node";
+pub(crate) const RESTORE_DEVICE: &str = "run corosync-cmapctl quorum, and put exactly the keys that it shows in the quorum section on every node";
 
 /// A running corosync at one moment.
 #[derive(Debug, Clone)]
@@ -45,7 +44,7 @@ impl Corosync {
     ///
     /// It does not answer while it starts or forms a membership.
     pub(crate) fn look(votequorum: Votequorum) -> Known<Option<Self>> {
-        let silent = |why: String| Unknown(format!("corosync does not answer: {why}"));
+        let silent = |why: String| Unknown(format!("corosync is not responding: {why}"));
         let view = match votequorum.view() {
             Ok(view) => view,
             Err(why) if is_started() => return Err(silent(why)),
@@ -172,7 +171,7 @@ fn is_started() -> bool {
 /// Returns the latest lines of corosync in its log file and in the journal. Either may be missing.
 pub(crate) fn corosync_log(file: Option<&str>) -> String {
     let file = file.map(str::to_owned);
-    let of_file = ask("the log file of corosync", || end_of(&file?).ok());
+    let of_file = ask("the corosync log file", || end_of(&file?).ok());
     // journald does not find the unit of a process that has already ended.
     let options = [
         "--identifier=corosync",

@@ -114,7 +114,7 @@ impl Daemon {
         DaemonQuestions {
             socket: socket.clone(),
             state: ask(QDEVICE.0, move || State::read(Source::at(&socket))),
-            start: ask("the unit of corosync-qdevice", || {
+            start: ask("the corosync-qdevice unit", || {
                 QDEVICE.start_beside(COROSYNC)
             }),
         }

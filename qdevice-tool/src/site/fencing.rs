@@ -51,13 +51,15 @@ impl Fencing {
         }
         match output_of("cibadmin", &["--query", "--scope", "configuration"]) {
             Ok(configuration) => Self::parse(&configuration),
-            Err(_) => Err(Unknown("Pacemaker does not answer on this node".to_owned())),
+            Err(_) => Err(Unknown(
+                "Pacemaker is not responding on this node".to_owned(),
+            )),
         }
     }
 
     pub(crate) fn parse(xml: &str) -> Known<Self> {
         let document = Document::parse(xml)
-            .map_err(|error| Unknown(format!("The XML of Pacemaker is invalid: {error}")))?;
+            .map_err(|error| Unknown(format!("Pacemaker returned invalid XML: {error}")))?;
         let root = document.root();
         let mut fencing = Self::default();
         if is_off(root, "stonith-enabled") || is_off(root, "fencing-enabled") {

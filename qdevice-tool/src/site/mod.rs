@@ -61,8 +61,9 @@ use tool_common::problem::Problem;
 use tool_common::service::Start;
 
 /// Advice for a node whose corosync is masked.
-pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave it so, and install the machine anew. With its old \
-    corosync.conf, it could be quorate beside the others. Otherwise run systemctl unmask corosync corosync-qdevice";
+pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave corosync masked and reinstall the \
+    machine. With its old corosync.conf, it could be quorate separately from the others. Otherwise run systemctl unmask \
+    corosync corosync-qdevice";
 
 /// A fact, unless it could not be read.
 pub(crate) type Known<T> = Result<T, Unknown>;
@@ -115,12 +116,12 @@ impl Site {
         votequorum: Votequorum,
     ) -> (Self, Option<Failed>) {
         let daemon = Daemon::ask(socket);
-        let is_masked = ask("the unit of corosync", || COROSYNC.is_masked());
+        let is_masked = ask("the corosync unit", || COROSYNC.is_masked());
         let sbd = ask("sbd", || Sbd::look(&SbdFiles::default()));
         let corosync = known(ask("corosync", move || Corosync::look(votequorum)));
         let running = corosync.clone().ok().flatten();
         let view = running.as_ref().map(|one| one.view.clone());
-        let conf = ask("the file system of corosync.conf", move || {
+        let conf = ask("the file system that holds corosync.conf", move || {
             Conf::look(view.as_ref())
         });
         let conf = conf.answer().unwrap_or_else(|late| Err(late.into()));
@@ -145,7 +146,7 @@ impl Site {
             is_corosync_masked: is_masked.answer() == Ok(true),
             daemon,
             sbd: sbd.answer().ok().flatten(),
-            fencing: Err(Unknown("Pacemaker was not asked".to_owned())),
+            fencing: Err(Unknown("Pacemaker was not queried".to_owned())),
         };
         (site, silence)
     }
@@ -155,7 +156,7 @@ impl Site {
         let Some(conf) = self.conf.as_ref().map_err(Problem::clone)? else {
             return Ok(None);
         };
-        let fix = "read journalctl -u corosync. If corosync runs without the provider corosync_votequorum, stop it on all nodes";
+        let fix = "check journalctl -u corosync. If corosync is running without the corosync_votequorum provider, stop it on all nodes";
         let corosync = self.corosync.as_ref();
         let corosync = corosync.map_err(|why| refusal(why.to_string(), by_hand(fix)))?;
         Ok(Some(Node {

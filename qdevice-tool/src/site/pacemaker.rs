@@ -51,7 +51,7 @@ impl Pacemaker {
         } else if unit.is_masked() {
             Ok(Self::Unused)
         } else if !is_unreachable(&output) && unit.is_started()? {
-            Err(Unknown(format!("cibadmin ended with {}", output.status)))
+            Err(Unknown(format!("cibadmin failed with {}", output.status)))
         } else {
             Ok(Self::Stopped)
         }

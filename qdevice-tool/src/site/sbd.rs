@@ -99,12 +99,12 @@ impl Sbd {
             is_file_newer = has_changed_since(file, &files.pid);
             if is_file_newer {
                 let file = file.display();
-                return Err(Unknown(format!("{file} has changed since sbd has started")));
+                return Err(Unknown(format!("{file} has changed since sbd started")));
             }
             match configured.clone()? {
                 Watchdog {
                     disk: Some(disk), ..
-                } => Err(Unknown(format!("sbd does not watch {disk}"))),
+                } => Err(Unknown(format!("sbd is not watching {disk}"))),
                 watchdog => Ok(watchdog),
             }
         });
@@ -200,7 +200,7 @@ fn of_watched_disk(watcher: &Watcher) -> Known<Watchdog> {
     let uuid = title.split_once("uuid: ").map_or("", |(_, uuid)| uuid);
     let header = header(disk)?;
     if !header.contains(uuid) {
-        return Err(Unknown(format!("{disk} has changed since sbd has started")));
+        return Err(Unknown(format!("{disk} has changed since sbd started")));
     }
     Ok(Watchdog {
         may_be_newer: watcher.delay >= FIRST_WATCHERS,

@@ -21,7 +21,7 @@ impl Votequorum {
     pub(crate) fn view(self) -> Result<QuorumView, String> {
         match self {
             Self::Local => {}
-            Self::Absent => return Err("This tool cannot ask votequorum".to_owned()),
+            Self::Absent => return Err("This tool cannot query votequorum".to_owned()),
             Self::Simulated(view) => return view(),
         }
         let heading = clock::heading("qdevice-quorum");

@@ -198,7 +198,7 @@ pub enum RegisterFault {
 /// Empty if the reason is unknown.
 const fn conflict(error: CsError) -> &'static str {
     if error.is_access() {
-        ". corosync.conf has a setting that excludes a quorum device, such as two_node. After a split, both halves of the \
+        ". corosync.conf has a setting that conflicts with a quorum device, such as two_node. After a split, both halves of the \
          cluster may be quorate. Fix: run corosync-qdevice-tool doctor"
     } else {
         ""

@@ -210,7 +210,7 @@ fn log(pid: Option<Pid>, result: &CommandResult) {
         return;
     }
     if result.is_passive() {
-        tracing::debug!("worker: process{process} finds this node passive (exec_{name})");
+        tracing::debug!("worker: process{process} reports that this node is passive (exec_{name})");
         return;
     }
     let (outcome, last_line) = (result.outcome(), result.stderr.last());

@@ -117,7 +117,7 @@ impl<C: Corosync> Hub<'_, C> {
             Answer::Hooks => self.hooks.report(question),
             Answer::TestHooks => self.hooks.test(Source::Qdevice, question),
             Answer::TakeOver => {
-                tell!(Notice, "An administrator requested a take-over");
+                tell!(Notice, "An administrator requested a takeover");
                 question.answer(Reply::done(), Then::Close);
                 return self.handle(Event::TakeOver).await;
             }
@@ -126,7 +126,7 @@ impl<C: Corosync> Hub<'_, C> {
                 return self.handle(Event::ForceQuorum).await;
             }
             Answer::TakeOverAttached => {
-                tell!(Notice, "An administrator requested a take-over");
+                tell!(Notice, "An administrator requested a takeover");
                 self.take_over_order = attach(question);
                 return self.handle(Event::TakeOver).await;
             }

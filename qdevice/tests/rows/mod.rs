@@ -188,7 +188,7 @@ const LEVELS: [&str; 8] = [
 /// Log lines to ignore, because they do not depend on the configuration. Only their beginning is
 /// compared.
 const EXPECTED: [&str; 9] = [
-    "This daemon stood still",
+    "This daemon was stalled",
     "Can't connect to qnetd host",
     "Can't initialize non blocking client connection",
     "Connect timeout",

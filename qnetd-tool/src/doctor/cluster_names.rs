@@ -66,14 +66,15 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
         Some(Finding::error(
             Code::OtherName,
             format!(
-                "Clusters \"{}\" and \"{}\" seem to be one cluster with two names: {} uses the first, {} the second. After a \
-                 split, both halves could serve",
+                "Clusters \"{}\" and \"{}\" appear to be one cluster with two names: {} uses the first and {} the second. A \
+                 split could leave both halves quorate",
                 cluster.name.escape_debug(),
                 other.name.escape_debug(),
                 names.label(node.id),
                 names.label(of.id)
             ),
-            by_hand("make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice"),
+            by_hand("set the same cluster_name in corosync.conf on all nodes. On each node that you change, run systemctl \
+                restart corosync corosync-qdevice"),
         ))
     });
     several.collect()
@@ -125,7 +126,8 @@ mod tests {
         };
         let text = found(divide);
         assert!(
-            text.contains("\"hospital-east\" and \"Hospital-East\" seem to be one cluster with two names: east1 uses the first, east2"),
+            text.contains("\"hospital-east\" and \"Hospital-East\" appear to be one cluster with two names: east1 uses the \
+                first and east2"),
             "{text}"
         );
         // Two clusters that were set up in the same way.

@@ -53,7 +53,7 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
     if cluster.algorithm == Algorithm::Test {
         findings.push(Finding::warning(
             Code::ConfValue,
-            format!("Cluster \"{name}\" uses the algorithm test, which gives every partition the vote"),
+            format!("Cluster \"{name}\" uses the test algorithm, which gives every partition the vote"),
             by_hand("set quorum.device.net.algorithm to lms in corosync.conf on every node, then run corosync-cfgtool -R. Then \
              run systemctl restart corosync-qdevice on every node"),
         ));
@@ -63,7 +63,8 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
         findings.push(Finding::warning(
             Code::SharedMachine,
             format!(
-                "{} of cluster \"{name}\" connects from this machine: if that fails, two votes are lost at once",
+                "{} of cluster \"{name}\" connects from the arbiter host itself, so two votes will be lost at once if this \
+                 machine fails",
                 words::sentence(&node)
             ),
             by_hand(format!("run corosync-qdevice-tool doctor on {node}")),
@@ -72,7 +73,7 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
     if matches!(&cluster.nodes[..], [only] if only.configured.len() == 1) {
         findings.push(Finding::warning(
             Code::NoRedundancy,
-            format!("Cluster \"{name}\" has only one node, so it survives no failure"),
+            format!("Cluster \"{name}\" has only one node, so it cannot survive a failure"),
             by_hand("add a second node"),
         ));
     }
@@ -105,7 +106,7 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
             holders_in_split(cluster)
         ),
         by_hand(
-            "repair the network between these nodes: corosync-cfgtool -s shows the links of a node",
+            "repair the network between these nodes. Use corosync-cfgtool -s on a node to check its links",
         ),
     ))
 }
@@ -117,7 +118,7 @@ fn holders_in_split(cluster: &ClusterReport) -> String {
         .clone()
         .any(|node| node.last_vote() != Some(Vote::Ack))
     {
-        return "the vote is not settled yet".to_owned();
+        return "the vote has not been decided yet".to_owned();
     }
     let holders: Vec<NodeId> = holders.map(|node| node.id).collect();
     let verb = if holders.len() > 1 { "have" } else { "has" };
@@ -137,11 +138,11 @@ fn joining(cluster: &ClusterReport) -> Option<Finding> {
     Some(Finding::warning(
         Code::Joining,
         format!(
-            "Cluster \"{}\" uses no vote until all nodes have joined. It waits for {nodes}",
+            "Cluster \"{}\" will not use the vote until all nodes have joined. It is waiting for {nodes}",
             cluster.name.escape_debug()
         ),
         by_hand(format!(
-            "run corosync-qdevice-tool join TOKEN on {nodes}, with the token that the first node has used"
+            "run corosync-qdevice-tool join TOKEN on {nodes}, using the same token as on the first node"
         )),
     ))
 }
@@ -163,7 +164,8 @@ fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
         Some(Finding::error(
             Code::NodeApart,
             format!(
-                "{text}, but other nodes see {}: corosync-qdevice does not run there, or names another cluster or server",
+                "{text}, but other nodes can see {}. Either corosync-qdevice is not running there, or it is configured for a \
+                 different cluster or arbiter",
                 words::verb(&missing, "it", "them")
             ),
             by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
@@ -182,7 +184,8 @@ fn earlier_server(cluster: &ClusterReport) -> Option<Finding> {
     Some(Finding::error(
         Code::EarlierServer,
         format!(
-            "Cluster \"{}\" gets no vote: it had another server before, and not all nodes are connected here",
+            "Cluster \"{}\" is not getting the vote, because it previously used another arbiter and not all of its nodes are \
+             connected to this one",
             cluster.name.escape_debug()
         ),
         by_hand(words::take_over(cluster)),
@@ -206,13 +209,13 @@ fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
     Some(Finding::warning(
         Code::Reconnecting,
         format!(
-            "The nodes of cluster \"{}\" keep reconnecting: {total} connections ended in {} minutes ({})",
+            "The nodes of cluster \"{}\" keep reconnecting: {total} disconnections in {} minutes ({})",
             cluster.name.escape_debug(),
             uptime_ms / 60_000,
             reasons.join(", ")
         ),
         by_hand(
-            "run corosync-qdevice-tool explain on its nodes: it shows why they lost the server",
+            "run corosync-qdevice-tool explain on the nodes to see why they lost contact with the arbiter",
         ),
     ))
 }
@@ -252,11 +255,13 @@ fn rejected(failure: &Failure) -> Finding {
         "algorithm-differs" => (Code::SettingsDiffer, same_on_all_nodes("algorithm")),
         "other-protocol" => (
             Code::ClientRejected,
-            by_hand("if you do not expect this client, close the port for it in the firewall"),
+            by_hand(
+                "if you do not recognise this client, block its access to the port in the firewall",
+            ),
         ),
         "too-many-clients" => (
             Code::ClientRejected,
-            by_hand(with_options("raise the limit -m")),
+            by_hand(with_options("raise the client limit (-m)")),
         ),
         _ => (
             Code::ClientRejected,
@@ -325,7 +330,7 @@ mod tests {
         let text = found(|_, _| ());
         let split = "ERROR    Cluster \"hospital-east\" is split into east1 and east2 | east3 and east4: east1 and east2 have the vote\n";
         assert!(text.contains(split), "{text}");
-        let missing = "ERROR    Nodes 2, 3 and 4 of cluster \"a b\" are not connected, but other nodes see them: ";
+        let missing = "ERROR    Nodes 2, 3 and 4 of cluster \"a b\" are not connected, but other nodes can see them. ";
         assert!(text.contains(missing), "{text}");
         let text = found(|_, clusters| clusters[1].nodes[0].membership = vec![NodeId(1)]);
         let missing = "WARNING  Nodes 2, 3 and 4 of cluster \"a b\" are not connected\n         Fix: start nodes 2, 3 and 4,";
@@ -355,7 +360,7 @@ mod tests {
             (waiting.may_cast, waiting.current_vote) = (true, Some(Vote::WaitForReply));
         });
         assert!(
-            text.contains("east4: the vote is not settled yet"),
+            text.contains("east4: the vote has not been decided yet"),
             "{text}"
         );
     }
@@ -381,7 +386,7 @@ mod tests {
         });
         assert!(text.contains("WARNING  No node of cluster"), "{text}");
         let text = found(|_, clusters| clusters[0].algorithm = Algorithm::Test);
-        assert!(text.contains("uses the algorithm test"), "{text}");
+        assert!(text.contains("uses the test algorithm"), "{text}");
     }
 
     #[test]
@@ -410,7 +415,7 @@ mod tests {
         assert!(!lose(30).contains("keep reconnecting"));
         let text = lose(50);
         assert!(
-            text.contains("50 connections ended in 1203 minutes (silent: 50)"),
+            text.contains("50 disconnections in 1203 minutes (silent: 50)"),
             "{text}"
         );
     }

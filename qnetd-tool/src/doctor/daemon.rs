@@ -22,18 +22,18 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
         Ok(status) if listens_on_loopback(status) && status.clusters == 0 => Finding::error(
             Code::LoopbackOnly,
             format!(
-                "corosync-qnetd listens on {}, which other hosts cannot reach without a forwarder, and no node is connected",
+                "No node is connected, and corosync-qnetd is listening on {}, which other hosts cannot reach without port forwarding",
                 address::shown(&status.listen)
             ),
-            by_hand(with_options("remove the option -l")),
+            by_hand(with_options("remove the -l option")),
         ),
         Ok(status) => Finding::ok(format!(
-            "corosync-qnetd is running and listens on {}",
+            "corosync-qnetd is running and listening on {}",
             address::shown(&status.listen)
         )),
         Err(fault) if is_stopped(fault) && is_in_use(port) => Finding::error(
             Code::PortInUse,
-            format!("corosync-qnetd is not running, and another program uses its port {port}"),
+            format!("corosync-qnetd is not running, and another program is using its port {port}"),
             by_hand(format!(
                 "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run {}",
                 Supervisor::find().command("start", DAEMON)
@@ -49,8 +49,8 @@ pub(super) fn check_handover(daemon: Source<'_>) -> Option<Finding> {
     (settings.vote_handover == Handover::AtOnce).then(|| {
         Finding::warning(
             Code::EarlyHandover,
-            "The server runs with -S vote_handover=c, so both halves of a split can be quorate for some seconds. That is \
-             safe only with fencing",
+            "The arbiter is running with -S vote_handover=c, so both halves of a split cluster can be quorate for several \
+             seconds. This is only safe with fencing",
             by_hand(format!("when all nodes are connected, {}", with_options("remove vote_handover=c"))),
         )
     })
@@ -61,7 +61,7 @@ pub(super) fn check_boot() -> Option<Finding> {
     if QNETD.is_masked() {
         return Some(Finding::error(
             Code::NotEnabled,
-            format!("{DAEMON} is masked, so it does not start"),
+            format!("{DAEMON} is masked, so it cannot start"),
             by_hand(format!(
                 "run systemctl unmask {DAEMON}. If another arbiter has replaced this one, leave it masked instead"
             )),
@@ -72,7 +72,7 @@ pub(super) fn check_boot() -> Option<Finding> {
     is_missing.then(|| {
         Finding::warning(
             Code::NotEnabled,
-            format!("{DAEMON} does not start at boot. After a reboot of this machine, its clusters have no arbiter"),
+            format!("{DAEMON} is not enabled at boot, so its clusters will have no arbiter after this machine reboots"),
             by_hand(format!("run systemctl enable {DAEMON}")),
         )
     })
@@ -83,32 +83,32 @@ pub(super) fn check_tls(status: &ServerReport) -> Finding {
     let (text, change) = match (status.tls, status.client_certificate_required) {
         (TlsSupport::Required, true) => {
             return Finding::ok(
-                "The server accepts only nodes with the certificate of their cluster",
+                "The arbiter only accepts nodes that present a certificate for their cluster",
             );
         }
         (TlsSupport::Unsupported, _) => {
             return Finding::warning(
                 Code::TlsOff,
-                "The server runs with -s off: anybody on the network path can change votes",
+                "The arbiter is running with -s off, so anyone on the network path can tamper with votes",
                 by_hand(format!(
-                    "run corosync-qnetd-certutil -i if there is no certificate database yet. Then {}, then {ENROL}",
+                    "run corosync-qnetd-certutil -i if there is no certificate database yet. Next, {}. Finally, {ENROL}",
                     with_options("set the option -s on")
                 )),
             );
         }
         (_, false) => (
-            "The server runs with -c off: anybody who reaches its port can connect as a node of any cluster",
+            "The arbiter is running with -c off, so anyone who can reach its port can connect as a node of any cluster",
             "set the options -s req -c on",
         ),
         (TlsSupport::Supported, true) => (
-            "The server runs with -s on, so it also accepts clients without TLS, which need no certificate",
+            "The arbiter is running with -s on, so clients can also connect without TLS and without a certificate",
             "set the option -s req",
         ),
     };
     let remedy = match status.clients.plain + status.clients.encrypted {
         0 => with_options(change),
         count => format!(
-            "first give all nodes a certificate, because the change locks out the {count} that have shown none: {ENROL}. Then {}",
+            "first give every node a certificate, because the change would lock out the {count} connected without one: {ENROL}. Then {}",
             with_options(change)
         ),
     };
@@ -116,7 +116,7 @@ pub(super) fn check_tls(status: &ServerReport) -> Finding {
 }
 
 const ENROL: &str =
-    "run corosync-qnetd-tool token CLUSTER --add, and the command that it prints on every node";
+    "run corosync-qnetd-tool token CLUSTER --add, then run the printed command on every node";
 
 /// Returns the instruction for a change of the daemon's options, such as `remove the option -l`.
 pub(super) fn with_options(change: &str) -> String {
@@ -126,7 +126,7 @@ pub(super) fn with_options(change: &str) -> String {
             options_file(DAEMON)
         ),
         Supervisor::Container => format!(
-            "{change} in the arguments of the container (with Compose: in its line \"command\"), then create the container anew"
+            "{change} in the container's arguments (the \"command\" line if you use Compose), then recreate the container"
         ),
     }
 }
@@ -198,7 +198,7 @@ mod tests {
         assert!(
             remedy(&status)
                 .unwrap()
-                .starts_with("first give all nodes a certificate")
+                .starts_with("first give every node a certificate")
         );
         status.clients.plain = 0;
         assert!(

@@ -30,7 +30,10 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
     if !may(&dir, user, ENTER) || !files.all(|file| may(&file, user, READ)) {
         return Some(Finding::error(
             Code::KeysUnreadable,
-            format!("User {} of corosync-qnetd cannot read {shown}", user.0),
+            format!(
+                "corosync-qnetd runs as user {}, which cannot read {shown}",
+                user.0
+            ),
             give_to(user, database),
         ));
     }
@@ -40,7 +43,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
             return Some(Finding::error(
                 Code::KeysUnreadable,
                 format!(
-                    "User {} of corosync-qnetd cannot enter {parent}, so it cannot read {shown}",
+                    "corosync-qnetd runs as user {}, which has no access to {parent} and therefore cannot read {shown}",
                     user.0
                 ),
                 run_as_root(&format!("chmod o-rwx {shown} && chmod a+x {parent}")),
@@ -53,7 +56,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
     }
     Some(Finding::warning(
         Code::KeysExposed,
-        format!("Every user of this host can read the private keys in {shown}"),
+        format!("Every user on this host can read the private keys in {shown}"),
         run_as_root(&format!("chmod o-rwx {shown}")),
     ))
 }
@@ -66,11 +69,11 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
         return Some(Finding::warning(
             Code::KeysUnreadable,
             format!(
-                "The target of {} is missing, so the nodes that have joined cannot be listed or revoked by name",
+                "The symbolic link {} is broken, so the nodes that have joined cannot be listed or revoked by name",
                 dir.display()
             ),
             by_hand(
-                "keep /var/lib/corosync-qnetd, in a container as a volume. Then put its files back, or restore a backup",
+                "make /var/lib/corosync-qnetd persistent (in a container, use a volume). Then put its files back or restore a backup",
             ),
         ));
     }
@@ -84,7 +87,7 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
     Some(Finding::warning(
         Code::KeysUnreadable,
         format!(
-            "User {} of corosync-qnetd cannot use the tokens in {dir}, so no node can join",
+            "corosync-qnetd runs as user {}, which cannot use the tokens in {dir}, so no node can join",
             user.0
         ),
         run_as_root(&format!("chown -R {} {database} {dir}", user.0)),
@@ -99,13 +102,13 @@ pub(super) fn check_read_only(dir: &Path, process: Option<i32>) -> Option<Findin
     mount.f_flag.contains(StatVfsMountFlags::RDONLY).then(|| {
         Finding::error(
             Code::StateUnwritable,
-            format!("The file system of {} is read-only: {HARM}", shell_word(&dir.to_string_lossy())),
-            by_hand("look for errors of the disk in the log of the kernel. Then repair the file system, and mount it for writing"),
+            format!("The file system containing {} is read-only: {HARM}", shell_word(&dir.to_string_lossy())),
+            by_hand("check the kernel log for disk errors, then repair the file system and remount it read-write"),
         )
     })
 }
 
-const HARM: &str = "after a restart of the server, clusters may have to wait for their vote";
+const HARM: &str = "clusters may have to wait for their vote after the arbiter restarts";
 
 /// Checks that the daemon can save the votes for its next start.
 pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
@@ -129,15 +132,15 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
     if free < MIN_FREE || !has_files {
         return Finding::error(
             Code::DiskFull,
-            format!("The file system of {shown} is full: {HARM}"),
-            by_hand("delete files that you do not need from this file system"),
+            format!("The file system containing {shown} is full: {HARM}"),
+            by_hand("delete unneeded files from this file system"),
         );
     }
     match user {
         Some(user) if !may(&found, user, WRITE | ENTER) => Finding::warning(
             Code::StateUnwritable,
             format!(
-                "User {} of corosync-qnetd cannot save votes in {shown}: {HARM}",
+                "corosync-qnetd runs as user {}, which cannot save votes in {shown}: {HARM}",
                 user.0
             ),
             give_to(user, dir),

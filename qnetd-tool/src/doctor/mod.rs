@@ -148,9 +148,7 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
         Err(fault) => (Err(fault), Vec::new()),
     };
     let database = places.database.clone();
-    let moved = ask("the directory of the database", move || {
-        check_moved(&database)
-    });
+    let moved = ask("the database directory", move || check_moved(&database));
     let findings = examine(&places, daemon, &server, &reports, checks);
     let findings = match moved.answer().ok().flatten() {
         // All other fixes would start this server again.
@@ -168,7 +166,7 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
     }
 }
 
-const STAY_OFF: &str = "leave this server off. If the move has failed and no other machine runs with these keys, run \
+const STAY_OFF: &str = "leave this arbiter off. If the move failed and no other machine is using these keys, run \
     corosync-qnetd-tool restore FILE with the backup";
 
 fn read(daemon: Source<'_>) -> Result<(ServerReport, ClusterList), Failed> {
@@ -187,9 +185,9 @@ fn examine(
     checks: Checks,
 ) -> Vec<Finding> {
     let status = reply.as_ref().ok();
-    let boot = ask("the unit of corosync-qnetd", daemon::check_boot);
+    let boot = ask("the corosync-qnetd unit", daemon::check_boot);
     let certificates = ServerCertificates::at(places.database.clone());
-    let owners = ask("the list of the certificates", move || match checks {
+    let owners = ask("the certificate list", move || match checks {
         Checks::All => certificates.owners().ok(),
         Checks::OfStatus => None,
     });
@@ -246,7 +244,7 @@ fn ask_files(
         ..
     } = places.clone();
     if let Some(state) = state {
-        questions.push(ask("the directory of the saved votes", move || {
+        questions.push(ask("the state directory", move || {
             let user = running.or_else(|| next_user(&database));
             vec![
                 files::check_read_only(&state, process)
@@ -255,7 +253,7 @@ fn ask_files(
         }));
     }
     let socket = daemon.socket().to_owned();
-    questions.push(ask("the directory of the hooks", move || {
+    questions.push(ask("the hooks directory", move || {
         doctor::check_hooks(&hooks, crate::command_line::NAME, &socket)
     }));
     questions
@@ -338,15 +336,15 @@ fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
         if let (Code::NoDatabase, Some(new_ca)) = (finding.code, &finding.remedy) {
             // The packages create a database, so clusters may trust the CA that is missing.
             let text = format!(
-                "put the database back. Or, with a backup, stop corosync-qnetd, run corosync-qnetd-tool restore FILE, and \
-                 start it again. Otherwise {new_ca}: all nodes must then join again"
+                "put the database back. Alternatively, if you have a backup, stop corosync-qnetd, run corosync-qnetd-tool \
+                 restore FILE, and start it again. As a last resort, {new_ca}, after which all nodes must join again"
             );
             finding.remedy = Some(by_hand(text));
         } else if finding.code == Code::ServerCertificateExpiry {
             finding.remedy = Some(by_hand("run corosync-qnetd-tool certs renew"));
         } else if finding.code == Code::ClusterCertificateExpiry {
             finding.remedy = Some(by_hand(
-                "run corosync-qnetd-tool certs renew CLUSTER, and the command that it prints on every node",
+                "run corosync-qnetd-tool certs renew CLUSTER, then run the printed command on every node",
             ));
         }
     }
@@ -365,7 +363,7 @@ fn judge_clock(answer: &[u8]) -> Option<Finding> {
         b"yes\n" => Some(Finding::ok("The clock is synchronised")),
         b"no\n" => Some(Finding::warning(
             Code::Clock,
-            "The clock is not synchronised: if it is wrong, nodes and server reject each other's certificates",
+            "The clock is not synchronised. If it is wrong, the nodes and the arbiter will reject each other's certificates",
             by_hand("run timedatectl set-ntp true, or install an NTP client such as chrony"),
         )),
         _ => None,

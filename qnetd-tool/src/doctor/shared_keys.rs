@@ -38,12 +38,12 @@ fn shared_key(cluster: &ClusterReport, owner: &str, nodes: &[NodeId]) -> Finding
     Finding::warning(
         Code::WrongCertificate,
         format!(
-            "In cluster \"{}\", {who} use the key of {owner}, so you cannot revoke one of them alone",
+            "In cluster \"{}\", {who} share the key of {owner}, so they cannot be revoked individually",
             cluster.name.escape_debug()
         ),
         by_hand(format!(
-            "run corosync-qnetd-tool certs renew {}, and the command that it prints on {who}. Then run systemctl \
-             restart corosync-qdevice there",
+            "run corosync-qnetd-tool certs renew {}, then run the printed command on {who}. Finally, run systemctl restart \
+             corosync-qdevice there",
             shell_word(&cluster.name)
         )),
     )

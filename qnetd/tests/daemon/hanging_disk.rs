@@ -21,7 +21,7 @@ fn stopping_server_serves_until_disk_responds() {
             "shutdown" => assert_eq!(env.ask("shutdown\n"), ""),
             signal => daemon.signal(signal),
         }
-        daemon.wait_for_log("state.json does not respond");
+        daemon.wait_for_log("state.json is not responding");
         assert!(client.is_served() && env.client().is_served());
         run(Command::new("umount").args(["--lazy", "--no-canonicalize", "/run/state"]));
         drop(disk);
@@ -40,7 +40,7 @@ fn start_does_not_wait_for_disk() {
     let env = TestEnv::new();
     let _disk = hang();
     let daemon = env.start(&STATE);
-    daemon.wait_for_log("does not respond. Votes granted before the restart are unknown");
+    daemon.wait_for_log("is not responding. Votes granted before the restart are unknown");
     assert!(env.client().is_served());
 }
 

@@ -90,7 +90,7 @@ fn parent_exits_when_daemon_is_ready() {
     // The only expected message: no syslog daemon is running.
     let text = stderr(&parent);
     assert!(
-        text.is_empty() || text.contains("log lines are lost"),
+        text.is_empty() || text.contains("log messages will be lost"),
         "{text}"
     );
     assert!(env.client().is_served());

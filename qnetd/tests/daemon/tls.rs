@@ -137,7 +137,7 @@ fn logs_why_client_certificate_is_rejected() {
     let foreign = other.cluster("alpha");
     let mut client = env.tls_client("alpha", Some(&foreign));
     assert!(is_closed(&mut client));
-    daemon.wait_for_log("(CN=alpha) is not signed by an authority of this server");
+    daemon.wait_for_log("(CN=alpha) is not signed by a CA that this arbiter trusts");
     let mut client = env.after_starttls("alpha");
     client.stream.write_all(b"no hello of anybody").unwrap();
     // The server may reset the connection, because it has not read everything.
@@ -251,7 +251,7 @@ fn new_database_is_explained_to_old_nodes() {
     let stream = env.after_starttls("alpha").stream;
     let refused = Ssl::new(&context.build()).unwrap().connect(stream);
     assert!(refused.is_err());
-    let reason = "TLS handshake failed: the client rejected this server's certificate";
+    let reason = "TLS handshake failed: the client rejected this arbiter's certificate";
     daemon.wait_for_log(reason);
     let reply = env.ask("json history cluster \"alpha\"\n");
     let history: serde_json::Value = serde_json::from_str(&reply).unwrap();

@@ -70,7 +70,7 @@ fn failed_hook_is_shown_until_a_test_succeeds() {
     let report: Value = serde_json::from_str(&text).unwrap();
     Schema::strict().check(&report).unwrap();
     assert_eq!(code, 0, "{text}");
-    expect("doctor", "/mail has succeeded (event hook-test");
+    expect("doctor", "/mail succeeded (event hook-test");
 
     // A test shows the first result of a hook that asks for retries, and its output.
     let retried = "#!/bin/sh\n# corosync-hook: retry\necho No server.\necho Start it.\nexit 75\n";
@@ -82,5 +82,5 @@ fn failed_hook_is_shown_until_a_test_succeeds() {
 fn test_is_refused_if_hooks_are_off() {
     let programs = tempfile::tempdir().unwrap();
     let (text, code) = tool(&arbiter_with_hooks(programs.path(), ""), &["test-hooks"]);
-    assert!(code == 4 && text.contains("runs no hooks"), "{text}");
+    assert!(code == 4 && text.contains("Hooks are disabled"), "{text}");
 }

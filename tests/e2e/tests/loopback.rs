@@ -391,7 +391,8 @@ fn log_names_protocol_of_another_service() {
         let options = ["--set", host, "--set", &port];
         testbed.start_node(1, &[1, 2], &options).unwrap();
         testbed.send_event(1, "ring 1/4 sees 1 2").unwrap();
-        let text = format!("The server does not speak the qnetd protocol (looks like {protocol})");
+        let text =
+            format!("The remote service does not speak the qnetd protocol (looks like {protocol})");
         testbed
             .until(&text, |testbed| testbed.logs().contains(&text))
             .unwrap();

@@ -135,7 +135,7 @@ impl Tool<'_> {
             let says_why = code != 4
                 || shown
                     .stderr
-                    .contains(": This daemon does not support JSON: ");
+                    .contains(": This daemon does not support JSON, because ");
             let rejected = shown.code == Some(code) && is_line && says_why;
             ensure!(rejected, "{query} --json returns {shown:?}");
         }

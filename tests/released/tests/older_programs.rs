@@ -8,6 +8,7 @@
 use e2e::stage::{Programs, Signal, Testbed};
 use libqdevice::base::Millis;
 use libqdevice::io::clock;
+use libqdevice::report::judge;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -155,7 +156,7 @@ fn tools_understand_older_daemons() {
                 if tool == SERVER {
                     quorum_is_never_invented(&replies["json list"], &shown);
                 } else {
-                    health_is_added(&shown);
+                    health_is_added(&replies["json status"], &shown);
                 }
             }
         }
@@ -164,7 +165,7 @@ fn tools_understand_older_daemons() {
 }
 
 /// The check for Nagios needs the health, which older daemons do not send.
-fn health_is_added(shown: &Replies) {
+fn health_is_added(sent: &str, shown: &Replies) {
     let status: Value = serde_json::from_str(&shown["-s --json"]).unwrap();
     let health = &status["health"];
     assert_eq!(
@@ -172,7 +173,16 @@ fn health_is_added(shown: &Replies) {
         status["membership"][1] == 2,
         "{status}"
     );
-    assert!(shown["--explain"].starts_with(health["text"].as_str().unwrap()));
+    // The JSON keeps the wording of a daemon that sends its health. `--explain` always has today's wording.
+    let today = judge(&serde_json::from_str(sent).unwrap(), None)
+        .finding
+        .text;
+    let sent: Value = serde_json::from_str(sent).unwrap();
+    assert_eq!(
+        health["text"],
+        sent["health"]["text"].as_str().unwrap_or(&today)
+    );
+    assert!(shown["--explain"].starts_with(&today));
 }
 
 /// The first release does not report whether a node is quorate.

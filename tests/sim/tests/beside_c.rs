@@ -405,7 +405,7 @@ fn returning_node_names_another_server() {
     let is_told = |plan: &Plan| {
         let outcome = World::new(plan, Flaw::None).traced().run();
         let mut lines = outcome.trace.iter();
-        lines.any(|line| line.contains("another server gave it the vote"))
+        lines.any(|line| line.contains("previously used another arbiter"))
     };
     let mut variants = (0..20).map(|number| plan.variant(number));
     let plan = variants.find(is_told).expect("a waiting arbiter");

@@ -149,7 +149,7 @@ fn node_moves_to_configured_name_with_its_vote() {
         assert!(!has_lost_quorum(&outcome, 1), "{plan}");
         let lines = outcome.trace.iter();
         moves += lines
-            .filter(|line| line.contains("Connecting to that name"))
+            .filter(|line| line.contains("Reconnecting under that name"))
             .count();
     }
     assert!((1..=30).contains(&moves), "{moves} moves");

@@ -8,7 +8,8 @@ use sim::FaultKind::{
 use sim::{Fault, Flaw, Limit, Outcome, Plan, World};
 
 const EVER: u64 = u64::MAX;
-const RETURNS_VOTE: &str = "Too few servers back this node, so it returns the vote";
+const RETURNS_VOTE: &str =
+    "Too few arbiters are voting for this node, so it is releasing this arbiter's vote";
 
 /// A fault with its start and duration in milliseconds.
 type Timed = (u64, u64, FaultKind);

@@ -91,9 +91,11 @@ fn describe_results(hook: &str, results: &HookReport, tool: &str) -> Finding {
     match &run.error {
         Some(error) => {
             let remedy = match run.output {
-                Some(_) => format!("correct what the hook reports, and run {tool} test-hooks"),
+                Some(_) => {
+                    format!("fix the problem that the hook reports, and run {tool} test-hooks")
+                }
                 None => format!(
-                    "repair the hook, and run {tool} test-hooks. For our mail hook, journalctl -t corosync-mail shows the reason"
+                    "repair the hook, and run {tool} test-hooks. For the supplied email hook, journalctl -t corosync-mail shows the reason"
                 ),
             };
             Finding::warning(
@@ -104,9 +106,9 @@ fn describe_results(hook: &str, results: &HookReport, tool: &str) -> Finding {
         }
         // A relay can still reject a mail that the local server has accepted.
         None if run.event == EventKind::HookTest.name() => Finding::ok(format!(
-            "Hook {hook} has succeeded {details}. The test cannot see whether a message arrives, so check that yourself"
+            "Hook {hook} succeeded {details}. The test cannot tell whether a message was delivered, so check that yourself"
         )),
-        None => Finding::ok(format!("Hook {hook} has succeeded {details}")),
+        None => Finding::ok(format!("Hook {hook} succeeded {details}")),
     }
 }
 

@@ -137,7 +137,7 @@ pub fn check_options(
     Some(Finding::error(
         Code::OptionsInvalid,
         format!(
-            "{name} does not start with its options: {}",
+            "{name} cannot start with its configured options: {}",
             reason.replace(char::is_control, " ").trim_end_matches('.')
         ),
         by_hand(format!(
@@ -152,9 +152,9 @@ pub fn check_pending_options(daemon: Source<'_>, name: &'static str) -> Option<F
     let pending = DaemonOptions::pending(daemon, name)?;
     Some(Finding::warning(
         Code::RestartDaemon,
-        format!("{name} gets other options at its next start: {pending}"),
+        format!("{name} will use different options the next time it starts: {pending}"),
         by_hand(format!(
-            "undo this edit of {}. If you want it, run systemctl restart {name}, then run this command again",
+            "undo this change to {}. To keep the change, run systemctl restart {name}, then run this command again",
             options_file(name)
         )),
     ))
@@ -169,7 +169,7 @@ pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
     Some(Finding::warning(
         Code::OptionsReplaced,
         format!(
-            "{etc}/sysconfig/{name} replaces the options in {etc}/default/{name}, and lacks: {lost}"
+            "{etc}/sysconfig/{name} overrides the options in {etc}/default/{name} and omits the following: {lost}"
         ),
         by_hand(format!(
             "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
@@ -199,7 +199,11 @@ mod tests {
         let replaced = write("sysconfig", "-p7");
         let repeated = write("sysconfig", "-s req -d -p 7");
         assert_eq!((alone, repeated), (None, None));
-        assert!(replaced.unwrap().ends_with("and lacks: -s req"));
+        assert!(
+            replaced
+                .unwrap()
+                .ends_with("and omits the following: -s req")
+        );
     }
 
     #[test]

@@ -26,11 +26,11 @@ pub fn check_late_sources() -> Option<Finding> {
         Finding::warning(
             Code::CheckFailed,
             format!(
-                "Some checks were not made, because there was no answer in time from: {}",
+                "Some checks were skipped, because the following timed out: {}",
                 sources.join("; ")
             ),
             by_hand(
-                "run this command again. If the answer stays away, find out why that source hangs",
+                "run this command again. If it keeps timing out, find out why that source is not responding",
             ),
         )
     })
@@ -55,7 +55,7 @@ pub fn is_stopped(fault: &Failed) -> bool {
 pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
     if let Failed::NoJson = fault {
         return Finding::ok(format!(
-            "{daemon} is running. It is the C program: see {daemon}-tool -s for its state"
+            "{daemon} is running, but it is the C version. Use {daemon}-tool -s to see its state"
         ));
     }
     let supervisor = Supervisor::find();
@@ -80,7 +80,7 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
         Code::CheckFailed,
         format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
         by_hand(format!(
-            "run {} to see whether the daemon hangs or has failed",
+            "run {} to see whether the daemon has hung or failed",
             supervisor.log_command("-u", daemon)
         )),
     )

@@ -37,7 +37,7 @@ pub fn blocks(family: Family, port: u16) -> Option<Problem> {
         // The package firewalld of Debian 12 does not install nft.
         None if firewall.has_firewalld => Some(Problem::by_hand(
             format!(
-                "firewalld may block port {port}. Its rules cannot be read without the program nft"
+                "firewalld may be blocking port {port}. Its rules cannot be read without the nft program"
             ),
             firewalld_fix(family, port),
         )),
@@ -110,16 +110,17 @@ impl Firewall {
         }
         let finding = match first(Outcome::Unknown) {
             None => Finding::ok(format!(
-                "The firewall of this host does not block port {port}{over}"
+                "The firewall on this host does not block port {port}{over}"
             )),
             Some(_) if has_nodes() => Finding::ok(format!(
-                "The nodes are connected to port {port}. Only the doctor of a node tests whether the firewall lets it connect again"
+                "The nodes are connected to port {port}. To test whether the firewall would let a node reconnect, use the \
+                 doctor command on that node"
             )),
             Some((Chain { table, name, .. }, _)) => Finding::warning(
                 Code::CheckFailed,
                 format!(
-                    "The firewall may block port {port}{over} for the nodes: chain {name} of table {table} accepts only some \
-                     connections, and not all nodes are connected"
+                    "The firewall may be blocking port {port}{over} for the nodes: chain {name} of table {table} accepts only \
+                     some connections, and not all nodes are connected"
                 ),
                 by_hand(format!(
                     "run corosync-qdevice-tool doctor on a node. If it cannot connect, {}",
@@ -138,7 +139,8 @@ impl Firewall {
             .any(|chain| chain.name.starts_with("ufw-") || chain.name.starts_with("ufw6-"));
         let by_iptables = |program| {
             format!(
-                "run {program} -I {chain} -s ADDRESS -p tcp --dport {port} -j ACCEPT, {EACH_NODE}, and save the rules for the next boot"
+                "run {program} -I {chain} -s ADDRESS -p tcp --dport {port} -j ACCEPT, {EACH_NODE}, and save the rules so that \
+                 they survive a reboot"
             )
         };
         if self.has_firewalld {
@@ -165,7 +167,7 @@ fn firewalld_fix(family: Family, port: u16) -> String {
     )
 }
 
-const EACH_NODE: &str = "once with the address of each node";
+const EACH_NODE: &str = "once for each node's address";
 
 /// Prefix of the tables that only `iptables-legacy` shows.
 const LEGACY: &str = "legacy";

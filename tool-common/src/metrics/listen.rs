@@ -45,7 +45,7 @@ fn answer(stream: &TcpStream, metrics: &Metrics<'_>) -> io::Result<()> {
         Request::NotGet => (
             "405 Method Not Allowed",
             TEXT,
-            "Only GET is served\n".to_owned(),
+            "Only GET is supported\n".to_owned(),
         ),
     };
     let mut stream = stream;

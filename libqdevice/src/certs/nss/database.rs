@@ -55,7 +55,7 @@ impl Database {
                     if was_locked {
                         return Err(CertError::Busy { dir });
                     }
-                    let reason = "NSS cannot open the database, and no other process has locked it. It is \
+                    let reason = "NSS cannot open the database, although no other process has locked it. It is \
                                   probably damaged";
                     let (path, reason) = (dir, reason.to_owned());
                     return Err(CertError::File { path, reason });

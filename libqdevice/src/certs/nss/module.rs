@@ -76,7 +76,7 @@ impl Softoken {
     pub(super) fn slot(&self) -> Result<Slot, CertError> {
         self.context
             .get_slots_with_token()
-            .map_err(nss_error("listing the slots of NSS"))?
+            .map_err(nss_error("listing the NSS slots"))?
             .into_iter()
             .find(|slot| slot.id() != 1)
             .ok_or(CertError::Unsupported(

@@ -69,5 +69,5 @@ fn damage(bytes: &[u8]) -> Option<String> {
     }
     let is_blank = |page: &&[u8]| page.iter().all(|byte| *byte == 0);
     let blank = bytes.chunks(page_size).take(pages).filter(is_blank).count();
-    (blank > free_pages).then(|| "parts of it are overwritten with zeros".to_owned())
+    (blank > free_pages).then(|| "parts of it have been overwritten with zeros".to_owned())
 }

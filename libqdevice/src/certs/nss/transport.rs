@@ -134,7 +134,7 @@ impl Database {
         if let Attribute::Value(copy) = &mut template[0] {
             copy.zeroize();
         }
-        let handle = handle.map_err(nss_error("giving NSS a transport key"))?;
+        let handle = handle.map_err(nss_error("passing a transport key to NSS"))?;
         Ok(TransportKey { handle, secret })
     }
 

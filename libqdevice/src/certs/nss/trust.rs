@@ -74,7 +74,10 @@ impl Database {
             client: TRUSTED_DELEGATOR,
             other,
         };
-        self.create_object(&trust_object(certificate, flags)?, "trusting the authority")
+        self.create_object(
+            &trust_object(certificate, flags)?,
+            "marking the CA as trusted",
+        )
     }
 }
 

@@ -8,8 +8,8 @@ use crate::base::Millis;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum ConfigFault {
     #[error(
-        "Can't read quorum.device.model cmap key. Fix: add section device to section quorum of corosync.conf on every \
-         node, then run corosync-cfgtool -R. corosync-qdevice(8) has an example"
+        "Can't read quorum.device.model cmap key. Fix: add a device section to the quorum section of corosync.conf on every \
+         node, then run corosync-cfgtool -R. See corosync-qdevice(8) for an example"
     )]
     NoModel,
     #[error("Configured device model {0} is not supported.")]
@@ -27,8 +27,8 @@ pub enum ConfigFault {
     #[error("{0} value is not valid.")]
     NotValid(&'static str),
     #[error(
-        "With more_hosts, set quorum.device.net.force_ip_version to any, ipv4 or ipv6. That stops daemons which would use \
-         only the first server."
+        "When using more_hosts, set quorum.device.net.force_ip_version to any, ipv4 or ipv6. These values prevent daemons that \
+         would use only the first arbiter from starting."
     )]
     NoIpVersionWord,
     #[error("No configured nodes found - configuration without node list is not supported")]
@@ -47,7 +47,7 @@ pub enum ConfigFault {
     #[error("Qdevice net daemon address is not defined (quorum.device.net.host)")]
     NoHost,
     #[error(
-        "quorum.device.net.host must name each server once. Separate several names with commas"
+        "quorum.device.net.host must list each arbiter exactly once. Separate multiple names with commas"
     )]
     BadServerList,
     #[error("quorum.device.net.port must be in range 1-65535")]
@@ -67,7 +67,7 @@ pub enum ConfigFault {
     BadIpVersion,
     /// One of the others, for a value that contains a comment.
     #[error(
-        "{}. The value is \"{}\": a comment needs a line of its own",
+        "{}. The value is \"{}\": comments must be on a line of their own",
         .fault.to_string().trim_end_matches('.'),
         .value.escape_debug()
     )]

@@ -253,8 +253,7 @@ mod tests {
     fn blank_command_is_kept_and_logged() {
         let (plan, notices) = plan(&[("mode", "on".into()), ("exec_a", " \t".into())]);
         assert_eq!(plan.unwrap().mode, HeuristicsMode::On);
-        let text = "quorum.device.heuristics.exec_a is empty, so heuristics always fail. \
-                    Set a command or remove the key.";
+        let text = "quorum.device.heuristics.exec_a is empty, so the heuristics will always fail. Set a command or remove the key.";
         assert_eq!(notices, [text]);
     }
 

@@ -452,18 +452,19 @@ pub(super) mod tests {
             (
                 "port",
                 "5403 # default",
-                "quorum.device.net.port must be in range 1-65535. The value is \"5403 # default\": a comment needs a line of its own",
+                "quorum.device.net.port must be in range 1-65535. The value is \"5403 # default\": comments must be on a line \
+                 of their own",
             ),
             (
                 "tls",
                 "on # x",
-                "quorum.device.net.tls value is not valid. The value is \"on # x\": a comment needs a line of its own",
+                "quorum.device.net.tls value is not valid. The value is \"on # x\": comments must be on a line of their own",
             ),
             (
                 "connect_timeout",
                 "8 # s",
-                "connect_timeout must be valid number in range <1000,120000>. The value is \"8 # s\": a comment needs a line of \
-                 its own",
+                "connect_timeout must be valid number in range <1000,120000>. The value is \"8 # s\": comments must be on a \
+                 line of their own",
             ),
         ] {
             assert_eq!(with(key, value).unwrap_err().to_string(), expected);

@@ -9,29 +9,31 @@ settings! {
     pub struct QdeviceSettings {
         /// Lock file, which contains the process id.
         lock_file: String = "/var/run/corosync-qdevice/corosync-qdevice.pid".into();
-        /// Socket of corosync-qdevice-tool.
+        /// Socket that corosync-qdevice-tool connects to.
         local_socket_file: String = "/var/run/corosync-qdevice/corosync-qdevice.sock".into();
-        /// Umask for creating the local socket, in octal; empty keeps the umask of the process.
+        /// Umask for creating the local socket, in octal. If empty, the umask of the process is used.
         local_socket_umask: Option<Umask> = None;
-        /// Group of the local socket, by name or number; empty or -1 keeps the default group.
+        /// Group of the local socket, by name or number. If empty or -1, the default group is used.
         local_socket_gid: Option<Group> = None;
         /// Backlog of the local socket, as for listen(2).
         local_socket_backlog: u32 = 10, 1..=INT_MAX;
         /// Number of retries, one per second, while corosync is not ready.
         max_cs_try_again: u32 = 10, 1..=INT_MAX;
-        /// File with the ids of the servers that gave this node the vote. Empty disables it: a change of the arbiter can then cause split brain, as with C. Not in the C program.
+        /// File that records the ids of the arbiters that have given this node the vote. An empty value disables the file,
+        /// in which case replacing the arbiter can cause split brain, as it can with the C version. Not available in the C
+        /// version.
         server_file: String = "/var/lib/corosync/qdevice-servers.json".into();
         /// Name of the device in votequorum.
         votequorum_device_name: String = "Qdevice".into();
-        /// Maximum number of connected tools; 0 means no limit.
+        /// Maximum number of simultaneous connections to the local socket, or 0 for no limit.
         ipc_max_clients: u64 = 10, 0..=LLONG_MAX;
         /// Largest command accepted on the local socket, in bytes.
         ipc_max_receive_size: u64 = 4096, 1024..=LLONG_MAX;
         /// Largest reply sent on the local socket, in bytes.
         ipc_max_send_size: u64 = 65_536, 1024..=LLONG_MAX;
-        /// Accepted for compatibility with the C program, without effect.
+        /// Accepted for compatibility with the C version, but has no effect.
         heuristics_ipc_max_send_buffers: u64 = 128, 10..=LLONG_MAX;
-        /// Accepted for compatibility with the C program, without effect.
+        /// Accepted for compatibility with the C version, but has no effect.
         heuristics_ipc_max_send_receive_size: u64 = 4096, 1024..=LLONG_MAX;
         /// Shortest heuristics timeout that can be configured, in milliseconds.
         heuristics_min_timeout: Millis = Millis(1000), 250..=u32::MAX;
@@ -45,23 +47,23 @@ settings! {
         heuristics_max_execs: u64 = 32, 1..=LLONG_MAX;
         /// Whether to search for heuristics commands in PATH.
         heuristics_use_execvp: bool = false;
-        /// Maximum number of heuristics processes at the same time.
+        /// Maximum number of heuristics processes that can run at the same time.
         heuristics_max_processes: u64 = 160, 1..=LLONG_MAX;
         /// Time between SIGTERM and SIGKILL for heuristics processes, in milliseconds.
         heuristics_kill_list_interval: Millis = Millis(5000), 250..=u32::MAX;
         /// Directory of the NSS database.
         net_nss_db_dir: String = "/etc/corosync/qdevice/net/nssdb".into();
-        /// Largest message accepted before the server has announced its limits, in bytes.
+        /// Largest message accepted before the arbiter has announced its limits, in bytes.
         net_initial_msg_receive_size: u64 = 32_768, 16..=LLONG_MAX;
-        /// Largest message sent before the server has announced its limits, in bytes.
+        /// Largest message sent before the arbiter has announced its limits, in bytes.
         net_initial_msg_send_size: u64 = 32_768, 16..=LLONG_MAX;
-        /// Smallest limit for requests that a server may announce, in bytes.
+        /// Smallest request size limit that an arbiter may announce, in bytes.
         net_min_msg_send_size: u64 = 32_768, 16..=LLONG_MAX;
-        /// Largest limit for replies that a server may announce, in bytes.
+        /// Largest reply size limit that an arbiter may announce, in bytes.
         net_max_msg_receive_size: u64 = 16_777_216, 16..=LLONG_MAX;
-        /// Maximum number of messages queued for the server.
+        /// Maximum number of messages queued for the arbiter.
         net_max_send_buffers: u64 = 10, 2..=LLONG_MAX;
-        /// Name in the server's certificate.
+        /// Name expected in the arbiter's certificate.
         net_nss_qnetd_cn: String = "Qnetd Server".into();
         /// Nickname of the cluster's certificate in the NSS database.
         net_nss_client_cert_nickname: String = "Cluster Cert".into();
@@ -69,11 +71,12 @@ settings! {
         net_heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest heartbeat interval, in milliseconds. Ignored if it is too short for quorum.device.timeout.
         net_heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
-        /// Whether to use a short heartbeat while all nodes are members. Not in the C program.
+        /// Whether to use a short heartbeat interval while all nodes are in the cluster. Not available in the C version.
         net_adaptive_heartbeat: bool = true;
-        /// Short heartbeat, in milliseconds. It makes failover faster, but shorter outages then stop the service. With auto it is
-        /// short only if corosync would not wait for the server otherwise. A value between 0.7 and 0.8 times
-        /// quorum.device.timeout is lowered to the former. Not in the C program.
+        /// Length of the short heartbeat interval, in milliseconds. A lower value speeds up failover, but also means that
+        /// briefer outages can stop services. With auto, the interval is shortened only if corosync would otherwise not wait
+        /// long enough for the arbiter. Values between 0.7 and 0.8 times quorum.device.timeout are rounded down to 0.7 times
+        /// that timeout. Not available in the C version.
         net_adaptive_heartbeat_interval: Option<Millis> = None, 500..=u32::MAX;
         /// Shortest connect timeout that can be configured, in milliseconds.
         net_min_connect_timeout: Millis = Millis(1000), 1..=u32::MAX;
@@ -84,13 +87,14 @@ settings! {
         /// Whether votequorum prefers the partition with the device's vote: on, off, or as the model
         /// requires.
         master_wins: MasterWins = MasterWins::Model;
-        /// Whether to publish the node on the system bus. Not in the C program.
+        /// Whether to publish the node on the system bus. Not available in the C version.
         dbus: bool = true;
-        /// Program, or directory of programs, to run for every event; empty runs none. Not in the C program.
+        /// Program, or directory of programs, to run for every event. An empty value disables hooks. Not available in the C
+        /// version.
         event_hook: String = "/etc/corosync/qdevice/hooks.d".into();
-        /// User that hooks run as. Not in the C program.
+        /// User that hooks run as. Not available in the C version.
         event_hook_user: String = "nobody".into();
-        /// Time limit for a hook, in milliseconds. Not in the C program.
+        /// Time limit for a hook, in milliseconds. Not available in the C version.
         event_hook_timeout: Millis = Millis(10_000), 100..=3_600_000;
     }
     deprecated: [];

@@ -15,7 +15,7 @@ pub enum Notice {
     HeuristicsKept,
     #[error("Keeping the previous timeouts and heuristics settings.")]
     TimeoutsKept,
-    #[error("Restart corosync-qdevice to apply the changes of {}", .keys.join(", "))]
+    #[error("Restart corosync-qdevice to apply the changes to {}", .keys.join(", "))]
     RestartNeeded { keys: Vec<String> },
     #[error("No valid heuristics execs defined. Disabling heuristics.")]
     NoHeuristicsExecs,
@@ -25,7 +25,7 @@ pub enum Notice {
     ExecNotText { key: String },
     #[error("{key} key is not correct heuristics exec name. Ignoring")]
     BadExecName { key: String },
-    #[error("{key} is empty, so heuristics always fail. Set a command or remove the key.")]
+    #[error("{key} is empty, so the heuristics will always fail. Set a command or remove the key.")]
     EmptyExec { key: String },
     /// A debug key under `logging.` has an invalid value.
     #[error("{0}")]
@@ -35,7 +35,7 @@ pub enum Notice {
     #[error("Heartbeat interval too big {}. Adjusting to {}.", .interval.0, .used.0)]
     HeartbeatTooBig { interval: Millis, used: Millis },
     #[error(
-        "{} servers are not safer than {}, because more than half of them must back the vote. Use 3 or 5",
+        "{} arbiters are no safer than {}, because a node needs the votes of more than half of them. Use 3 or 5",
         .0,
         .0 - 1
     )]
@@ -49,8 +49,8 @@ pub enum Notice {
     #[error("{0}")]
     ConnectFailed(LinkFault),
     #[error(
-        "The server does not support TLS: anybody on the network can read and forge votes. \
-         Set quorum.device.net.tls to required to reject such a server, or to off to accept it"
+        "The arbiter does not support TLS, so anyone on the network can read and forge votes. Set quorum.device.net.tls to \
+         required to reject unencrypted connections, or to off to accept them"
     )]
     NotEncrypted,
     /// The server has accepted this node.
@@ -67,7 +67,7 @@ pub enum Notice {
     Hint(&'static str),
     #[error("Sleeping for {} ms before reconnect", .0.0)]
     Sleeping(Millis),
-    #[error("Keeping the vote for up to {} ms, until the server is back", .0.0)]
+    #[error("Keeping the vote for up to {} ms while waiting for the arbiter to return", .0.0)]
     VoteKept(Millis),
     #[error("Vote changed from {} to {}{}", .from.as_str(), .to.as_str(), in_brackets(*.ring))]
     VoteChanged {
@@ -78,7 +78,7 @@ pub enum Notice {
     },
     /// The combined decision of several servers has changed.
     #[error(
-        "{} the vote: {backing} of {servers} servers back it",
+        "{} the vote: granted by {backing} of {servers} arbiters",
         if *.cast { "Casting" } else { "Withdrawing" }
     )]
     ServersBack {
@@ -88,38 +88,41 @@ pub enum Notice {
         cast: bool,
     },
     #[error(
-        "An administrator has forced the quorum. Casting the vote in {} ms, when the leases of the absent nodes must have ended",
+        "An administrator has forced quorum. The vote will be cast in {} ms, once the leases of the absent nodes are certain to \
+         have expired",
         .0.0
     )]
     ForcePending(Millis),
     #[error(
-        "Casting the vote without an arbiter (ring {0}). The absent nodes must stay off until they can reach this one"
+        "Casting the vote without an arbiter (ring {0}). The absent nodes must stay powered off until they can reach this node"
     )]
     ForceCast(RingId),
-    #[error("The quorum is no longer forced, because {}", .why.clause())]
+    #[error("Quorum is no longer forced, because {}", .why.clause())]
     ForceEnded { ring: RingId, why: ForcedEnd },
-    #[error("The nodes count the same arbiters, so this one no longer holds its vote back")]
+    #[error("The nodes now use the same arbiters, so this node is no longer withholding its vote")]
     JoiningEnded,
     #[error("Vote {} is for old ring {ring}. Ignoring", .vote.as_str())]
     VoteForOldRing { vote: Vote, ring: RingId },
     #[error(
-        "The server rejected the short heartbeat, so the configured one stays. Its setting \
-         heartbeat_interval_min is above this node's net_adaptive_heartbeat_interval"
+        "The arbiter rejected the short heartbeat interval, because its heartbeat_interval_min is higher than this node's \
+         net_adaptive_heartbeat_interval. Keeping the configured interval"
     )]
     HeartbeatRefused,
     #[error(
-        "The server needs {round_trip} ms to reply. Using a heartbeat of {} ms until it is faster, which also delays a failover",
+        "The arbiter is taking {round_trip} ms to reply. Using a heartbeat of {} ms until it responds faster, so a failover \
+         will also take longer",
         .heartbeat.0
     )]
     SlowLink { round_trip: u64, heartbeat: Millis },
     #[error(
-        "The server rejected the heartbeat for a slow link, so its replies may come too late for the vote. \
-         Fix: raise the setting heartbeat_interval_max of corosync-qnetd"
+        "The arbiter rejected the heartbeat interval needed for this slow link, so its replies may arrive too late for the vote \
+         to be cast. Fix: increase the heartbeat_interval_max setting of corosync-qnetd"
     )]
     SlowHeartbeatRefused,
     #[error(
-        "The server rejected the heartbeat for the new quorum.device.timeout. A kill of this daemon can now cause split brain, \
-         and its next connection fails. Fix: raise the setting heartbeat_interval_max of corosync-qnetd to {} or more",
+        "The arbiter rejected the heartbeat interval needed for the new quorum.device.timeout. Killing this daemon can now \
+         cause split brain, and its next connection attempt will fail. Fix: increase the heartbeat_interval_max setting of \
+         corosync-qnetd to {} or more",
         .0.0
     )]
     UsualHeartbeatRefused(Millis),

@@ -123,8 +123,7 @@ fn changes_that_need_restart_are_logged_once() {
     assert_eq!(
         notices,
         [
-            "Restart corosync-qdevice to apply the changes of quorum.device.net.host, \
-             quorum.device.net.port"
+            "Restart corosync-qdevice to apply the changes to quorum.device.net.host, quorum.device.net.port"
         ]
     );
     reload(&mut bench, with_keys(&[(host, "a"), (port, "5403")]));

@@ -197,7 +197,7 @@ impl Wording for ClusterView<'_> {
             Problem::NodeStopped(_) => "keeps shutting down",
             Problem::NodeApart(_) => "keeps losing the connection to this arbiter",
             Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_) => {
-                "keeps losing the vote or the quorum"
+                "keeps losing the vote or quorum"
             }
         };
         predicate.to_owned()
@@ -255,7 +255,7 @@ impl Wording for ClusterView<'_> {
         match (quorate.len(), report.nodes.len() + missing.len()) {
             (0, _) if missing.is_empty() => "No node may run services".to_owned(),
             (0, _) => format!(
-                "The connected nodes must not run services, and this arbiter cannot tell whether they run on {}",
+                "The connected nodes must not run services, and this arbiter cannot tell whether the services are running on {}",
                 self.list(missing)
             ),
             (1, 2) if self.nodes().all(|node| node.membership.len() == 2) => {
@@ -263,7 +263,8 @@ impl Wording for ClusterView<'_> {
             }
             (1, 2) => format!("{who} has quorum, but can lose it if {who} or this arbiter fails"),
             _ => format!(
-                "The cluster has quorum on {who}, where corosync-qdevice-tool status shows whether it survives another failure"
+                "The cluster has quorum on {who}. Run corosync-qdevice-tool status there to see whether it would survive \
+                 another failure"
             ),
         }
     }

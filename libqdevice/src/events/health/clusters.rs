@@ -238,7 +238,7 @@ impl ClusterHealth {
             .get(&name)
             .is_some_and(|loss| loss.forget_at <= now)
         {
-            let why = "No node has connected for a week, so this arbiter forgets the cluster";
+            let why = "No node has connected for a week, so this arbiter has stopped tracking the cluster";
             return self.remove(&name)?.last_event(&name, why);
         }
         let event = self.check(now, &name, report_of(&name).as_ref());

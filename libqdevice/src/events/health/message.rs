@@ -146,7 +146,7 @@ fn describe(
     let news = raised.iter().chain(&cleared);
     let mut sentences: Vec<String> = news.clone().map(|one| sentence(&one.text())).collect();
     if let minutes @ 2.. = announcement.quiet_minutes {
-        sentences.push(format!("The recovery was {minutes} minutes ago, and this message was held in case the problem returned"));
+        sentences.push(format!("The problem cleared {minutes} minutes ago, but this message was held back in case it returned"));
     }
     if announcement.has_restarted {
         sentences.push("This host or its daemon has restarted since the last message".to_owned());
@@ -193,7 +193,7 @@ pub(super) fn unstable_finding<'a>(
         .collect();
     let statements = alarms(&problems, wording);
     let fix = by_hand(statements.first()?.advice(wording))
-        .or("This warning ends after four minutes without a failure");
+        .or("This warning clears after four minutes without a failure");
     let text = sentence(&joined(&statements));
     Some(Finding::warning(Code::Unstable, text, fix))
 }

@@ -290,7 +290,7 @@ impl Wording for NodeView<'_> {
                     "{stops}. The arbiter has not chosen {own}, so they may be running on {absent}"
                 )
             } else {
-                format!("{stops}, and it cannot tell whether they run on {absent}")
+                format!("{stops}, and it cannot tell whether they are running on {absent}")
             };
         }
         let holder = if absent.is_empty() {
@@ -301,7 +301,7 @@ impl Wording for NodeView<'_> {
         match self.critical_hosts() {
             Some(hosts) => format!("{holder} has quorum, but can lose it if {hosts} fails"),
             None => format!(
-                "{holder} has quorum, and corosync-qdevice-tool status shows whether it survives another failure"
+                "{holder} has quorum. Run corosync-qdevice-tool status to see whether it would survive another failure"
             ),
         }
     }

@@ -61,7 +61,7 @@ async fn reply_to(
             Answer::Piece(piece) => piece,
             Answer::Lines(lines) => {
                 let Ok(place) = places.watching.try_acquire() else {
-                    let full = Reply::error("Too many tools are watching already");
+                    let full = Reply::error("Too many clients are already watching events");
                     send(stream, full, limit).await;
                     return None;
                 };

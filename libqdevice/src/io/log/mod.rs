@@ -86,7 +86,7 @@ impl Log {
             // Stderr is still open at this time. If writing to it fails too, no output is left.
             let _ = writeln!(
                 io::stderr(),
-                "{ident}: neither journald nor syslog is running; log lines are lost until one starts"
+                "{ident}: neither journald nor syslog is running; log messages will be lost until one of them starts"
             );
         }
 

@@ -39,7 +39,7 @@ pub async fn authorize(call: &Call, action: &str) -> fdo::Result<()> {
     match ask_polkit(connection, sender.as_str(), action, flags).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(denied("not authorized by polkit")),
-        Err(error) => Err(denied(&format!("polkit does not answer: {error}"))),
+        Err(error) => Err(denied(&format!("polkit is not responding: {error}"))),
     }
 }
 

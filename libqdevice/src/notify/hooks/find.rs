@@ -106,7 +106,8 @@ impl Found {
         if is_leftover(&name) {
             if let Ok(Some(Kind::Program)) = look(entry, owner) {
                 self.skipped.push(format!(
-                    "Not running hook {}: its name is that of a backup or a disabled hook. Fix: rename it to run it",
+                    "Not running hook {}: its name looks like that of a backup file or a disabled hook. Fix: rename the file if \
+                     you want it to run",
                     entry.display()
                 ));
             }
@@ -146,7 +147,7 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
     }
     let path = shell_word(&path.to_string_lossy());
     Err(Refusal::new(
-        format!("Cannot run hooks from {path}: it must be owned and writable by root only"),
+        format!("Cannot run hooks from {path}: it must be owned by root and writable only by root"),
         Some(format!("chown root:root {path}; chmod go-w {path}")),
     ))
 }

@@ -64,15 +64,14 @@ impl HookControl {
     pub fn test(&self, source: Source, question: Question) {
         let (why, (_, question)) = match self.tests.try_send((source, question)) {
             Ok(()) => return,
-            Err(mpsc::error::TrySendError::Full(test)) => ("Another test is waiting", test),
+            Err(mpsc::error::TrySendError::Full(test)) => ("Another test is already pending", test),
             Err(mpsc::error::TrySendError::Closed(test)) => (NO_THREAD, test),
         };
         question.answer(Reply::error(why), Then::Close);
     }
 }
 
-const NO_THREAD: &str =
-    "The daemon runs no hooks: its setting event_hook is empty, or its log has another reason";
+const NO_THREAD: &str = "Hooks are disabled in the daemon. Either the event_hook setting is empty, or you will find the reason in the daemon's log";
 
 /// Starts the thread that runs the hooks. Logs an error if this fails. An empty path disables
 /// hooks.

@@ -83,7 +83,7 @@ impl Worker {
             }
             while let Some(record) = self.backlog.give_up(clock::now()) {
                 self.log_loss(&format!(
-                    "keeps failing, so it misses this event: {}",
+                    "keeps failing, so this event was not delivered to it: {}",
                     record.event
                 ));
             }

@@ -251,8 +251,7 @@ fn rejects_hooks_writable_by_others() {
     assert_eq!(
         refused.iter().map(ToString::to_string).collect::<Vec<_>>(),
         [format!(
-            "Cannot run hooks from {0}: it must be owned and writable by root only. \
-             Fix: chown root:root {0}; chmod go-w {0}",
+            "Cannot run hooks from {0}: it must be owned by root and writable only by root. Fix: chown root:root {0}; chmod go-w {0}",
             bad.display()
         )]
     );

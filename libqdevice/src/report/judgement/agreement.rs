@@ -10,8 +10,8 @@ use crate::report::health::HealthState;
 use crate::report::phrases::{sentence, set_arbiters, verb};
 
 /// Fix for a name that leads two nodes to different servers.
-pub(super) const USE_ONE_SERVER: &str = "let the name of each arbiter lead to the same machine on all nodes, in /etc/hosts or \
-    DNS. Then run systemctl restart corosync-qdevice on the nodes for which it has changed";
+pub(super) const USE_ONE_SERVER: &str = "make sure that each arbiter's name resolves to the same machine on all nodes (check \
+    /etc/hosts and DNS). Then run systemctl restart corosync-qdevice on the nodes where the address has changed";
 
 impl Case<'_> {
     /// Finds a device that waits after `join`. A full disk or a lost arbiter has its own rule.
@@ -39,15 +39,17 @@ impl Case<'_> {
             let remedy = if !elsewhere.is_empty() {
                 USE_ONE_SERVER.to_owned()
             } else if differing.is_empty() {
-                format!("wait some seconds. If it lasts, run corosync-qdevice-tool doctor on {who}")
+                format!(
+                    "wait a few seconds. If the problem persists, run corosync-qdevice-tool doctor on {who}"
+                )
             } else {
                 format!(
-                    "wait some seconds. If it lasts, {}",
+                    "wait a few seconds. If the problem persists, {}",
                     self.use_own_names(&differing)
                 )
             };
             let text = format!(
-                "The device casts no vote until all nodes count the same arbiters. It waits for {who}"
+                "The device will not vote until all nodes use the same arbiters. It is waiting for {who}"
             );
             Finding::warning(Code::Joining, text, by_hand(remedy))
         };
@@ -57,17 +59,18 @@ impl Case<'_> {
     fn not_joined(&self, nodes: &[NodeId]) -> Finding {
         let who = self.nodes(nodes);
         let mut remedy = format!(
-            "run corosync-qdevice-tool join TOKEN on {who}, with the token that this node has used. If you have used \
-             arbiters set here, use that instead"
+            "run corosync-qdevice-tool join TOKEN on {who}, using the same token as on this node. If you configured this node \
+             with the arbiters set command, use that command instead"
         );
         if nodes.iter().all(|node| self.absent.contains(node)) {
             remedy.push_str(
-                ". If corosync already runs there, repair the network between the nodes. To go on while a node is off, switch \
-                 any earlier arbiter off, and run corosync-qdevice-tool join --take-over here",
+                ". If corosync is already running there, repair the network between the nodes. To continue while a node is \
+                 powered off, shut down any previous arbiter and run corosync-qdevice-tool join --take-over here",
             );
         }
-        let text =
-            format!("The device casts no vote until all nodes have joined. It waits for {who}");
+        let text = format!(
+            "The device will not vote until all nodes have joined. It is waiting for {who}"
+        );
         Finding::warning(Code::Joining, text, by_hand(remedy))
     }
 
@@ -78,7 +81,7 @@ impl Case<'_> {
             return None;
         }
         let text = format!(
-            "{} {} the arbiter by another name than this node, so the nodes have not agreed on it",
+            "{} {} the arbiter by a different name than this node does, so the nodes have not agreed on an arbiter",
             sentence(&self.nodes(others)),
             verb(others, "calls", "call"),
         );

@@ -20,11 +20,11 @@ impl Case<'_> {
         let finding = Finding::error(
             Code::EarlierServer,
             format!(
-                "{hosts} replaces another arbiter, so it waits for all nodes. But {}",
+                "{hosts} is replacing another arbiter and has to wait for all nodes, but {}",
                 self.down()
             ),
             by_hand(format!(
-                "{}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}",
+                "{}. Alternatively, if the previous arbiter is no longer running, {TAKE_OVER}",
                 self.start_absent()
             )),
         );
@@ -50,12 +50,13 @@ impl Case<'_> {
         let finding = Finding::error(
             Code::ChangingArbiters,
             format!(
-                "The other nodes use {agreed}, but corosync.conf of this node names {own}. This node is connected to neither"
+                "The other nodes use {agreed}, but corosync.conf on this node specifies {own}. This node is not connected to \
+                 either of them"
             ),
             by_hand(format!(
                 "if the arbiter was replaced while this node was down, leave {own} off. Run corosync-qnetd-tool token --add \
-                 CLUSTER on {agreed}, and the command that it prints on this node. If {own} is the new arbiter, start \
-                 corosync-qnetd there, or repair the network to it"
+                 CLUSTER on {agreed}, then run the printed command on this node. If {own} is the new arbiter, start \
+                 corosync-qnetd there or repair the network connection to it"
             )),
         );
         Some((HealthState::NoArbiter, finding))
@@ -67,19 +68,22 @@ impl Case<'_> {
         let state = if old == new {
             let uncounted = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
             let other = if uncounted.is_empty() { new } else { uncounted };
-            format!("The vote of {other} does not count, because it has another CA than before")
+            format!("The vote from {other} is being ignored, because its CA has changed")
         } else if self.reaches_agreed() {
-            format!("The nodes count the vote of {old}, not yet of {new} as in corosync.conf")
+            format!("The nodes are still using {old}, although corosync.conf specifies {new}")
         } else {
             format!(
-                "The vote of {new} does not count yet, and the earlier arbiter {old} does not answer"
+                "The vote from {new} is not in use yet, and the previous arbiter {old} is not responding"
             )
         };
         let (obstacle, mut remedy) = self.obstacle(change);
         if let (Some(_), Ok(())) = (&obstacle, self.check_take_over()) {
-            remedy = format!("{remedy}. Or, if the earlier arbiter no longer runs, {TAKE_OVER}");
+            remedy = format!(
+                "{remedy}. Alternatively, if the previous arbiter is no longer running, {TAKE_OVER}"
+            );
         }
-        let obstacle = obstacle.map(|text| format!(". All nodes must agree, but {text}"));
+        let obstacle =
+            obstacle.map(|text| format!(". All nodes must agree to the change, but {text}"));
         Finding::error(code, state + &obstacle.unwrap_or_default(), by_hand(remedy))
     }
 
@@ -114,25 +118,27 @@ impl Case<'_> {
             )
         } else if let Some(who) = self.at_other_server(change) {
             (
-                format!("the same name leads {who} to another server than this node"),
+                format!(
+                    "the arbiter's name resolves to different machines on {who} and on this node"
+                ),
                 USE_ONE_SERVER.to_owned(),
             )
         } else if !self.absent.is_empty() {
             (self.down(), self.start_absent().to_string())
         } else if let Some(who) = awaited(AwaitedFor::Configuration) {
             (
-                format!("corosync-qdevice on {who} has started with other arbiters"),
+                format!("corosync-qdevice on {who} was started with different arbiters"),
                 same_arbiters(change, &who),
             )
         } else if let Some(who) = awaited(AwaitedFor::Connection) {
             (
-                format!("this node gets no message from corosync-qdevice on {who}"),
+                format!("this node is not receiving messages from corosync-qdevice on {who}"),
                 format!("run corosync-qdevice-tool doctor on {who}"),
             )
         } else if let Some(who) = awaited(AwaitedFor::NewServers) {
             (
                 format!(
-                    "the vote of {} does not reach {who}",
+                    "the vote from {} is not reaching {who}",
                     change.configured.join(", ")
                 ),
                 format!(
@@ -143,7 +149,7 @@ impl Case<'_> {
         } else {
             return (
                 None,
-                "wait some seconds: the nodes are changing the arbiter".to_owned(),
+                "wait a few seconds while the nodes switch arbiters".to_owned(),
             );
         };
         (Some(text), remedy)
@@ -208,7 +214,7 @@ fn same_arbiters(change: &AgreementReport, others: &str) -> String {
     );
     if change.drops_arbiters() {
         format!(
-            "run {old} on this node. If the cluster should have fewer arbiters, run {new} on {others} instead"
+            "run {old} on this node. If you do want the cluster to have fewer arbiters, run {new} on {others} instead"
         )
     } else {
         format!("on {others}, run {new}")

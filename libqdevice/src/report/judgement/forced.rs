@@ -13,11 +13,12 @@ use crate::report::phrases::verb;
 impl Case<'_> {
     pub(super) fn forced(&self) -> Problem {
         let text = if self.report.forced?.is_cast {
-            "An administrator has forced the vote of this node, so no arbiter prevents split brain"
+            "An administrator has forced the vote on this node, so no arbiter is protecting the cluster from split brain"
         } else {
-            "An administrator has forced the vote of this node. It waits until the leases of the absent nodes must have ended"
+            "An administrator has forced the vote on this node. It will be cast once the leases of the absent nodes are certain \
+             to have expired"
         };
-        let remedy = "bring an arbiter back. Start a missing node only when it can reach this one";
+        let remedy = "bring an arbiter back online. Do not start a missing node until it can reach this node";
         Some((
             HealthState::Forced,
             Finding::error(Code::Forced, text, by_hand(remedy)),
@@ -36,7 +37,7 @@ impl Case<'_> {
             return None;
         }
         let absent_are_off = format!(
-            "{} {} certainly off",
+            "{} {} definitely powered off",
             self.nodes(&self.absent),
             verb(&self.absent, "is", "are")
         );
@@ -45,8 +46,8 @@ impl Case<'_> {
         // `force-quorum` refuses while most arbiters answer.
         Some(if rejecting.count() * 2 > counting.count() {
             format!(
-                "If the arbiter was reinstalled and {absent_are_off}, run corosync-qnetd-tool token CLUSTER on the server, \
-                 and the command that it prints on this node with --take-over added"
+                "If the arbiter was reinstalled and {absent_are_off}, run corosync-qnetd-tool token CLUSTER on the arbiter \
+                 host, then run the printed command on this node, adding --take-over"
             )
         } else {
             format!(

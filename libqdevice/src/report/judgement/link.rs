@@ -22,13 +22,13 @@ impl Case<'_> {
         let mut finding = Finding::error(
             Code::SlowLink,
             format!(
-                "The link to {} is too slow: the arbiter needs {round_trip} ms to reply, and this node can cast its vote \
-                 only up to {limit} ms",
+                "The link to {} is too slow: the arbiter takes {round_trip} ms to reply, but this node can only cast the vote \
+                 if replies arrive within {limit} ms",
                 self.hosts(is_slow)
             ),
             by_hand(format!(
-                "relieve the network to the arbiter. Or set timeout: {} in section quorum.device of corosync.conf on every \
-                 node, and run corosync-cfgtool -R",
+                "reduce the load on the link to the arbiter. Alternatively, set timeout: {} in the quorum.device section of \
+                 corosync.conf on every node and run corosync-cfgtool -R",
                 round_trip.saturating_mul(4).next_multiple_of(1_000)
             )),
         );
@@ -38,7 +38,7 @@ impl Case<'_> {
             .filter(|stalled| round_trip.saturating_sub(*stalled) <= limit)
         {
             finding.text = format!(
-                "corosync-qdevice has stood still for {stalled} ms, so it has read the replies of {} too late for the vote",
+                "corosync-qdevice was stalled for {stalled} ms, so it read the replies from {} too late to cast the vote",
                 self.hosts(is_slow)
             );
             finding.remedy = Some(by_hand(STALL_FIX));
@@ -83,25 +83,25 @@ impl Case<'_> {
             Some(FailureCause::DuplicateNodeId) => Lost {
                 code: Code::NameShared,
                 text: format!(
-                    "{} rejects this node, because another client with this cluster_name and node id is connected",
+                    "{} is rejecting this node, because another client with the same cluster_name and node id is already connected",
                     first.host
                 ),
                 remedy: by_hand(RENAME_CLUSTER)
-                    .or("If this node has just restarted, wait some seconds instead"),
+                    .or("If this node has just restarted, wait a few seconds instead"),
             },
             _ if failure.is_some_and(LinkFailure::is_of_tls) => Lost {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(
-                    "run corosync-qdevice-tool doctor, which checks the certificates of this node and of the server",
+                    "run corosync-qdevice-tool doctor to check the certificates of this node and the arbiter",
                 ),
             },
             Some(FailureCause::Tls | FailureCause::Unknown) | None => Lost {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(format!(
-                    "start corosync-qnetd on {hosts}, or repair the network to it. If it runs, corosync-qnetd-tool doctor \
-                     there shows why it rejects this node"
+                    "start corosync-qnetd on {hosts}, or repair the network connection to it. If it is already running, run \
+                     corosync-qnetd-tool doctor there to see why it is rejecting this node"
                 )),
             },
         })
@@ -114,24 +114,27 @@ pub(super) fn rejects_node(server: &BackingServer) -> bool {
     failure.is_some_and(|failure| failure.cause.is_some() || failure.is_of_tls())
 }
 
-const STALL_FIX: &str = "find out what halts this node: a lack of memory or processor time, a paused virtual machine, or a \
-    corosync that does not answer";
+const STALL_FIX: &str = "find out why this node is stalling. Possible causes are a shortage of memory or CPU time, a paused \
+    virtual machine, or corosync not responding";
 
 fn differs(host: &str, key: &str) -> Lost {
     Lost {
         code: Code::SettingsDiffer,
-        text: format!("{host} rejects this node, because the other nodes use another {key}"),
+        text: format!(
+            "{host} is rejecting this node, because the other nodes use a different {key}"
+        ),
         remedy: same_on_all_nodes(key),
     }
 }
 
 /// Returns the fix for nodes with different values of a key in section `quorum.device.net`.
 pub fn same_on_all_nodes(key: &str) -> Fix {
-    let edit = format!("make quorum.device.net.{key} the same in corosync.conf on all nodes");
+    let edit =
+        format!("set quorum.device.net.{key} to the same value in corosync.conf on all nodes");
     by_hand(edit).then([Step::Reload, Step::RestartDaemons])
 }
 
 /// Fix for two clusters with one name.
-pub const RENAME_CLUSTER: &str = "if these are two clusters, stop one of them on all its nodes, set another cluster_name in its \
-     corosync.conf, and start it again. Then run corosync-qnetd-tool token NEW_NAME on the server, and the command that it prints \
-     on every node of that cluster";
+pub const RENAME_CLUSTER: &str = "if these are two separate clusters, stop one of them on all its nodes, change cluster_name in \
+    its corosync.conf, and start it again. Next, run corosync-qnetd-tool token NEW_NAME on the arbiter host, then run the \
+    printed command on every node of that cluster";

@@ -114,18 +114,19 @@ impl<'a> Case<'a> {
         }
         let who = self.nodes(others);
         let text = format!(
-            "{} {} another cluster_name than this node{}",
+            "{} {} a different cluster_name from this node{}",
             sentence(&who),
             verb(others, "has", "have"),
             if yields {
-                ". This node casts no vote, because both halves could serve after a split"
+                ". This node is withholding the vote, because a split could leave both halves quorate"
             } else {
                 ""
             }
         );
-        let mut remedy = "make cluster_name the same in corosync.conf on all nodes. Where it has changed, run systemctl restart corosync corosync-qdevice".to_owned();
+        let mut remedy = "set the same cluster_name in corosync.conf on all nodes. On each node that you change, run systemctl \
+            restart corosync corosync-qdevice".to_owned();
         if yields && self.check_take_over().is_ok() {
-            remedy = format!("{remedy}. Or, if {who} will stay off, {TAKE_OVER}");
+            remedy = format!("{remedy}. Or, if {who} will stay powered off, {TAKE_OVER}");
         }
         Some((
             HealthState::OtherName,
@@ -149,11 +150,11 @@ impl<'a> Case<'a> {
         let finding = Finding::error(
             Code::NamedTwice,
             format!(
-                "{one} and {other} are one arbiter, but corosync.conf counts them as two. Only one of them can give its vote"
+                "{one} and {other} are the same arbiter, but corosync.conf lists them separately. Only one of them can provide a vote"
             ),
             by_hand(
-                "give the arbiter one name with both addresses, in DNS or in /etc/hosts of every node. Then, on every node, run \
-             corosync-qdevice-tool arbiters set NAME, with the names of all arbiters",
+                "give the arbiter a single name that resolves to both addresses, in DNS or in /etc/hosts on every node. Then \
+                 run corosync-qdevice-tool arbiters set NAME on every node, listing the names of all arbiters",
             ),
         );
         Some((HealthState::NamedTwice, finding))
@@ -165,12 +166,12 @@ impl<'a> Case<'a> {
         let finding = Finding::error(
             Code::UnsafeVotes,
             format!(
-                "This node casts no vote, because {who} could be quorate without it: a corosync that has just started \
-                 expects too few votes"
+                "This node is withholding the vote, because corosync expects too few votes after a restart, so {who} could be \
+                 quorate without it"
             ),
             by_hand(format!(
-                "{}. When all nodes have joined this one, set quorum.expected_votes to {needed} in corosync.conf on every \
-                 node, and run corosync-cfgtool -R",
+                "{}. Once all nodes have rejoined, set quorum.expected_votes to {needed} in corosync.conf on every node and run \
+                 corosync-cfgtool -R",
                 self.start_absent()
             )),
         );
@@ -192,17 +193,17 @@ impl<'a> Case<'a> {
         let (what, remedy) = match &storage.error {
             Some(error) => (
                 format!("{file}: {error}"),
-                format!("on {who}, free space on that disk or make it writable"),
+                format!("on {who}, free up space on that disk or make it writable"),
             ),
             None => (
-                "its server_file: its disk is full or read-only".to_owned(),
+                "its server_file: the disk is full or read-only".to_owned(),
                 format!(
-                    "on {who}, free space on that disk or make it writable. On this node, the file is {file}"
+                    "on {who}, free up space on that disk or make it writable. On this node, the file is {file}"
                 ),
             ),
         };
         let text = format!(
-            "{} cannot write {what}. So the nodes cannot {} the arbiter{}",
+            "{} cannot write {what}. As a result, the nodes cannot {} the arbiter{}",
             sentence(&who),
             if self.report.joining.is_some() {
                 "agree on"
@@ -246,8 +247,8 @@ impl<'a> Case<'a> {
         } else {
             let start = format!("{}, or {}", self.nodes(&self.absent), lost.remedy);
             if lost.code == Code::NoArbiter && self.is_cut_off() {
-                let check = "this node reaches no other machine, so check its own network first";
-                by_hand(format!("{check}. If that works, start {start}"))
+                let check = "check this node's network first, as it cannot reach any other host";
+                by_hand(format!("{check}. If the network is fine, start {start}"))
             } else {
                 Step::StartNodes(start).into()
             }
@@ -278,30 +279,30 @@ impl<'a> Case<'a> {
             let hosts = self.hosts(|one| one.counts && one.is_connected());
             let finding = Finding::warning(
                 Code::Waiting,
-                format!("This node waits for the vote of {hosts}"),
+                format!("This node is waiting for the vote from {hosts}"),
                 by_hand(format!(
-                    "wait some seconds. If it lasts, run corosync-qnetd-tool explain on {hosts}"
+                    "wait a few seconds. If the problem persists, run corosync-qnetd-tool explain on {hosts}"
                 )),
             );
             return Some((HealthState::Waiting, finding));
         }
         let hosts = self.hosts(refusing);
-        let text = format!("This partition does not get the vote of {hosts}");
+        let text = format!("This partition was denied the vote by {hosts}");
         let finding = if self.absent.is_empty() {
             Finding::error(
                 Code::NotChosen,
-                text + ", although all nodes are in it",
+                text + ", although it contains all nodes",
                 by_hand(format!("run corosync-qnetd-tool doctor on {hosts}")),
             )
         } else {
             let heuristics = match self.report.heuristics.latest {
-                Heuristics::Fail => ". The heuristics of this node fail",
+                Heuristics::Fail => ". The heuristics are failing on this node",
                 Heuristics::Pass | Heuristics::Undefined => "",
             };
             Finding::error(
                 Code::NotChosen,
                 format!("{text}, and {}{heuristics}", self.down()),
-                Fix::from(self.start_absent()).or("corosync-cfgtool -s shows the links"),
+                Fix::from(self.start_absent()).or("Check the links with corosync-cfgtool -s"),
             )
         };
         Some((HealthState::NotChosen, finding))
@@ -314,9 +315,9 @@ impl<'a> Case<'a> {
         } else if self.absent.is_empty() {
             Finding::error(
                 Code::NoQuorum,
-                "All nodes are here and this node has the vote, but votequorum expects more votes",
+                "All nodes are present and this node has the vote, but votequorum expects more votes",
                 by_hand(
-                    "run corosync-qdevice-tool doctor, which compares the votes with corosync.conf",
+                    "run corosync-qdevice-tool doctor to check the vote counts against corosync.conf",
                 ),
             )
         } else if waits_for_all {
@@ -327,7 +328,7 @@ impl<'a> Case<'a> {
             )
         } else if self.votequorum.is_some_and(has_lost_wait) {
             let text = format!(
-                "This node withholds the vote, because {} and may have kept it (wait_for_all)",
+                "This node is withholding the vote, because {} and may still hold it (wait_for_all)",
                 self.down()
             );
             Finding::error(Code::NoQuorum, text, self.start_absent())
@@ -342,7 +343,7 @@ impl<'a> Case<'a> {
         let apart = self.report.long_apart();
         let who = self.nodes(&apart);
         let text = format!(
-            "{} {} connected to none of the arbiters of this node",
+            "{} {} not connected to any of this node's arbiters",
             sentence(&who),
             verb(&apart, "is", "are")
         );
@@ -352,17 +353,17 @@ impl<'a> Case<'a> {
         } else if apart.iter().any(has_vote) {
             Finding::error(
                 Code::NodeApart,
-                text + ", but has a vote. If another arbiter gives it, both halves could serve after a split",
+                text + ", but has a vote. If that vote comes from another arbiter, a split could leave both halves quorate",
                 by_hand(format!(
-                    "run corosync-qdevice-tool doctor on {who}. If an arbiter answers there, make cluster_name and \
-                     quorum.device.net.host the same in corosync.conf on all nodes. If they are the same, a copy of an arbiter \
-                     runs: corosync-qnetd-tool nodes on each machine shows the nodes that use it"
+                    "run corosync-qdevice-tool doctor on {who}. If it reaches an arbiter, set the same cluster_name and \
+                     quorum.device.net.host in corosync.conf on all nodes. If they already match, a duplicate of an arbiter is \
+                     running: run corosync-qnetd-tool nodes on each arbiter host to see which nodes use it"
                 )),
             )
         } else {
             let risk = match self.votequorum {
                 Some(_) => "",
-                None => ". With a vote from elsewhere, both halves could serve after a split",
+                None => ". Another arbiter's vote could make both halves of a split quorate",
             };
             let remedy = format!("run corosync-qdevice-tool doctor on {who}");
             Finding::warning(Code::NodeApart, text + risk, by_hand(remedy))
@@ -411,7 +412,7 @@ impl<'a> Case<'a> {
         }
         let finding = Finding::warning(
             Code::HeuristicsFail,
-            "The heuristics of this node fail. In a split, a half whose nodes pass goes on instead",
+            "The heuristics are failing on this node. In a split, a half whose nodes pass them would get the vote instead",
             by_hand("run corosync-qdevice-tool heuristics to see which command fails"),
         );
         Some((HealthState::HeuristicsFail, finding))
@@ -424,7 +425,7 @@ impl<'a> Case<'a> {
         }
         let finding = Finding::warning(
             Code::RestartCorosync,
-            format!("{keys} has changed, but corosync reads it only when it starts"),
+            format!("{keys} has changed, but corosync only reads it at startup"),
             Fix::restart_cluster([]),
         );
         Some((HealthState::RestartCorosync, finding))
@@ -495,7 +496,7 @@ fn has_lost_wait(view: &QuorumView) -> bool {
 const TAKE_OVER: &str = "run corosync-qdevice-tool take-over";
 
 /// Second fix for a partition that waits for all nodes.
-pub const CANCEL_WAIT: &str = "If the missing nodes are certainly down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
+pub const CANCEL_WAIT: &str = "If you are sure that the missing nodes are down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
 
 #[cfg(test)]
 mod tests;

@@ -56,12 +56,16 @@ fn expect(changes: &Value, state: HealthState, part: &str) {
 #[test]
 fn undecided_arbiter_has_not_refused() {
     let changes = json!({"cast": cast("wait-for-reply")});
-    expect(&changes, HealthState::Waiting, "waits for the vote of a");
+    expect(
+        &changes,
+        HealthState::Waiting,
+        "is waiting for the vote from a",
+    );
     let changes = json!({"cast": cast("nack")});
     expect(
         &changes,
         HealthState::NotChosen,
-        "although all nodes are in it",
+        "although it contains all nodes",
     );
 }
 
@@ -84,7 +88,7 @@ fn arbiter_that_never_answered_may_be_replaced() {
 fn member_is_not_called_disconnected() {
     let changes = json!({"cast": cast("nack"), "link": link("connecting"), "agreement": change("old", "c", "connection"),
         "servers": [server("c", "connected", "ack"), server("old", "connecting", "nack")]});
-    let cause = "gets no message from corosync-qdevice on n2";
+    let cause = "is not receiving messages from corosync-qdevice on n2";
     expect(&changes, HealthState::VoteNotCounted, cause);
     // That node may have loaded a file without a device, so a restart would fail.
     let fix = "run corosync-qdevice-tool doctor on n2";
@@ -95,7 +99,7 @@ fn member_is_not_called_disconnected() {
 fn older_daemon_shows_another_ca() {
     let changes = json!({"cast": cast("nack"), "membership": [1], "quorate": false,
         "agreement": change("a", "a", "configuration"), "servers": [server("a", "connected", "ack")]});
-    let cause = "The vote of a does not count, because it has another CA than before. All nodes must agree, but n2 is down";
+    let cause = "The vote from a is being ignored, because its CA has changed. All nodes must agree to the change, but n2 is down";
     expect(&changes, HealthState::VoteNotCounted, cause);
 }
 
@@ -106,7 +110,7 @@ fn new_name_of_connected_arbiter_is_not_lost() {
     expect(
         &changes,
         HealthState::ChangingArbiters,
-        "n2 has started with other arbiters",
+        "n2 was started with different arbiters",
     );
     let severity = judge(&report(&changes), None).finding.severity;
     assert_eq!(severity, Severity::Warning);
@@ -117,12 +121,16 @@ fn only_two_configured_names_are_a_problem() {
     let mut changes = json!({"agreement": change("old", "new", "configuration"),
         "servers": [server("new", "disconnected", "nack"), server("old", "connected", "ack")]});
     changes["servers"][0]["same_as"] = json!("old");
-    expect(&changes, HealthState::ChangingArbiters, "not yet of new");
+    expect(
+        &changes,
+        HealthState::ChangingArbiters,
+        "although corosync.conf specifies new",
+    );
     changes["agreement"] = Value::Null;
     expect(
         &changes,
         HealthState::NamedTwice,
-        "old and new are one arbiter",
+        "old and new are the same arbiter",
     );
 }
 
@@ -196,10 +204,14 @@ fn members_agree_before_a_take_over() {
 
 #[test]
 fn node_yields_to_other_cluster_name() {
-    let cause = "n2 has another cluster_name than this node. Fix";
+    let cause = "n2 has a different cluster_name from this node. Fix";
     expect(&json!({"other_name": [2]}), HealthState::OtherName, cause);
     let mut changes = json!({"yields_to": [2], "cast": cast("nack"), "reaching": []});
-    expect(&changes, HealthState::OtherName, "This node casts no vote");
+    expect(
+        &changes,
+        HealthState::OtherName,
+        "This node is withholding the vote",
+    );
     let refusal = NoTakeOver::OtherName("n2".into());
     assert_eq!(check_take_over(&report(&changes)), Err(refusal));
     changes["membership"] = json!([1]);
@@ -278,15 +290,15 @@ fn rejected_node_does_not_blame_the_server() {
         (
             "tie-breaker-differs",
             Code::SettingsDiffer,
-            "use another tie_breaker",
+            "use a different tie_breaker",
         ),
         (
             "algorithm-differs",
             Code::SettingsDiffer,
-            "use another algorithm",
+            "use a different algorithm",
         ),
         ("duplicate-node-id", Code::NameShared, "another client"),
-        ("tls", Code::NoArbiter, "checks the certificates"),
+        ("tls", Code::NoArbiter, "check the certificates"),
     ] {
         let mut changes = json!({"link": link("connecting"), "cast": cast("nack")});
         changes["link"]["last_failure"] = json!({"at_ms": 1, "text": "Failed", "cause": cause});
@@ -306,7 +318,7 @@ fn node_that_reaches_nobody_suspects_its_network() {
     expect(
         &changes,
         HealthState::NoArbiter,
-        "check its own network first",
+        "check this node's network first",
     );
 }
 
@@ -324,9 +336,9 @@ fn slow_link_is_named_despite_vote() {
 fn reinstalled_arbiter_needs_a_take_over() {
     let mut changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
     changes["link"]["last_failure"] = json!({"at_ms": 1, "text": "unknown CA", "cause": "tls"});
-    expect(&changes, HealthState::NoArbiter, "with --take-over added");
+    expect(&changes, HealthState::NoArbiter, ", adding --take-over");
     let advice = judge(&report(&changes), None).to_string();
-    for wrong in ["force-quorum", "reaches no other machine"] {
+    for wrong in ["force-quorum", "cannot reach any other host"] {
         assert!(!advice.contains(wrong), "{advice}");
     }
 }
@@ -334,10 +346,14 @@ fn reinstalled_arbiter_needs_a_take_over() {
 #[test]
 fn last_node_learns_of_force_quorum() {
     let mut changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
-    let advice = "n2 is certainly off, run corosync-qdevice-tool force-quorum";
+    let advice = "n2 is definitely powered off, run corosync-qdevice-tool force-quorum";
     expect(&changes, HealthState::NoArbiter, advice);
     changes["forced"] = json!({"is_cast": false, "starts_at_ms": 70_000});
-    expect(&changes, HealthState::Forced, "waits until the leases");
+    expect(
+        &changes,
+        HealthState::Forced,
+        "will be cast once the leases",
+    );
 }
 
 #[test]
@@ -356,7 +372,10 @@ fn withheld_vote_is_not_called_cast() {
         ..votequorum("wait-for-all")
     };
     let text = judge(&alone, Some(&view)).finding.text;
-    assert!(text.contains("withholds the vote, because n2"), "{text}");
+    assert!(
+        text.contains("is withholding the vote, because n2"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -366,7 +385,7 @@ fn late_alert_is_not_a_stopped_server() {
     let mut lost = link("disconnected");
     lost["last_failure"] = json!({"at_ms": 1, "text": text});
     let changes = json!({"link": lost, "cast": cast("nack")});
-    expect(&changes, HealthState::NoArbiter, "checks the certificates");
+    expect(&changes, HealthState::NoArbiter, "check the certificates");
 }
 
 #[test]
@@ -375,11 +394,11 @@ fn stall_of_the_daemon_is_not_a_slow_network() {
     for (stalled, blames_network) in [(None, true), (Some(1_999), true), (Some(2_000), false)] {
         let text = judge(&report(&json!({"link": link, "stalled_ms": stalled})), None).to_string();
         assert_eq!(
-            text.contains("relieve the network"),
+            text.contains("reduce the load on the link"),
             blames_network,
             "{text}"
         );
-        assert_eq!(text.contains("stood still"), !blames_network, "{text}");
+        assert_eq!(text.contains("was stalled"), !blames_network, "{text}");
     }
 }
 

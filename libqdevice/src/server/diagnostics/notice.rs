@@ -155,8 +155,8 @@ pub enum Notice {
         changed: bool,
     },
     #[error(
-        "Cluster {0}: another server gave it the vote before. It gets none until all nodes are connected. \
-         If the other server no longer runs, run corosync-qdevice-tool take-over on a connected node"
+        "Cluster {0}: vote withheld until all nodes are connected, because the cluster previously used another arbiter. If that \
+         arbiter is no longer running, run corosync-qdevice-tool take-over on a connected node"
     )]
     OtherServer(ClusterName),
     #[error(

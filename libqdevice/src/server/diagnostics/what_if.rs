@@ -14,7 +14,7 @@ pub enum WhatIfFault {
     NotConnected(ClusterName),
     #[error("Node {0} is not configured in this cluster")]
     NotConfigured(NodeId),
-    #[error("No node of this split can reach the server")]
+    #[error("None of the nodes in this split can reach the arbiter")]
     NoNodeLeft,
 }
 

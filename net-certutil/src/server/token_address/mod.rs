@@ -84,7 +84,7 @@ impl TokenAddress {
     pub(super) fn warnings(&self, listener: &Listener) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(error) = &self.fault_of_file {
-            let reason = format!("The addresses of earlier tokens are unknown. {error}");
+            let reason = format!("The addresses used in earlier tokens are unknown. {error}");
             problems.push(Problem::by_hand(reason, "delete that file"));
         }
         match Supervisor::find() {
@@ -116,7 +116,9 @@ impl TokenAddress {
             return None;
         };
         Some(Problem::by_hand(
-            format!("{address} {kind}, and the nodes lose this server when it changes"),
+            format!(
+                "{address} {kind}, so the nodes will lose contact with this arbiter when it changes"
+            ),
             "run this command again with --host and a name, or an address that is static or reserved",
         ))
     }
@@ -143,9 +145,9 @@ impl TokenAddress {
             let shown = host_text(&address.to_string(), self.port);
             return Some(Problem::by_hand(
                 format!(
-                    "corosync-qnetd does not listen on {shown}, because of its option -l, -p or -4"
+                    "corosync-qnetd is not listening on {shown}, because of its -l, -p or -4 option"
                 ),
-                "unless this host forwards the connections, change that option, or give another --host HOST:PORT",
+                "unless this host forwards the connections, change that option, or specify a different --host HOST:PORT",
             ));
         }
         firewall::blocks(Family::of(address), listener.port())

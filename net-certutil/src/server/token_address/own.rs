@@ -20,7 +20,7 @@ pub(super) fn own_host() -> Result<String, Failure> {
         return Ok(name);
     }
     let address = source_address().or_else(only_address).ok_or_else(|| {
-        Failure::usage("Cannot find out the address of this server. Add --host HOST[:PORT]")
+        Failure::usage("Cannot determine the address of this arbiter. Add --host HOST[:PORT]")
     })?;
     Ok(most_lasting(address).to_string())
 }

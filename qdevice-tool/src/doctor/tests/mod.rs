@@ -59,7 +59,7 @@ pub(crate) fn model_test_connection(situation: &mut Situation, is_up: bool, has_
             "It is off",
             Step::Run(
                 "systemctl start corosync-qnetd",
-                Place::On("the server".to_owned()),
+                Place::On("the arbiter host".to_owned()),
             ),
         ));
     }
@@ -188,9 +188,7 @@ fn reports_two_node_beside_device() {
     let conf = conf().replace("quorum {", "quorum {\n two_node: 1");
     let (text, worst) = Node::new(&conf).examined();
     assert!(
-        text.contains(
-            "ERROR    corosync.conf, line 6: corosync does not start with quorum.two_node"
-        ),
+        text.contains("ERROR    corosync.conf, line 6: corosync will not start if quorum.two_node"),
         "{text}"
     );
     assert_eq!(worst, Severity::Error);
@@ -234,7 +232,7 @@ fn names_blank_in_value_only_on_proxmox() {
     assert!(!node.examined().0.contains("Proxmox"));
     fs::write(node.0.path().join("pve"), "").unwrap();
     let (text, _) = node.examined();
-    assert!(text.contains("the value contains a blank"), "{text}");
+    assert!(text.contains("the value contains a space"), "{text}");
 }
 
 #[test]
@@ -253,10 +251,7 @@ fn proposes_shared_file_on_proxmox() {
 #[test]
 fn reports_stopped_corosync() {
     let (text, _) = Node::new(&conf()).examined();
-    assert!(
-        text.contains("ERROR    corosync does not answer: it does not run"),
-        "{text}"
-    );
+    assert!(text.contains("ERROR    corosync is not running"), "{text}");
 }
 
 #[test]
@@ -266,7 +261,7 @@ fn reports_reachable_server_without_tls() {
     let (text, _) = Node::new(&conf_with_port(port)).examined();
     assert!(text.contains("accepts connections at 127.0.0.1"), "{text}");
     assert!(
-        text.contains("tls: off: anybody on the network path can change votes"),
+        text.contains("tls: off, so anyone on the network path can tamper with votes"),
         "{text}"
     );
     assert!(
@@ -281,11 +276,11 @@ fn reports_unreachable_server_with_fix() {
     let node = Node::new(&conf_with_port(port.address().port()));
     let (text, worst) = node.examined();
     assert!(
-        text.contains("ERROR    Cannot connect to the server"),
+        text.contains("ERROR    Cannot connect to the arbiter"),
         "{text}"
     );
     assert!(
-        text.contains("Fix: run systemctl start corosync-qnetd on the server"),
+        text.contains("Fix: run systemctl start corosync-qnetd on the arbiter host"),
         "{text}"
     );
     assert_eq!(worst, Severity::Error);
@@ -348,7 +343,9 @@ fn force_quorum_stays_beside_a_lost_name_server() {
     situation.network.tests.push(cause);
     let text = status(&situation);
     assert!(
-        text.contains("Fix: add the name. If no arbiter is left and east2 is certainly off"),
+        text.contains(
+            "Fix: add the name. If no arbiter is left and east2 is definitely powered off"
+        ),
         "{text}"
     );
 }
@@ -358,14 +355,14 @@ fn reports_servers_that_fail_together() {
     let conf = conf().replace("host: 127.0.0.1", "host: 127.0.0.1, localhost");
     let (text, _) = Node::new(&conf).examined();
     assert!(
-        text.contains("The servers 127.0.0.1 and localhost are the same machine"),
+        text.contains("The arbiters 127.0.0.1 and localhost run on the same machine"),
         "{text}"
     );
-    assert!(!text.contains("is a node of this cluster"), "{text}");
+    assert!(!text.contains("runs on a node of this cluster"), "{text}");
     let conf = conf.replace("nodeid: 1", "nodeid: 1\n ring1_addr: 127.0.0.1");
     let (text, _) = Node::new(&conf).examined();
     assert!(
-        text.contains("The server 127.0.0.1 is a node of this cluster"),
+        text.contains("The arbiter 127.0.0.1 runs on a node of this cluster"),
         "{text}"
     );
 }
@@ -431,9 +428,9 @@ fn reports_configuration_errors_of_the_daemon() {
 fn device_votes_must_suit_algorithm() {
     let report = |from, to| Node::new(&conf().replace(from, to)).examined().0;
     assert!(
-        report("votes: 1", "votes: 2").contains("does not start unless quorum.device.votes is 1")
+        report("votes: 1", "votes: 2").contains("will not start unless quorum.device.votes is 1")
     );
-    assert!(report("votes: 1", "").contains("does not start unless"));
+    assert!(report("votes: 1", "").contains("will not start unless"));
     let lms = conf().replace("algorithm: ffsplit", "algorithm: lms");
     let suits = Node::new(&lms).examined().0;
     assert!(!suits.contains("The device has"), "{suits}");

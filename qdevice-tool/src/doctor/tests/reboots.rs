@@ -61,7 +61,7 @@ fn restarted_arbiter_delays_a_reboot() {
     });
     assert_eq!(
         reasons(&situation),
-        "Arbiter 127.0.0.1 has restarted, and waits about 3 s"
+        "Arbiter 127.0.0.1 has restarted and is waiting for about 3 s"
     );
 }
 
@@ -92,7 +92,7 @@ fn missing_right_is_only_named() {
     );
     assert_eq!(
         verdict.unchecked,
-        ["Cannot check the watchdog timeout of SBD: permission denied"]
+        ["Cannot check the SBD watchdog timeout: permission denied"]
     );
 }
 
@@ -178,7 +178,7 @@ fn finds_every_standby_half_with_tie_breaker() {
 fn defeated_vote_is_said_in_every_state() {
     let node = Node::new(&conf());
     let mut silent = healthy();
-    silent.site.corosync = Err(Unknown("corosync does not answer".to_owned()));
+    silent.site.corosync = Err(Unknown("corosync is not responding".to_owned()));
     for situation in [
         healthy(),
         silent,

@@ -16,17 +16,17 @@ fn verdict_includes_reboot_and_reset() {
 
     let mut disabled = healthy.clone();
     disabled.site.daemon.start = Ok(Start::ByHand);
-    assert!(status(&disabled).starts_with("After a reboot, this node has NO VOTE"));
+    assert!(status(&disabled).starts_with("After a reboot, this node will get NO VOTE"));
 
     let conflict = Node::new(&conf().replace("quorum {", "quorum {\n two_node: 1"));
     assert!(
-        status(&conflict.running(|_, _| {})).starts_with("After a reboot, corosync does NOT START")
+        status(&conflict.running(|_, _| {})).starts_with("After a reboot, corosync will NOT START")
     );
 
     let replaced = Node::new(&conf().replace("device {", "two_node: 1\nother {"));
     let text = status(&replaced.running(|_, _| {}));
     assert!(
-        text.starts_with("After a reboot, this node has NO DEVICE"),
+        text.starts_with("After a reboot, this node will have NO DEVICE"),
         "{text}"
     );
     assert!(
@@ -43,11 +43,11 @@ fn masked_unit_and_unloaded_edit_end_the_verdict() {
     let healthy = Node::new(&conf()).running(|_, _| {});
     let mut masked = healthy.clone();
     masked.machine.is_daemon_masked = true;
-    assert!(status(&masked).starts_with("After a reboot, this node has NO VOTE"));
+    assert!(status(&masked).starts_with("After a reboot, this node will get NO VOTE"));
     masked.site.daemon.process = Process::Stopped;
     assert!(status(&masked).contains("Fix: run systemctl unmask corosync-qdevice"));
     masked.site.is_corosync_masked = true;
-    assert!(status(&masked).starts_with("After a reboot, corosync does NOT START"));
+    assert!(status(&masked).starts_with("After a reboot, corosync will NOT START"));
     for (from, to) in [
         ("192.0.2.2", "192.0.2.9"),
         ("version: 2", "version: 2\nsecauth: on"),
@@ -76,7 +76,7 @@ fn own_address_of_arbiter_is_a_shared_machine() {
         text.starts_with("The cluster does NOT survive the failure of east1."),
         "{text}"
     );
-    assert!(text.contains("is a node of this cluster"), "{text}");
+    assert!(text.contains("runs on a node of this cluster"), "{text}");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn finds_unloaded_edit_without_a_device() {
         );
     }
     healthy.site.is_corosync_masked = true;
-    assert!(status(&healthy).starts_with("After a reboot, corosync does NOT START"));
+    assert!(status(&healthy).starts_with("After a reboot, corosync will NOT START"));
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn unknown_watchdog_is_no_harm() {
         let verdict = diagnose(&situation).verdict;
         assert_eq!(verdict.survives, survives, "{seconds} {is_file_newer}");
         let text = verdict.sentences.join(" ");
-        let names_assumption = text.contains("assumes that sbd has restarted");
+        let names_assumption = text.contains("assumes that sbd has been restarted");
         assert_eq!(names_assumption, is_file_newer && seconds == 35, "{text}");
         assert_eq!(verdict.unchecked.is_empty(), is_file_newer);
     }
@@ -330,7 +330,7 @@ fn stranger_at_the_arbiter_ends_the_verdict() {
     let node = Node::new(&conf());
     let text = status(&node.running(|_, report| report.other_node_list = vec![NodeId(3)]));
     assert!(text.starts_with("It is unknown"), "{text}");
-    assert!(text.contains("also has node 3 under this"), "{text}");
+    assert!(text.contains("also sees node 3 using this"), "{text}");
 }
 
 #[test]

@@ -24,9 +24,9 @@ pub(super) fn danger_of_unseen_nodes(
         is_outside_cluster(node) && votes > 1 && (is_first || !node.conf.text.has_device());
     is_at_risk.then(|| {
         format!(
-            "This node is not in its cluster now, so this command cannot see the other nodes. It gives the device {votes} votes. \
-             If only some of the other nodes are up, they can lose their quorum. If they have a device with other votes, split \
-             brain is possible: copy their corosync.conf to this node first."
+            "This node is not currently a member of its cluster, so this command cannot see the other nodes. It will give the \
+             device {votes} votes, which can cause the other nodes to lose quorum if only some of them are up. If their device \
+             has a different number of votes, split brain is possible, so copy their corosync.conf to this node first."
         )
     })
 }
@@ -37,9 +37,10 @@ pub(super) fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
     let key = keys.find(|key| node.conf.text.is_set(key))?;
     is_outside_cluster(node).then(|| {
         format!(
-            "This node starts without {key}. No other node may still run with it: the nodes would count votes differently, \
-             and a failure could stop all of them or cause split brain. So stop the whole cluster before the first join. \
-             Without {key}, the cluster may also survive fewer failures than before. Only lms lets a single node of many go on."
+            "This node will start without {key}. Stop the whole cluster before the first join, so that no other node is still \
+             running with that setting. Otherwise the nodes would count votes differently, and a failure could stop all of them \
+             or cause split brain. Without {key}, the cluster may also survive fewer failures than before, because only lms \
+             lets a larger cluster continue on a single node."
         )
     })
 }

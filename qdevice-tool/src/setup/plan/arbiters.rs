@@ -15,7 +15,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     let node = with_device(site)?;
     if node.corosync.is_none() && node.conf.file != ConfFile::Own {
         return refuse(
-            "/etc/pve is read-only, because corosync does not run",
+            "/etc/pve is read-only, because corosync is not running",
             START_COROSYNC,
         );
     }
@@ -23,7 +23,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if !node.conf.has_working_device() {
         let path = node.conf.file.path();
         return refuse(
-            format!("{path} has two_node beside the quorum device"),
+            format!("{path} contains both two_node and a quorum device"),
             fix::Step::Join(Place::Here),
         );
     }
@@ -46,7 +46,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
         plan.note_shorter_list(node, &wish.hosts);
         // No arbiter tells a node about its other clusters.
         plan.notes.push(format!(
-            "A new arbiter must not serve another cluster with the name \"{}\". Both clusters could lose their vote.",
+            "A new arbiter must not already serve another cluster named \"{}\", or both clusters could lose their vote.",
             after.cluster_name
         ));
         plan.change_arbiters(node, &wish.hosts, None, answers)?;
@@ -81,8 +81,8 @@ fn check_new_arbiters(
     for arbiter in addresses(after).iter().filter(|one| !known.contains(one)) {
         let (fault, fix) = match answers.of(arbiter) {
             Answer::Accepts if has_other_family(&arbiter.host, after, answers) => (
-                "it has no address of the family that force_ip_version sets".to_owned(),
-                "name another address. Or remove quorum.device.net.force_ip_version from corosync.conf on every node first",
+                "it has no address of the family set by force_ip_version".to_owned(),
+                "specify a different address, or remove quorum.device.net.force_ip_version from corosync.conf on every node first",
             ),
             Answer::Accepts => continue,
             Answer::Unreachable(fault) | Answer::WithoutTls(fault) => {
@@ -90,11 +90,11 @@ fn check_new_arbiters(
             }
             Answer::Rejects(fault) => (
                 fault,
-                "restore a backup of the present arbiter there. To replace all arbiters by one with other keys, run \
-                 corosync-qnetd-tool token CLUSTER there, and on every node the line that it prints",
+                "restore a backup of the current arbiter there. To replace all arbiters with one that has different keys, run \
+                 corosync-qnetd-tool token CLUSTER there, then run the printed command on every node",
             ),
         };
-        let reason = format!("{arbiter} cannot be an arbiter of this node, because {fault}");
+        let reason = format!("This node cannot use {arbiter} as an arbiter, because {fault}");
         bail!(Problem::by_hand(reason, fix));
     }
     Ok(())
@@ -122,7 +122,8 @@ impl Plan {
         let daemon = &node.site.daemon;
         let c_nodes = daemon.report().map_or(&[][..], |it| &it.other_programs);
         if hosts.len() != 1 && !c_nodes.is_empty() {
-            let reason = "Several arbiters need this release of corosync-qdevice on every node";
+            let reason =
+                "Using several arbiters requires this release of corosync-qdevice on every node";
             let fix = format!("update it on {}", node.conf.phrase(c_nodes));
             bail!(Problem::by_hand(reason, fix));
         }
@@ -133,9 +134,9 @@ impl Plan {
                 && known.is_none_or(|known| known.processes.is_empty() && !known.is_new_name)
         };
         if is_unguarded && hosts.iter().any(may_be_new_c_server) {
-            let text = "The new arbiter may run the C program, which does not tell which nodes use it. If another node runs the \
-                        C program too, a split can give two quorate halves until every node has the new arbiter. To prevent that, \
-                        stop the present arbiter first.";
+            let text = "The new arbiter may be running the C version, which does not report which nodes use it. If another node \
+                runs the C version too, a split can leave both halves quorate until every node has the new arbiter. To prevent \
+                that, stop the current arbiter first.";
             // A C arbiter hides the programs of the other nodes, but a vote shows that it still works.
             if node.has_voting_member() {
                 self.questions.push(text.to_owned());

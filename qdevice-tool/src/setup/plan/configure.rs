@@ -16,7 +16,7 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     let count = node.conf.nodes.len();
     if count > 1 && count % 2 == 1 && !node.conf.text.has_device() {
         plan.warnings.push(format!(
-            "{}. This command writes ffsplit. Only corosync-qdevice-tool join has the option --algorithm.",
+            "{}. This command always configures ffsplit; only corosync-qdevice-tool join has an --algorithm option.",
             odd_nodes(count)
         ));
     }
@@ -56,9 +56,9 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
     }
     if count > 1 && !node.conf.has_working_device() {
         plan.notes.push(
-            "A node that reboots with this file survives fewer failures until the device runs on all nodes. So finish the \
-             next steps without delay. No node casts the vote before all nodes run the device, and call the arbiter by the \
-             same name."
+            "Complete the next steps promptly, because a node that reboots with this file survives fewer failures until the \
+             device is running on all nodes. No node casts the vote until all nodes are running the device and use the same \
+             name for the arbiter."
                 .to_owned(),
         );
     }

@@ -96,7 +96,7 @@ fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
     let differing = awaited_after_join(report, &reasons);
     if !differing.is_empty() {
         let reason = format!(
-            "This node and {} may use different arbiters, so a split could give two quorate halves",
+            "This node and {} may be using different arbiters, so a split could leave both halves quorate",
             node.conf.phrase(&differing)
         );
         let fix = "run corosync-qdevice-tool doctor here";
@@ -105,8 +105,10 @@ fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
     // Beside a device that has the vote of the same arbiters, the daemon ends its wait by itself.
     if node.has_working_peer() {
         let peers = node.conf.phrase(&node.peers());
-        let reason = format!("A device on {peers} already works, and may use different arbiters");
-        let fix = "run this command on a node whose device does not wait. If that has the vote, run corosync-qdevice-tool doctor here";
+        let reason = format!(
+            "The quorum device is already active on {peers} and may be using different arbiters"
+        );
+        let fix = "run this command on a node whose device is not waiting. If that node has the vote, run corosync-qdevice-tool doctor here";
         bail!(Problem::by_hand(reason, fix));
     }
     Ok(())

@@ -32,7 +32,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
             fix::Step::ByHand("set totem.cluster_name in corosync.conf on every node".to_owned());
         return refuse(
             format!(
-                "{} has no cluster_name, by which the arbiter knows a cluster",
+                "{} has no cluster_name, which the arbiter needs to identify the cluster",
                 node.conf.file.path()
             ),
             Fix::new([fix::Step::StopCluster, name, fix::Step::StartCluster]),
@@ -132,14 +132,14 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
 fn enrol_ahead(wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(arbiter) = &wish.arbiter else {
         return refuse(
-            "This machine has no corosync.conf with other nodes",
+            "This machine has no corosync.conf that lists other nodes",
             by_hand("add it to its cluster"),
         );
     };
     let mut plan = Plan::new(Goal::Enrolled);
     if answers.is_on_arbiter {
         plan.warnings.push(
-            "This machine is the arbiter, and has no cluster. This command belongs on each node of the cluster.".to_owned(),
+            "This machine is the arbiter host and is not part of a cluster. Run this command on each cluster node instead.".to_owned(),
         );
     }
     plan.enrol(arbiter, wish, answers);
@@ -169,10 +169,10 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
         if wish.algorithm.is_some_and(|chosen| chosen != present) {
             return refuse(
                 format!(
-                    "The quorum device already has the algorithm {}",
+                    "The quorum device already uses the algorithm {}",
                     present.word()
                 ),
-                by_hand("leave out --algorithm").or(OTHER_ALGORITHM),
+                by_hand("omit --algorithm").or(OTHER_ALGORITHM),
             );
         }
         return Ok(present);
@@ -188,8 +188,8 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
         .iter()
         .any(|id| node.conf.votes_of(*id) != 1)
     {
-        "The algorithm ffsplit needs one vote on each node. With lms, a single node can continue, but all nodes with votes must \
-         be up while the arbiter is down"
+        "The ffsplit algorithm requires each node to have one vote. With lms, a single node can continue, but all nodes with \
+         votes must be up while the arbiter is down"
             .to_owned()
     } else if count % 2 == 1 {
         odd_nodes(count)
@@ -198,15 +198,16 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     };
     refuse(
         price,
-        by_hand("if you want that, add --algorithm lms on every node"),
+        by_hand("if that is acceptable, add --algorithm lms on every node"),
     )
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.
 pub(super) fn odd_nodes(count: usize) -> String {
     format!(
-        "A cluster of {count} nodes survives the loss of one without an arbiter. With the algorithm ffsplit, it would do so \
-         only while the arbiter runs. With lms, a single node can continue, but all nodes must be up while the arbiter is down"
+        "A cluster of {count} nodes survives the loss of one node without an arbiter. With the ffsplit algorithm, it would do \
+         so only while the arbiter is up. With lms, a single node can continue, but all nodes must be up while the arbiter is \
+         down"
     )
 }
 
@@ -229,7 +230,7 @@ fn check_own_arbiters(node: Node<'_>, answers: &Answers) -> Result<()> {
     let has_no_vote = lacks_majority(faults.len(), listed.len());
     if let (Some((arbiter, fault)), true) = (faults.first(), has_no_vote) {
         return refuse(
-            format!("{arbiter} cannot be an arbiter of this node, because {fault}"),
+            format!("This node cannot use {arbiter} as an arbiter, because {fault}"),
             by_hand(
                 "run corosync-qnetd-tool doctor there, or correct the arbiters in corosync.conf",
             ),
@@ -258,7 +259,7 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     if of_others != 0 && u64::from(of_others) != own {
         return refuse(
             format!(
-                "The device of another node has {of_others} votes, but that of this node would have {own}"
+                "The quorum device has {of_others} votes on another node, but would have {own} on this one"
             ),
             by_hand("use the same --algorithm on every node"),
         );
@@ -291,12 +292,12 @@ fn check_excluding_keys(node: Node<'_>) -> Result<()> {
     }
     let fix = match node.conf.file {
         ConfFile::Own if node.site.sbd.is_some() => by_hand(
-            "follow the section SBD in cluster-tools.md of the manual. It prepares sbd first, so that you need to stop the \
+            "follow the SBD section of cluster-tools.md in the manual. It prepares sbd first, so that you need to stop the \
              cluster only once",
         ),
         ConfFile::Own => Fix::new([fix::Step::StopCluster, fix::Step::AgainOnEveryNode]),
         ConfFile::Shared | ConfFile::SharedWithoutAllNodes | ConfFile::CopyOfShared => {
-            by_hand("remove that from /etc/pve/corosync.conf").then([
+            by_hand("remove that setting from /etc/pve/corosync.conf").then([
                 fix::Step::StopCluster,
                 fix::Step::StartCluster,
                 fix::Step::AgainOnEveryNode,
@@ -305,7 +306,7 @@ fn check_excluding_keys(node: Node<'_>) -> Result<()> {
     };
     refuse(
         format!(
-            "corosync runs with {excluding}, which excludes a quorum device until corosync starts again"
+            "corosync is running with {excluding}, which rules out a quorum device until corosync is restarted"
         ),
         fix,
     )
@@ -319,7 +320,7 @@ impl Plan {
         }
         if answers.enrolment == Some(Enrolment::Accepted) && !wish.renew {
             self.notes.push(format!(
-                "{arbiter} already accepts the certificate of this node, so the token is not used."
+                "{arbiter} already accepts this node's certificate, so the token was not used."
             ));
             return;
         }
@@ -369,7 +370,7 @@ impl Plan {
                 ))
             });
             self.warnings.push(format!(
-                "{}So {arbiter} will take its place in corosync.conf, and every node must follow.",
+                "{}As a result, {arbiter} will take its place in corosync.conf, and every node must make the same change.",
                 faults.collect::<String>()
             ));
         }
@@ -395,11 +396,12 @@ impl Plan {
             let working = &present[working];
             bail!(Problem::by_hand(
                 format!(
-                    "{arbiter} has another CA than the arbiter {working}. With its certificate, this node would lose the vote"
+                    "{arbiter} uses a different CA from the arbiter {working}. This node would lose the vote if it used a \
+                     certificate from that CA"
                 ),
                 format!(
-                    "run corosync-qnetd-tool backup FILE on {working}, and corosync-qnetd-tool restore FILE on the server with \
-                     the other CA. The nodes need no command"
+                    "run corosync-qnetd-tool backup FILE on {working}, and corosync-qnetd-tool restore FILE on the arbiter with \
+                     the other CA. Nothing needs to be run on the nodes"
                 )
             ));
         }
@@ -410,13 +412,13 @@ impl Plan {
         };
         if working.is_some() || servers.iter().flatten().any(BackingServer::is_connected) {
             self.questions.push(format!(
-                "This node has an arbiter that works, and {arbiter} has another CA. With the new certificate, the node has no \
-                 vote until all nodes have joined {arbiter}."
+                "This node has a working arbiter, and {arbiter} uses a different CA. With the new certificate, the node will \
+                 have no vote until all nodes have joined {arbiter}."
             ));
         } else if let Some((old, _)) = present.iter().zip(&replies).find(may_work) {
             self.warnings.push(format!(
-                "{arbiter} has another CA than the arbiter {old}. With the new certificate, this node can no longer use \
-                 {old}, and has no vote until all nodes have joined {arbiter}."
+                "{arbiter} uses a different CA from the arbiter {old}. With the new certificate, this node can no longer use \
+                 {old}, and will have no vote until all nodes have joined {arbiter}."
             ));
         }
         Ok(())

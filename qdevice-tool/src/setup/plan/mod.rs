@@ -53,7 +53,7 @@ fn check_file_exists(site: &Site) -> Result<()> {
     let has_device = matches!(&site.corosync, Ok(Some(corosync)) if corosync.has_device());
     if has_device && matches!(site.conf, Ok(None)) {
         return refuse(
-            format!("corosync runs with a quorum device, but {CONF} is missing"),
+            format!("corosync is running with a quorum device, but {CONF} is missing"),
             by_hand("copy that file from another node"),
         );
     }
@@ -74,7 +74,7 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
         let path = node.conf.file.path();
         return refuse(
             format!(
-                "{path} has lost the quorum device with which this node still runs, and this command would write another one"
+                "{path} no longer contains the quorum device that this node is still using, and this command would configure a different one"
             ),
             by_hand(RESTORE_DEVICE),
         );
@@ -90,7 +90,7 @@ fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
                 "corosync-qdevice could not write {}: {fault}. The cluster would get no vote",
                 site.daemon.settings.server_file
             );
-            let fix = "free space on that disk or make it writable, then run this command again";
+            let fix = "free up space on that disk or make it writable, then run this command again";
             bail!(Problem::by_hand(reason, fix))
         }
         Some(_) | None => Ok(()),
@@ -186,7 +186,9 @@ fn check_cluster_name(node: Node<'_>) -> Result<()> {
     {
         let path = node.conf.file.path();
         return refuse(
-            format!("corosync still runs with another cluster_name than {path} has"),
+            format!(
+                "corosync is still running with a different cluster_name from the one in {path}"
+            ),
             fix::Step::StopCluster,
         );
     }
@@ -208,7 +210,7 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
         return refuse(
             format!("{path} has edits that corosync has not loaded: {edits}"),
             by_hand(
-                "undo them. Or finish them first: give every node the same file, and run corosync-cfgtool -R",
+                "either undo the edits or apply them first: give every node the same file, and run corosync-cfgtool -R",
             ),
         );
     }
@@ -221,7 +223,7 @@ fn danger_of_edits(node: Node<'_>) -> Option<String> {
     let edits = corosync.unloaded_edits(&node.conf.text, CLUSTER_SECTIONS);
     (!edits.is_empty()).then(|| {
         format!(
-            "The reload of corosync.conf will also load earlier edits of {}.",
+            "Reloading corosync.conf will also apply earlier edits to {}.",
             edits.join(", ")
         )
     })
@@ -232,8 +234,8 @@ pub(super) fn check_reload(node: Node<'_>) -> Result<()> {
     if let Some((loaded, of_file)) = node.corosync.and_then(|it| it.moved_address.as_ref()) {
         return refuse(
             format!(
-                "corosync runs with the address {loaded} for a node, but corosync.conf has {of_file}. corosync refuses every \
-                 reload until it starts again"
+                "corosync is using the address {loaded} for a node, but corosync.conf specifies {of_file}, so corosync will \
+                 reject every reload until it is restarted"
             ),
             by_hand(format!(
                 "put {loaded} back into the file. Or stop the cluster on all nodes, including corosync, and start it again"
@@ -250,7 +252,7 @@ impl Plan {
             Start::Together => {}
             Start::AtBoot | Start::ByHand => self.steps.push(Step::Enable),
             Start::BothByHand => self.notes.push(
-                "corosync does not start at boot, so corosync-qdevice does not either. Start both together.".to_owned(),
+                "corosync is not started at boot, so corosync-qdevice will not be either. Start the two together.".to_owned(),
             ),
         }
         Ok(())
@@ -301,7 +303,7 @@ impl Plan {
             check_edits(node, VOTE_SECTIONS)?;
             if corosync.is_stuck_in_reload() {
                 return refuse(
-                    "corosync takes no change, because its last reload has failed",
+                    "corosync is not accepting changes, because its last reload failed",
                     by_hand("give every node the same corosync.conf, and run corosync-cfgtool -R"),
                 );
             }
@@ -348,7 +350,8 @@ impl Plan {
         let old_names = std::cmp::max_by_key(of_file, of_daemon.unwrap_or_default(), Vec::len);
         if names.len() < old_names.len() {
             self.notes.push(format!(
-                "The list replaces all arbiters ({}), so the cluster survives fewer of their failures. To keep one, name it too.",
+                "This list replaces all current arbiters ({}), so the cluster will survive fewer arbiter failures. To keep an \
+                 arbiter, include it in the list.",
                 old_names.join(", ")
             ));
         }
@@ -363,15 +366,15 @@ impl Plan {
             if host.processes.len() > 1 {
                 bail!(Problem::by_hand(
                     format!(
-                        "The addresses of {name} lead to different servers, so both halves of a split could get a vote"
+                        "The addresses of {name} belong to different arbiters, so both halves of a split could get a vote"
                     ),
-                    "give each server a name of its own"
+                    "give each arbiter its own name"
                 ));
             }
             if let Some(address) = host.unchecked_address() {
                 self.warnings.push(format!(
-                    "{name} has several addresses, and no arbiter answers at {address}. Go on only if all of them belong to \
-                     one machine. With a second server there, both halves of a split could get a vote."
+                    "{name} has several addresses, and no arbiter answers at {address}. Continue only if all of them belong to \
+                     one machine. If a second arbiter runs at that address, both halves of a split could get a vote."
                 ));
             }
         }
@@ -390,16 +393,17 @@ impl Plan {
             if !matches!(answers.of(&arbiter), Answer::Unreachable(_)) {
                 bail!(Problem::by_hand(
                     format!(
-                        "{arbiter} still answers. The nodes cannot change the port together, so a split could give two quorate halves"
+                        "{arbiter} is still responding. The nodes cannot all change the port at the same moment, so a split \
+                         could leave both halves quorate"
                     ),
-                    "start all nodes, because the cluster will have no arbiter for a while. Then stop the server on that \
-                     port, and run this command on every node"
+                    "start all nodes, because the cluster will have no arbiter for a while. Then stop the arbiter on that port, \
+                     and run this command on every node"
                 ));
             }
         }
         self.warnings.push(format!(
-            "The nodes cannot change the port together. No earlier arbiter may run on port {} until every node has run this \
-             command. Otherwise a split can give two quorate halves.",
+            "The nodes cannot all change the port at the same moment. Make sure that no previous arbiter runs on port {} until \
+             you have run this command on every node. Otherwise a split can leave both halves quorate.",
             old.port
         ));
         Ok(())
@@ -415,7 +419,7 @@ fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Re
         // One server counts once, so the vote would need more of the other arbiters.
         if let Some((other, _)) = hosts[..count].iter().find(|(_, other)| host.is_same(other)) {
             let reason = format!("{other} and {name} are the same machine");
-            bail!(Problem::by_hand(reason, "name each arbiter only once"));
+            bail!(Problem::by_hand(reason, "list each arbiter only once"));
         }
         if let (Some(place), 2..) = (&host.node, node.conf.nodes.len()) {
             weaknesses.push(on_node(name, place));
@@ -423,7 +427,7 @@ fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Re
     }
     if names.len() == 2 {
         weaknesses.push(
-            "Two arbiters are worse than one: the vote needs both, so the loss of either ends it. Use one or three."
+            "Two arbiters are less reliable than one, because the vote is lost if either of them fails. Use one or three."
                 .to_owned(),
         );
     }
@@ -438,7 +442,7 @@ pub(super) const fn lacks_majority(lost: usize, listed: usize) -> bool {
 /// Returns the warning about an arbiter that runs on a node of its own cluster.
 fn on_node(arbiter: &str, place: &str) -> String {
     format!(
-        "The arbiter {arbiter} runs on {place}. If the node fails, its vote and that of the arbiter are lost together, so the \
-         other nodes may stop. Use a machine outside the cluster."
+        "The arbiter {arbiter} runs on {place}. If that node fails, its vote and the arbiter's are lost together, so the other \
+         nodes may stop. Use a machine outside the cluster."
     )
 }

@@ -74,7 +74,7 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
     }
     plan.warnings.extend(lost_settings(&node.conf.text));
     if node.conf.text.algorithm() == Algorithm::Lms {
-        let text = "If you join again, keep the algorithm with --algorithm lms.";
+        let text = "If you join again later, add --algorithm lms to keep the same algorithm.";
         plan.notes.push(text.to_owned());
     }
     let new = plan.change(node, Edits(edits))?;
@@ -104,7 +104,7 @@ fn lost_settings(conf: &CorosyncConf) -> Option<String> {
     }
     (!lines.is_empty()).then(|| {
         format!(
-            "This also deletes your own settings of the device. If you join again, add them to corosync.conf afterwards:{}",
+            "This also deletes your custom device settings. If you join again, add them back to corosync.conf afterwards:{}",
             lines.concat()
         )
     })
@@ -142,8 +142,8 @@ fn check_expected_votes(node: Node<'_>) -> Result<()> {
 }
 
 /// votequorum expects the votes of the device as long as one node has it, but counts them only where a daemon casts them.
-const MEANWHILE: &str = "Until the last node has finished this command, the failure of one node can stop the others. So run it \
-                         on all nodes without delay, and reboot none meanwhile.";
+const MEANWHILE: &str = "Until this command has finished on the last node, the failure of one node can stop the others. Run it \
+    on all nodes promptly, and do not reboot any of them in the meantime.";
 
 const RELOADS: &str = "Every node will now load its own corosync.conf. If you have edited that file on another node, finish \
                        or undo the edit first.";
@@ -154,8 +154,8 @@ fn danger_of_tracked_votes(node: Node<'_>) -> Option<String> {
     let of_nodes = node.conf.text.votes().node_votes();
     (tracked / 2 > of_nodes / 2).then(|| {
         format!(
-            "corosync runs with expected_votes_tracking, so it will still need {} votes, although the nodes have only \
-             {of_nodes}. To end that after the removal, you must {END_TRACKED_VOTES}.",
+            "corosync is running with expected_votes_tracking, so it will still need {} votes, although the nodes have only \
+             {of_nodes}. To reset the expected votes after the removal, you must {END_TRACKED_VOTES}.",
             tracked / 2 + 1
         )
     })
@@ -186,10 +186,11 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
     }
     let absent = node.absent();
     let way_out = if node.site.daemon.is_joining() {
-        "To go on while a node is off, run corosync-qdevice-tool join --take-over"
+        "To continue while a node is off, run corosync-qdevice-tool join --take-over"
     } else {
-        "If a node is gone for good, it must never start again: delete it from nodelist in corosync.conf on the other nodes, \
-         and run corosync-cfgtool -R. If that needs a quorum, as on Proxmox VE, corosync-qdevice-tool force-quorum gives one"
+        "If a node is permanently lost, it must never start again: delete it from nodelist in corosync.conf on the other nodes, \
+         and run corosync-cfgtool -R. If that requires quorum, as on Proxmox VE, corosync-qdevice-tool force-quorum can provide \
+         it"
     };
     if !absent.is_empty() && !node.holds_all_votes_back() {
         let start = fix::Step::StartNodes(node.conf.phrase(&absent));
@@ -247,36 +248,35 @@ fn has_only_watchdog(site: &Site) -> bool {
 
 /// Says what the cluster survives without the device.
 fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
-    let need_each_other = "Without the arbiter, the two nodes need each other: if one fails,";
+    let need_each_other = "Without the arbiter, the two nodes depend on each other: if one fails,";
     let (conf, nodes) = (node.conf, &node.conf.nodes);
     let is_even = nodes
         .iter()
         .all(|one| conf.votes_of(*one) == conf.votes_of(nodes[0]));
     match (nodes.len(), two_node, &node.site.fencing) {
         (_, Some(TwoNode::AsBefore), _) => {
-            "This node gets two_node back, as before join: both nodes are quorate after a split.".to_owned()
+            "This node will use two_node again, as it did before join, so both nodes are quorate after a split.".to_owned()
         }
         (_, Some(TwoNode::InEffect), _) => {
-            "This node keeps two_node: both nodes are quorate after a split.".to_owned()
+            "This node keeps two_node, so both nodes are quorate after a split.".to_owned()
         }
-        (_, Some(TwoNode::FenceDevices), _) => "Without the arbiter, this cluster gets two_node: both nodes are quorate after a \
-             split, and their fence devices decide which one goes on. Go on only if you have tested that each node can fence the \
-             other."
+        (_, Some(TwoNode::FenceDevices), _) => "Without the arbiter, this cluster will use two_node: both nodes are quorate \
+            after a split, and their fence devices decide which one survives. Continue only if you have tested that each node \
+            can fence the other."
             .to_owned(),
-        (1, ..) => "Without the arbiter, this node is quorate alone. No removed node may start again with its old \
-             corosync.conf."
+        (1, ..) => "Without the arbiter, this node is quorate on its own. Never start a removed node with its old corosync.conf."
             .to_owned(),
         (2, ..) if is_even && has_only_watchdog(node.site) => format!("{need_each_other} SBD resets the other."),
         (2, _, Err(why)) if is_even => format!(
-            "{need_each_other} the other stops. {why}, so its fence devices are unknown. If it has some, start it on both \
-             nodes first, and they get two_node."
+            "{need_each_other} the other stops. {why}, so its fence devices are unknown. If it has fence devices, start it on \
+             both nodes first, so that this command can set two_node."
         ),
         (2, _, Ok(fencing)) if is_even && fencing.has_unknown_device => format!(
             "{need_each_other} the other stops. This command cannot tell which nodes may use the fence devices. If you have \
              tested that each node can fence the other, you can set two_node afterwards."
         ),
         (2, ..) if is_even => format!("{need_each_other} the other stops."),
-        _ => "Without the arbiter, only a partition with more than half of the votes can go on.".to_owned(),
+        _ => "Without the arbiter, only a partition with more than half of the votes can stay quorate.".to_owned(),
     }
 }
 
@@ -329,7 +329,7 @@ impl Plan {
         }
         if daemon.has_certificates && !is_own_dir {
             self.notes.push(format!(
-                "The certificates in {dir} stay, because other programs may use that directory."
+                "The certificates in {dir} are kept, because other programs may use that directory."
             ));
         }
     }

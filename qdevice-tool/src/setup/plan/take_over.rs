@@ -70,10 +70,10 @@ pub(in crate::setup) fn check_lost(
 fn refuse_beside(hosts: &str, absent: &str) -> Result<()> {
     refuse(
         format!(
-            "The earlier arbiter still answers at {hosts}, and can give its vote to {absent}. Both halves could then be quorate"
+            "The previous arbiter is still responding at {hosts}, and can give its vote to {absent}. Both halves could then be quorate"
         ),
         by_hand("stop corosync-qnetd there, and leave it off").or(format!(
-            "If you start {absent}, or repair the network, the nodes can change the arbiter together"
+            "If you start {absent}, or repair the network, the nodes can switch arbiters together"
         )),
     )
 }
@@ -159,10 +159,10 @@ impl Plan {
         let absent = node.conf.phrase(&absent);
         refuse(
             format!(
-                "This node would lose its quorum, because the new arbiters do not count without {absent}"
+                "This node would lose its quorum, because the new arbiters cannot become active without {absent}"
             ),
             Fix::from(fix::Step::StartNodes(absent)).or(
-                "If that is not possible, make sure that the earlier arbiters are off, and run this command again with \
+                "If that is not possible, make sure that the previous arbiters are off, and run this command again with \
                  --take-over",
             ),
         )

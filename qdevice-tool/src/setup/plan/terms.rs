@@ -24,7 +24,8 @@ pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> 
              lose their vote",
             node.conf.phrase(&without_daemon)
         );
-        let fix = "give this cluster a name of its own. If that node has just crashed, try again in a minute";
+        let fix =
+            "give this cluster a unique name. If that node has just crashed, try again in a minute";
         bail!(Problem::by_hand(reason, fix));
     }
     Ok(())
@@ -35,10 +36,10 @@ pub(super) fn check_same_nodes(node: Node<'_>, terms: &Terms) -> Result<()> {
     let own = node.conf.nodes.iter().copied().collect();
     if !node.has_used_device() && terms.node_lists.iter().any(|list| *list != own) {
         bail!(Problem::by_hand(
-            "Nodes with this cluster_name are connected to the arbiter, but have another nodelist than this node. They would \
-             lose their vote at the next failure",
+            "Nodes with this cluster_name are connected to the arbiter, but have a different nodelist from this node. They \
+             would lose their vote at the next failure",
             "if they belong to this cluster, give every node the same nodelist, and run corosync-cfgtool -R on one of them. \
-             Otherwise give this cluster a name of its own"
+             Otherwise give this cluster a unique name"
         ));
     }
     Ok(())
@@ -60,22 +61,22 @@ pub(super) fn check_same_rules(
         let (own, other) = (own.word(), other.word());
         let reason =
             format!("The other nodes use the algorithm {other}, but this node would use {own}");
-        let fix = chosen.map_or(COPY_DEVICE, |_| "leave out --algorithm");
+        let fix = chosen.map_or(COPY_DEVICE, |_| "omit --algorithm");
         let fix = format!("{fix}. {OTHER_ALGORITHM}");
         bail!(Problem::by_hand(reason, fix));
     }
     if config.tie_breaker != rules.tie_breaker {
-        let reason = "The other nodes use another tie_breaker than this node would";
+        let reason = "The other nodes use a different tie_breaker from the one this node would use";
         bail!(Problem::by_hand(reason, COPY_DEVICE));
     }
     Ok(())
 }
 
 pub(super) const OTHER_ALGORITHM: &str =
-    "For another algorithm, run corosync-qdevice-tool remove on every node first";
+    "To change the algorithm, run corosync-qdevice-tool remove on every node first";
 
 const COPY_DEVICE: &str =
-    "copy the section quorum of corosync.conf from one of them, then run this command again";
+    "copy the quorum section of corosync.conf from one of them, then run this command again";
 
 /// Warns of an arbiter that runs on a node. Only the server knows that, if the token has an address that corosync does not use.
 pub(super) fn danger_of_hidden_node(

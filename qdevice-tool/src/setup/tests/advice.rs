@@ -554,7 +554,7 @@ fn fix_that_ends_the_quorum_waits_for_all_nodes() {
             let has_fix =
                 |one: &&Finding| one.remedy.as_ref().is_some_and(|fix| fix.contains(words));
             let found = findings.iter().find(has_fix);
-            let waits = found.map(|one| one.text.contains("The fix must wait"));
+            let waits = found.map(|one| one.text.contains("The fix cannot be applied yet"));
             assert_eq!(waits, Some(is_down), "{key}: {findings:#?}");
         }
     }

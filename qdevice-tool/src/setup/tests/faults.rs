@@ -37,8 +37,8 @@ pub(super) fn is_announced((fault, when): (Fault, When), questions: &str) -> boo
         }
         (Fault::SplitBrainWithVote, When::AfterReboot) => &[
             "both nodes are quorate",
-            "must be switched off",
-            "Go on only if",
+            "must be powered off",
+            "Continue only if",
         ],
     };
     words.iter().any(|words| questions.contains(words))

@@ -41,7 +41,7 @@ fn restart_warns_if_the_vote_is_needed() {
         }
         let (site, restart) = (world.site(0), [Step::RestartDaemon]);
         assert_eq!(
-            warnings(&site, &restart).contains("only with the vote"),
+            warnings(&site, &restart).contains("vote to stay quorate"),
             is_down
         );
         assert_eq!(judge(&site, &restart).unwrap(), [""; 0]);
@@ -119,7 +119,7 @@ fn load_asks_if_it_ends_raised_node_votes() {
         (view.nodes[0].votes, view.quorate) = (votes, asks);
         let questions = judge(&site, &[Step::Load]).unwrap().concat();
         assert_eq!(warnings(&site, &[Step::Load]).contains("-e or -v"), asks);
-        assert_eq!(questions.contains("has no quorum"), asks);
+        assert_eq!(questions.contains("have no quorum"), asks);
     }
 }
 
@@ -145,7 +145,7 @@ fn restart_asks_if_arbiter_is_then_lost() {
         );
         let loses_quorum = is_down && is_lost;
         assert_eq!(
-            dangers.questions.concat().contains("has no quorum"),
+            dangers.questions.concat().contains("have no quorum"),
             loses_quorum
         );
         let loss = Standing::of(&site).loss(Standing::through(&site, &answers, &plan.steps));
@@ -167,7 +167,11 @@ fn one_question_lists_all_faults_of_a_restart() {
     report.server.tie_breaker = TieBreaker::Highest;
     let question = judge(&site, &[Step::RestartDaemon]).unwrap().concat();
     let edits = "the highest node id instead of the lowest node id, and without the options -S server_file=/x";
-    for text in [edits, "only with the vote", "the vote may end"] {
+    for text in [
+        edits,
+        "vote to stay quorate",
+        "The vote may therefore be lost",
+    ] {
         assert_eq!(question.matches(text).count(), 1, "{question}");
     }
     assert_eq!(warnings(&site, &[Step::Load]), "");

@@ -365,7 +365,7 @@ impl World {
             let answer = match self.arbiters.get(&*arbiter.host) {
                 None => Answer::Unreachable("it is off".to_owned()),
                 Some(ca) if own == Some(*ca) => Answer::Accepts,
-                Some(_) => Answer::Rejects("it has another CA".to_owned()),
+                Some(_) => Answer::Rejects("it uses a different CA".to_owned()),
             };
             answers.arbiters.insert(arbiter, answer);
         }

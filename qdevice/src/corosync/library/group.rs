@@ -48,8 +48,8 @@ impl GroupClient {
             .inspect_err(|fault| {
                 tell!(
                     Warning,
-                    "Can't join the process group of corosync: {fault}. This node agrees with the others on a change \
-                     of the servers only through a server"
+                    "Can't join the process group of corosync: {fault}. This node will need an arbiter to coordinate a change \
+                     of arbiters with the other nodes"
                 );
             })
             .ok();

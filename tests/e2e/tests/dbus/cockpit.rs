@@ -171,9 +171,9 @@ fn node_page_shows_vote_and_problems() {
     fs::write("/run/corosync-qdevice-tool", "#!/bin/sh\ncat /run/status\n").unwrap();
     testbed.kill_arbiter().unwrap();
     let text = "document.getElementById('arbiters').innerText";
-    browser.until(&format!("{text}.includes('one:5403, gives its vote')"));
+    browser.until(&format!("{text}.includes('one:5403, vote granted')"));
     browser.until(&format!(
-        "{text}.includes('two:5403, gives no vote, does not count')"
+        "{text}.includes('two:5403, vote not granted, not active')"
     ));
     browser.until(&format!("{text}.includes('three:5403, not connected')"));
     browser.until(&why("This node is not connected to 127."));

@@ -31,7 +31,7 @@ fn only_administrator_forces_vote() {
         .output()
         .unwrap();
     let refusal = String::from_utf8_lossy(&by_nobody.stderr);
-    assert!(refusal.contains("polkit does not answer"), "{refusal}");
+    assert!(refusal.contains("polkit is not responding"), "{refusal}");
     assert_eq!(forced(), "s \"off\"");
 
     shown(&["call", QDEVICE, ROOT, NET, "ForceQuorum"]);
@@ -69,7 +69,7 @@ fn rejecting_arbiter_prevents_forced_vote() {
 
     let refused = Command::new("busctl").args(call).output().unwrap();
     let refusal = String::from_utf8_lossy(&refused.stderr);
-    assert!(refusal.contains("still answers at 127."), "{refusal}");
+    assert!(refusal.contains("still responding at 127."), "{refusal}");
     assert_eq!(property(QDEVICE, ROOT, NET, "Forced"), "s \"off\"");
 
     testbed.kill_arbiter().unwrap();

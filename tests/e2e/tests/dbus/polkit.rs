@@ -49,7 +49,7 @@ fn changes_need_root_or_polkit() {
     let read = call_as("nobody", "GetCluster", &["string:loopback"]);
     assert!(read.status.success(), "any user may read");
     let refused = error_output(&dismiss("nobody", 2));
-    assert!(refused.contains("polkit does not answer"), "{refused}");
+    assert!(refused.contains("polkit is not responding"), "{refused}");
 
     if test_support::skip::without(&[POLKITD]) {
         return;

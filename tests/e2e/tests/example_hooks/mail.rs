@@ -174,7 +174,7 @@ fn short_sender_fails_the_test_only_if_relayed() {
         host.write(file, text);
         let (found, output) = host.run("hook-test");
         assert_eq!(found, status, "{text}");
-        assert_has(&output, "put from=ADDRESS into");
+        assert_has(&output, "set from=ADDRESS in");
         host.write("etc/mailname", "example.org");
         assert_eq!(host.run("hook-test").0, 0, "{text}");
     }

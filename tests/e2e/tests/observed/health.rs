@@ -38,7 +38,7 @@ fn split_and_lost_arbiter() {
     cluster.shows(
         2,
         "not-chosen",
-        "No quorum. This partition does not get the vote of",
+        "No quorum. This partition was denied the vote by",
     );
     arbiter.kill_arbiter().unwrap();
     let remedy = cluster.shows(1, "no-arbiter", "No quorum. This node is not connected");
@@ -65,7 +65,11 @@ fn several_arbiters_and_heuristics() {
     cluster.shows(1, "arbiter-missing", "not connected to 127.0.0.13: ");
     arbiters.push(arbiter(C, ""));
     cluster.shows(1, "healthy", "127.0.0.11, 127.0.0.12, 127.0.0.13");
-    cluster.shows(2, "heuristics-fail", "The heuristics of this node fail");
+    cluster.shows(
+        2,
+        "heuristics-fail",
+        "The heuristics are failing on this node",
+    );
     arbiters.truncate(1);
     cluster.shows(1, "no-arbiter", "not connected to 127.0.0.12, 127.0.0.13: ");
 }
@@ -82,12 +86,12 @@ fn arbiter_with_another_ca() {
     drop(old);
     new_authority().unwrap();
     let new = arbiter(A, TLS);
-    let cause = "No quorum. The vote of 127.0.0.11 does not count, because it has another CA than before. All nodes must \
-                 agree, but node2 is down or cut off";
+    let cause = "No quorum. The vote from 127.0.0.11 is being ignored, because its CA has changed. All nodes must agree to the \
+        change, but node2 is down or cut off";
     let remedy = cluster.shows(1, "vote-not-counted", cause);
     let explained = cluster.tool(1, &["--explain"]).0;
     assert!(
-        !explained.contains("gives this node its vote\n"),
+        !explained.contains("grants its vote to this node\n"),
         "{explained}"
     );
     let socket = new.arbiter_socket();
@@ -158,7 +162,7 @@ fn take_over(mut cluster: Cluster, start_new: impl FnOnce() -> Testbed) {
     refuses(&cluster, "This node is not connected to 127.0.0.12");
 
     let _new = start_new();
-    let cause = "The vote of 127.0.0.12 does not count yet, and the earlier arbiter 127.0.0.11 does not answer";
+    let cause = "The vote from 127.0.0.12 is not in use yet, and the previous arbiter 127.0.0.11 is not responding";
     let remedy = cluster.shows(1, "vote-not-counted", cause);
     cluster.follow_take_over(1, &remedy);
     cluster.shows(1, "node-missing", "node2 is down or cut off");
@@ -172,7 +176,7 @@ fn change_waits_for_other_node() {
     let _arbiters = [arbiter(A, ""), arbiter(B, "")];
     cluster.agree_on(A);
     cluster.start(1, B);
-    let cause = "corosync-qdevice on node2 has started with other arbiters";
+    let cause = "corosync-qdevice on node2 was started with different arbiters";
     let remedy = cluster.shows(1, "changing-arbiters", cause);
     assert!(!remedy.contains(TAKE_OVER), "{remedy}");
     let status = cluster.tool(1, &["-s"]).0;
@@ -203,9 +207,9 @@ fn full_disk_is_named_on_all_nodes() {
     let remedy = cluster.shows(
         1,
         "cannot-store",
-        "node2 cannot write its server_file: its disk is full",
+        "node2 cannot write its server_file: the disk is full",
     );
-    assert!(remedy.starts_with("on node2, free space"), "{remedy}");
+    assert!(remedy.starts_with("on node2, free up space"), "{remedy}");
     fs::remove_file("/run/disk2/ballast").unwrap();
     cluster.shows(1, "healthy", "This node has the vote of 127.0.0.12");
 }
@@ -221,10 +225,10 @@ fn node_with_vote_from_elsewhere() {
     cluster.shows(
         1,
         "node-apart",
-        "node2 is connected to none of the arbiters of this node",
+        "node2 is not connected to any of this node's arbiters",
     );
     let forecast = cluster.tool(1, &["--forecast"]).0;
-    let split = forecast.lines().find(|line| line.contains("lose sight"));
+    let split = forecast.lines().find(|line| line.contains("lose contact"));
     assert!(split.unwrap().contains("split brain"), "{forecast}");
 }
 
@@ -366,7 +370,7 @@ impl Cluster {
         } else if state == "no-arbiter" && is_quorate {
             // The doctor tries the connection itself.
             assert!(
-                doctor.contains("ERROR    Cannot connect to the server"),
+                doctor.contains("ERROR    Cannot connect to the arbiter"),
                 "{doctor}"
             );
             outputs.push(forecast);

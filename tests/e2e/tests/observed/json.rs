@@ -69,7 +69,7 @@ fn json_follows_schema_in_every_state() {
     }
     let explained = node(&testbed, 2, &["--explain"]);
     assert!(
-        explained.contains("It withholds the device's vote from its partition"),
+        explained.contains("It is withholding the device's vote from its partition"),
         "{explained}"
     );
     let history = server(&testbed, &["--history", "-c", "loopback"]);
@@ -102,7 +102,7 @@ fn explains_wait_for_disconnected_node() {
         let explained = server(&testbed, &["--explain", "-c", "loopback"]);
         (list["clusters"][0]["waits_for"]["node"].clone(), explained)
     };
-    let sentence = ": disconnected node1 may still cast it.";
+    let sentence = ", because node1 is disconnected and may still be casting it.";
     let waits = |(node, text): &(Value, String)| *node == 1 && text.contains(sentence);
     let found = (0..1_000).map(asked).find(waits);
     assert!(found.is_some_and(|(_, text)| text.contains("No node has the vote.")));
@@ -120,7 +120,10 @@ fn what_if_predicts_vote_after_partition() {
         &["--what-if=1/2", "--without=1", "-c", "loopback"],
     );
     assert!(asked.contains("\nnode2 would have the vote.\n"), "{asked}");
-    assert!(asked.contains("node1 did not reach this server"), "{asked}");
+    assert!(
+        asked.contains("node1 could not reach this arbiter"),
+        "{asked}"
+    );
     let stranger = tool(
         "qnetd-tool",
         &testbed.arbiter_socket(),
@@ -168,8 +171,8 @@ fn reports_that_c_daemon_lacks_json() {
         &["--what-if", "1/2", "-c", "K"],
     ] {
         let result = tool("qnetd-tool", &testbed.arbiter_socket(), args);
-        let line = "corosync-qnetd-tool: This daemon does not support JSON: it is the C program, or older \
-                    than this tool\n";
+        let line = "corosync-qnetd-tool: This daemon does not support JSON, because it is either the C version or older than \
+            this tool\n";
         assert_eq!(
             result,
             (String::new(), line.to_owned(), Some(4)),

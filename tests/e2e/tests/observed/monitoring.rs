@@ -132,6 +132,9 @@ fn missing_permission_is_not_a_stopped_daemon() {
     // Without its capabilities, root is subject to the permissions like any user.
     let tool = format!("setpriv --bounding-set -all '{ALL}' qnetd-tool");
     let (text, code) = run_check(&tool, &socket, &["--qnetd"]).unwrap();
-    assert!(text.starts_with("UNKNOWN: this user may not"), "{text}");
+    assert!(
+        text.starts_with("UNKNOWN: this user is not allowed"),
+        "{text}"
+    );
     assert_eq!(code, Some(3));
 }

@@ -66,22 +66,22 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
             now.node(2).in_service() && now.node(2).total == 2 && !now.node(1).has(Flag::Quorate)
         })?;
         let shown = examine(cluster, &["--doctor"])?;
-        let first = "ERROR    No quorum. This partition does not get the vote of ";
+        let first = "ERROR    No quorum. This partition was denied the vote by ";
         ensure!(shown.stdout.starts_with(first) && shown.code == Some(2), "{shown:?}");
         cluster.node(1)?.host().succeed("corosync-cfgtool", &["-s"])?;
         let server = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
         let found = "ERROR    Cluster \"test\" is split into n1 | n2: n2 has the vote";
         ensure!(server.contains(found), "{server}");
         says(cluster, "--history", "does not have the vote, because the arbiter has not chosen")?;
-        says(cluster, "--explain", "because the arbiter has not chosen the partition of this node")?;
-        says(cluster, "--forecast", "Now: No quorum. This partition does not get the vote of ")?;
+        says(cluster, "--explain", "because the arbiter has not chosen this node's partition")?;
+        says(cluster, "--forecast", "Now: No quorum. This partition was denied the vote by ")?;
         // The only cluster needs no name.
         cluster.qnetd_tool(Side::Ours, &["--explain"])?.success("--explain")?;
         let asked = cluster.qnetd_tool(Side::Ours, &["--what-if", "1"])?.success("--what-if")?;
         ensure!(asked.contains("n2 is down in this simulation."), "{asked}");
         cluster.heal()?;
         cluster.wait_for_all_votes()?;
-        says(cluster, "--forecast", "If the nodes lose sight  n2 goes on after about 2 s, n1 stops")?;
+        says(cluster, "--forecast", "If the nodes lose contact  n2 continues after about 2 s, n1 stops")?;
 
         cluster.isolate(Place::Node(2))?;
         cluster.votes().settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
@@ -107,7 +107,7 @@ fn old_address(stage: &Stage<'_>) -> Result<Outcome> {
         };
         cluster.configure(Conf { device, ..conf })?;
         let found = format!(
-            "ERROR    corosync-qdevice still uses old settings: host {old} instead of {new}\n"
+            "ERROR    corosync-qdevice is still using old settings: host {old} instead of {new}\n"
         );
         says(cluster, "--doctor", &found)?;
         // The doctor proposes this.
@@ -118,7 +118,7 @@ fn old_address(stage: &Stage<'_>) -> Result<Outcome> {
         for node in cluster.ids() {
             cluster.restart_qdevice(node, Duration::ZERO)?;
         }
-        let counted = format!("All nodes count the vote of {new}");
+        let counted = format!("All nodes are using the vote of {new}");
         interrupt::until("the new address counts", EVENT_TIMEOUT, || {
             let shown = examine(cluster, &["--doctor"])?.stdout;
             let is_new = shown.contains(&counted) && !shown.contains("ERROR");
@@ -143,7 +143,7 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
         // With the normal heartbeat, the wait for the server would hide a wait for the command.
         cluster.set_qdevice_options(&["-f", "-d", "-S", "net_adaptive_heartbeat_interval=2000"]);
         cluster.boot()?;
-        let finding = "WARNING  Heuristics command c1 did not end in time: /bin/sleep.";
+        let finding = "WARNING  Heuristics command c1 timed out: /bin/sleep.";
         interrupt::until("finding about the command", EVENT_TIMEOUT, || {
             let shown = examine(cluster, &["--doctor"])?.stdout;
             Ok(shown.contains(finding).then_some(()))
@@ -152,7 +152,7 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
         says(
             cluster,
             "--forecast",
-            "If n2 fails              n1 goes on after about 3 s
+            "If n2 fails                n1 continues after about 3 s
 ",
         )?;
         // The vote does not wait for the command again.
@@ -193,7 +193,7 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
             .succeed("corosync-cfgtool", &["-R"])?;
         interrupt::until("no finding about the command", EVENT_TIMEOUT, || {
             let shown = examine(cluster, &["--doctor"])?.stdout;
-            Ok((!shown.contains("did not end in time")).then_some(()))
+            Ok((!shown.contains("c1 timed out")).then_some(()))
         })
     })
 }

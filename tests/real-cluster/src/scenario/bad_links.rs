@@ -128,7 +128,7 @@ fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
         outcome.add("on an old kernel", long_stall(cluster)?);
         let log = fs::read_to_string(cluster.node(1)?.qdevice()?.output())?;
         ensure!(
-            log.contains("replies on a new one"),
+            log.contains("is responding on a new one"),
             "the node has not dialled again"
         );
         Ok(())

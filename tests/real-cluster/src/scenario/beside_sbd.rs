@@ -225,7 +225,7 @@ fn new_header(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, host, &create)?;
         // By then, the watcher of the disk is replaced by one that shows the new header.
         sbd.expect_no_reset(SHORT.1)?;
-        expect_refusal(cluster, 1, join, "sbd still has the old one")?;
+        expect_refusal(cluster, 1, join, "sbd is still using the old value")?;
 
         let _sbd = restart(cluster, sbd, "true")?;
         join_both(cluster, join)

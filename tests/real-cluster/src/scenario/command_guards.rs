@@ -69,13 +69,18 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
         interrupt::pause(Duration::from_secs(2))?;
         let set = format!("arbiters set {QNETD}:5404");
         let confirmed = format!("{set} --yes");
-        expect_refusal(cluster, 1, &confirmed, "still answers")?;
+        expect_refusal(cluster, 1, &confirmed, "is still responding")?;
         run_tool(
             cluster,
             cluster.qnetd_host(),
             "systemctl stop corosync-qnetd",
         )?;
-        expect_warning(cluster, 1, &set, "cannot change the port together")?;
+        expect_warning(
+            cluster,
+            1,
+            &set,
+            "cannot all change the port at the same moment",
+        )?;
         // Node 2 may still have a lease of the first server, so the state can be "voting" or "waiting".
         let first = on_node(cluster, 1, &confirmed)?;
         ensure!(
@@ -113,7 +118,7 @@ fn half_joined(stage: &Stage<'_>) -> Result<Outcome> {
             "corosync-qdevice-tool doctor --json || true",
         )?;
         ensure!(advice.contains("join --take-over"), "{advice}");
-        expect_refusal(cluster, 1, "join --take-over", "must be switched off")?;
+        expect_refusal(cluster, 1, "join --take-over", "must be powered off")?;
         expect_state(&on_node(cluster, 1, "join --take-over --yes")?, "voting")?;
         expect_partitions(cluster, &[1], &[], &[1])?;
         on_node(cluster, 2, &join)?;
@@ -195,7 +200,7 @@ fn end_forced_vote(stage: &Stage<'_>) -> Result<Outcome> {
         )?;
         expect_partitions(cluster, &[1], &[], &[])?;
         on_node(cluster, 1, "force-quorum --yes")?;
-        expect_refusal(cluster, 1, &join, "ends the forced vote")?;
+        expect_refusal(cluster, 1, &join, "cancels the forced vote")?;
         expect_partitions(cluster, &[1], &[], &[1])?;
         expect_state(&on_node(cluster, 1, &format!("{join} --yes"))?, "voting")
     })

@@ -174,7 +174,7 @@ fn own_file(stage: &Stage<'_>) -> Result<Outcome> {
         edit(cluster, 1, |text| text + "}\n")?;
         type_on(cluster, 1, "corosync-cfgtool -R || true")?;
         cluster.node(1)?.host().write(PLACE, &file)?;
-        expect_no_change(cluster, 1, set, "its last reload has failed")?;
+        expect_no_change(cluster, 1, set, "its last reload failed")?;
         for id in cluster.ids() {
             edit(cluster, id, on)?;
         }
@@ -204,7 +204,7 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
 fn join_on_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
         let command =
-            format!("corosync-qdevice-tool {join} --dry-run | grep 'belongs on each node'");
+            format!("corosync-qdevice-tool {join} --dry-run | grep 'on each cluster node'");
         run_tool(cluster, cluster.qnetd_host(), &command)?;
         let enrolled = format!("test -e {NODE_DB}/cert9.db");
         let declined = format!(
@@ -213,7 +213,7 @@ fn join_on_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, cluster.qnetd_host(), &declined)?;
         let unattended = format!("corosync-qdevice-tool {join} && {enrolled}");
         let output = run_tool(cluster, cluster.qnetd_host(), &unattended)?;
-        ensure!(output.contains("belongs on each node"), "{output}");
+        ensure!(output.contains("on each cluster node"), "{output}");
         let new_machine = cluster.add_host("second", addresses(2)[1])?;
         run_tool(cluster, &new_machine, &format!("! {command}")).map(drop)
     })
@@ -287,7 +287,7 @@ fn unknown_node(stage: &Stage<'_>) -> Result<Outcome> {
         let complete =
             conf_of(cluster, 1)?.replace("nodelist {\n", &format!("nodelist {{\n{third}"));
         cluster.node(3)?.host().write(PLACE, &complete)?;
-        expect_no_change(cluster, 3, join, "have another nodelist")?;
+        expect_no_change(cluster, 3, join, "have a different nodelist")?;
 
         let enrol = format!("corosync-qdevice-net-certutil --{join}");
         type_on(cluster, 3, &enrol)?;
@@ -342,7 +342,7 @@ fn unknown_cluster(stage: &Stage<'_>) -> Result<Outcome> {
              >/etc/default/corosync-qnetd"
         ))?;
         let warns =
-            format!("corosync-qnetd-tool token other --host {QNETD} 2>&1 | grep 'may have served'");
+            format!("corosync-qnetd-tool token other --host {QNETD} 2>&1 | grep 'may have used'");
         on_server(&format!("{warns} && ! corosync-qnetd-tool -s"))?;
         on_server(&format!("rm {file}"))?;
         on_server(&format!("{warns} && corosync-qnetd-tool -s"))?;
@@ -391,7 +391,7 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
         on_server("systemctl stop corosync-qnetd")?;
         let other = format!("corosync-qnetd-tool token other --host {QNETD}");
         on_server(&format!(
-            "{other} 2>&1 | grep 'may have served' && ! corosync-qnetd-tool -s"
+            "{other} 2>&1 | grep 'may have used' && ! corosync-qnetd-tool -s"
         ))?;
         on_server(&format!("{other} --yes && corosync-qnetd-tool -s"))?;
         for id in cluster.ids() {
@@ -444,7 +444,9 @@ fn late_restore(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, &second, &format!("{install} && {unattended}"))?;
 
         let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
-        on_server(&format!("{restore} 2>&1 | grep 'already serves clusters'"))?;
+        on_server(&format!(
+            "{restore} 2>&1 | grep 'already using this arbiter'"
+        ))?;
         on_server(&format!(
             "systemctl stop corosync-qnetd && rm -r qnetd && {install} && systemctl start corosync-qnetd"
         ))?;
@@ -458,7 +460,7 @@ fn late_restore(stage: &Stage<'_>) -> Result<Outcome> {
             let list = on_server("corosync-qnetd-tool -l")?;
             Ok(list.contains("Node ID").then_some(()))
         })?;
-        on_server(&format!("{unattended} 2>&1 | grep 'needs your consent'"))?;
+        on_server(&format!("{unattended} 2>&1 | grep 'requires confirmation'"))?;
         on_server(&restore).map(drop)
     })
 }
@@ -476,10 +478,10 @@ fn invalid_options(stage: &Stage<'_>) -> Result<Outcome> {
             )
         };
         set_options("-x")?;
-        expect_no_change(cluster, 1, join, "does not start with")?;
+        expect_no_change(cluster, 1, join, "cannot start with")?;
         set_options("-d")?;
         both_join(cluster, join)?;
         set_options("-S net_adaptive_heartbeat=of")?;
-        expect_no_change(cluster, 1, "arbiters set arbiter", "does not start with")
+        expect_no_change(cluster, 1, "arbiters set arbiter", "cannot start with")
     })
 }

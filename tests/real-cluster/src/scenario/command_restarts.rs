@@ -31,7 +31,7 @@ fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
     with_last_node(stage, |cluster, set| {
         let host = cluster.node(1)?.host();
         shell(cluster, cluster.qnetd_host(), &refuse_connections("-I"))?;
-        expect_refusal(cluster, 1, set, "then has no quorum")?;
+        expect_refusal(cluster, 1, set, "then have no quorum")?;
         shell(cluster, cluster.qnetd_host(), &refuse_connections("-D"))?;
 
         let (plain, edited) = ("net {\n", "net {\ntie_breaker: highest\n");
@@ -48,7 +48,7 @@ fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
             "systemctl stop corosync-qnetd",
         )?;
         expect_warning(cluster, 1, set, "corosync-quorumtool -e or -v")?;
-        expect_refusal(cluster, 1, set, "then has no quorum")?;
+        expect_refusal(cluster, 1, set, "then have no quorum")?;
         expect_partitions(cluster, &[1], &[], &[1])
     })
 }
@@ -67,7 +67,7 @@ fn unforeseen(stage: &Stage<'_>) -> Result<Outcome> {
             host,
             "install /var/lib/corosync/wrapper /run/bin/corosync-cmapctl",
         )?;
-        expect_refusal(cluster, 1, set, "have cost this node its quorum")
+        expect_refusal(cluster, 1, set, "as a result this node has lost its quorum")
     })
 }
 

@@ -205,7 +205,7 @@ fn half_joined(
 fn finish_half_joined(stage: &Stage<'_>) -> Result<Outcome> {
     half_joined(stage, |cluster, join| {
         expect_waiting(&on_node(cluster, 2, join)?, &[3])?;
-        expect_refusal(cluster, 1, "join --take-over", "must be switched off")?;
+        expect_refusal(cluster, 1, "join --take-over", "must be powered off")?;
         expect_state(&on_node(cluster, 1, "join --take-over --yes")?, "voting")?;
         expect_partitions(cluster, &[1, 2], &[], &[1, 2])?;
         on_node(cluster, 3, join)?;
@@ -258,7 +258,7 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
         let before = conf_of(cluster, 1)?;
         let enrol = format!("! corosync-qdevice-net-certutil --{join} 2>&1");
         let refusal = type_on(cluster, 1, &enrol)?;
-        ensure!(refusal.contains("keeps its vote without"), "{refusal}");
+        ensure!(refusal.contains("keeping its vote without"), "{refusal}");
         expect_refusal(
             cluster,
             1,

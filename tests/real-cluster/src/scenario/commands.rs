@@ -78,7 +78,7 @@ fn join_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
         expect_refusal(cluster, 1, "remove --yes", "All nodes must be up")?;
         heal(cluster)?;
 
-        expect_refusal(cluster, 1, "remove", "needs your consent")?;
+        expect_refusal(cluster, 1, "remove", "requires confirmation")?;
         expect_waiting(&on_node(cluster, 1, "remove --yes")?, &[2])?;
         split(cluster, &[1], &[2], &[2])?;
         heal(cluster)?;
@@ -126,7 +126,7 @@ fn replace_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
             "corosync-qdevice-tool arbiters",
         )?;
         ensure!(
-            listed.contains(&format!("{new}  connected, gives this node its vote\n")),
+            listed.contains(&format!("{new}  connected, grants its vote to this node\n")),
             "{listed}"
         );
         // Node 2 has the old arbiter for itself, but that no longer counts.
@@ -204,7 +204,7 @@ fn lost_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         let new = addresses(2)[1].to_string();
         let second = cluster.add_host("second", addresses(2)[1])?;
         let join = format!("join {}", token(cluster, &second, CLUSTER, &new)?);
-        expect_refusal(cluster, 1, &join, "has another CA")?;
+        expect_refusal(cluster, 1, &join, "uses a different CA")?;
         // Node 2 is not off, but only cut off. It has the vote of the old arbiter until that ends.
         cluster.cut(&[Place::Node(1)], &[Place::Qnetd])?;
         split(cluster, &[1], &[2], &[2])?;
@@ -238,7 +238,7 @@ fn rename(stage: &Stage<'_>) -> Result<Outcome> {
         }
         expect_refusal(cluster, 1, &join, "stop the cluster on all nodes")?;
         let with_certutil = format!(
-            "corosync-qdevice-net-certutil --join {token} 2>&1 | grep 'another cluster_name'"
+            "corosync-qdevice-net-certutil --join {token} 2>&1 | grep 'a different cluster_name'"
         );
         shell(cluster, cluster.node(1)?.host(), &with_certutil)?;
         for id in [1, 2] {

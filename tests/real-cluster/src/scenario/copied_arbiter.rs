@@ -75,7 +75,7 @@ fn correct_name(cluster: &Cluster, command: &str) -> Result<()> {
     split(cluster, &[1], &[2], &[1])
 }
 
-const DIFFERENT: &str = "leads this node and n1 to different servers";
+const DIFFERENT: &str = "resolves to different arbiters on this node and on n1";
 
 fn new_name(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
@@ -91,7 +91,7 @@ fn new_name(stage: &Stage<'_>) -> Result<Outcome> {
         type_on(
             cluster,
             1,
-            "corosync-qdevice-tool doctor | grep 'lead to the same machine'",
+            "corosync-qdevice-tool doctor | grep 'resolves to the same machine'",
         )?;
         split(cluster, &[1], &[2], &[1])?;
         heal(cluster)?;
@@ -118,7 +118,7 @@ fn two_addresses(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.node(1)?.host().set_names(&names)?;
         let guards = |command: &str| {
             let agreed = format!("{command} --yes");
-            expect_refusal(cluster, 1, &agreed, "lead to different servers")?;
+            expect_refusal(cluster, 1, &agreed, "belong to different arbiters")?;
             run_tool(cluster, &copy, "systemctl stop corosync-qnetd")?;
             expect_warning(cluster, 1, command, "all of them belong to one machine")?;
             run_tool(cluster, &copy, "systemctl start corosync-qnetd")

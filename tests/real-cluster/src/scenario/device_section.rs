@@ -30,7 +30,7 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.start_qnetd(&[])?;
         configure(cluster, &without_device)?;
-        finds(cluster, 2, "ERROR    corosync does not answer: ")?;
+        finds(cluster, 2, "ERROR    corosync is not running")?;
         cluster.start_corosync()?;
         finds(
             cluster,
@@ -62,7 +62,7 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
     finds(
         cluster,
         2,
-        "ERROR    corosync has not loaded section quorum.device",
+        "ERROR    corosync has not loaded the quorum.device section",
     )?;
     // Like `systemctl start`, this returns when the daemon is ready. That must not depend on the reload.
     let path = cluster
@@ -100,4 +100,4 @@ fn reload(cluster: &Cluster) -> Result<()> {
     host.succeed("corosync-cfgtool", &["-R"]).map(drop)
 }
 
-const REMOVED: &str = "notice  Section quorum.device was removed from corosync.conf";
+const REMOVED: &str = "notice  The quorum.device section was removed from corosync.conf";

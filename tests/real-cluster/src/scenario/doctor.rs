@@ -38,9 +38,9 @@ fn doctor(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.start_qnetd(&[])?;
         cluster.start_cluster()?;
         cluster.wait_for_all_votes()?;
-        finds(cluster, 1, "WARNING  corosync.conf says tls: off")?;
+        finds(cluster, 1, "WARNING  corosync.conf sets tls: off")?;
         cluster.take_qnetd()?.kill()?;
-        finds(cluster, 2, "ERROR    Cannot connect to the server: ")?;
+        finds(cluster, 2, "ERROR    Cannot connect to the arbiter: ")?;
         let text = examine(cluster, &["--doctor"])?.stdout;
         let errors = text
             .lines()
@@ -58,11 +58,12 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
         let name = "Test";
         cluster.node(2)?.configure(&Conf { name, ..conf })?;
         cluster.start_cluster()?;
-        let yields = "n1 has another cluster_name than this node. This node casts no vote";
+        let yields =
+            "n1 has a different cluster_name from this node. This node is withholding the vote";
         wait_for_finding(cluster, 2, yields)?;
-        wait_for_finding(cluster, 1, "ERROR    n2 has another cluster_name")?;
+        wait_for_finding(cluster, 1, "ERROR    n2 has a different cluster_name")?;
         let text = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
-        let finding = "seem to be one cluster with two names";
+        let finding = "appear to be one cluster with two names";
         ensure!(text.contains(finding), "{text}");
         Ok(())
     })
@@ -72,7 +73,7 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
 pub(super) fn wait_until_both_are_apart(cluster: &Cluster) -> Result<()> {
     for (id, other) in [(1, 2), (2, 1)] {
         let finding =
-            format!("n{other} is connected to none of the arbiters of this node, but has a vote");
+            format!("n{other} is not connected to any of this node's arbiters, but has a vote");
         wait_for_finding(cluster, id, &finding)?;
     }
     Ok(())
@@ -101,7 +102,7 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
         finds(
             cluster,
             0,
-            &at_server("ok       The server at ", " has a certificate of this authority for \"Qnetd Server\""),
+            &at_server("ok       The arbiter at ", " has a certificate from this CA for \"Qnetd Server\""),
         )?;
 
         certificates.install_nodes(cluster, Some(&certificates.other_cluster()?))?;

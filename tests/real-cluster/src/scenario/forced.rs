@@ -97,7 +97,7 @@ fn beside_lease(stage: &Stage<'_>) -> Result<Outcome> {
         split(cluster, &[1], &[2])?;
         wait_for_no_quorum(cluster, &[2])?;
         let refusal = force(cluster, 2, "--yes")?;
-        ensure!(refusal.stderr.contains("answers"), "{refusal:?}");
+        ensure!(refusal.stderr.contains("responding"), "{refusal:?}");
         cut_from_arbiter(cluster, &[1])?;
         wait_for_service(cluster, &[2])?;
 

@@ -64,7 +64,8 @@ fn slow_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         link.set_round_trip(1_400)?;
         let output = on_first_node(cluster, &format!("arbiters set {}", SlowLink::ADDRESS))?;
         ensure!(
-            output.contains("replies too late") && output.ends_with("exit code 4\n"),
+            output.contains("does not reply within this node's timeout, so")
+                && output.ends_with("exit code 4\n"),
             "{output}"
         );
         expect_state(&on_node(cluster, 1, &set)?, "voting")?;

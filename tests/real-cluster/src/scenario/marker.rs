@@ -160,7 +160,7 @@ fn change_with_take_over(cluster: &Cluster, arbiter: Daemon, set: &str) -> Resul
     arbiter.kill()?;
     run_tool(cluster, cluster.node(2)?.host(), STOP)?;
     expect_partitions(cluster, &[1], &[], &[])?;
-    expect_refusal(cluster, 1, set, "earlier arbiters are off")?;
+    expect_refusal(cluster, 1, set, "previous arbiters are off")?;
     expect_state(
         &on_node(cluster, 1, &format!("{set} --take-over"))?,
         "voting",

@@ -76,7 +76,7 @@ fn second_address(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.heal()?;
         let log = fs::read_to_string(cluster.node(2)?.qdevice()?.output())?;
         ensure!(
-            log.contains("Another server replies at the other address"),
+            log.contains("The alternative address leads to a different arbiter"),
             "node 2 has not tried the other address"
         );
         split(cluster, &[1], &[2])?;
@@ -137,7 +137,7 @@ fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
         let both = "timeout -s INT 3 corosync-qdevice-tool force-quorum --yes 2>&1 & sleep 1; corosync-qdevice-tool take-over --yes 2>&1; wait";
         let output = shell(cluster, cluster.node(1)?.host(), both)?;
         let fix = "corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
-        ensure!(output.contains("until the leases") && output.contains(fix), "{output}");
+        ensure!(output.contains("to be sure that the leases") && output.contains(fix), "{output}");
         shell(cluster, cluster.node(1)?.host(), fix)?;
         wait_for_service(cluster, &[1])?;
         wait_for_status(cluster, 1, "has never been forced", |now| {

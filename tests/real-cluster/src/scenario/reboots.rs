@@ -68,7 +68,7 @@ fn after_shutdown(stage: &Stage<'_>) -> Result<Outcome> {
             reboot_arbiter(cluster)?;
             let status = cluster.qdevice_tool(2, Side::Ours, &["status"])?.stdout;
             expect_quorum_with_vote(cluster, outcome)?;
-            ensure!(status.contains("restarted, waits about"), "{status}");
+            ensure!(status.contains("restarted, waiting about"), "{status}");
             Ok(())
         },
     )

@@ -188,7 +188,7 @@ fn empty_database(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.wait_for_all_votes()?;
         if stage.pairing.qdevice == Side::Ours {
             let log = fs::read_to_string(cluster.node(1)?.qdevice()?.output())?;
-            ensure!(log.contains("trusts no server"), "no warning");
+            ensure!(log.contains("does not trust any arbiter"), "no warning");
         }
         Ok(())
     })

@@ -61,7 +61,7 @@ fn reinstalled_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, &others[1], &restore)?;
         interrupt::until("three votes", EVENT_TIMEOUT, || {
             let listed = shell(cluster, node, "corosync-qdevice-tool arbiters || true")?;
-            Ok((listed.matches("gives this node its vote").count() == 3).then_some(()))
+            Ok((listed.matches("grants its vote to this node").count() == 3).then_some(()))
         })
     })
 }
@@ -78,7 +78,7 @@ fn copied_to_node(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, second, &copy)?;
         let is_shared = || -> Result<bool> {
             let findings = output(cluster, server, "corosync-qnetd-tool doctor --json")?;
-            Ok(findings.contains("n1 and n2 use the key of n1"))
+            Ok(findings.contains("n1 and n2 share the key of n1"))
         };
         interrupt::until(
             "a warning",

@@ -230,7 +230,7 @@ fn check_authorization(
     let reason = if bus.has_polkit() {
         "not authorized by polkit"
     } else {
-        "polkit does not answer"
+        "polkit is not responding"
     };
     let is_refused = refused.code != Some(0) && refused.stderr.contains(reason);
     ensure!(is_refused, "{refused:?}");

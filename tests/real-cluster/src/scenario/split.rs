@@ -94,7 +94,8 @@ fn check_text(cluster: &Cluster, winner: [u32; 2], loser: [u32; 2]) -> Result<()
         return Ok(());
     }
     let [first, second] = loser;
-    let text = format!("[no vote for nodes {first}, {second}: the server decided so] (local)");
+    let text =
+        format!("[no vote for nodes {first}, {second}: that is the arbiter's decision] (local)");
     // Programs that read this output expect `(local)` after the name on a quorate node.
     interrupt::until("only the loser shows a text", EVENT_TIMEOUT, || {
         let is_right = tool(first, "-s")?.contains(&text) && !tool(winner[0], "-s")?.contains('[');

@@ -114,7 +114,7 @@ pub fn summary(node: &Node) -> String {
     };
     if view.names_servers() {
         let (backing, all) = view.backing();
-        return format!("{backing} of {all} servers back the vote, {vote}");
+        return format!("{backing} of {all} arbiters grant the vote, {vote}");
     }
     let host = view.servers[0].host();
     let port = node.config().port;

@@ -49,17 +49,20 @@ mod tests {
         let mut bench = Bench::voting();
         bench.node.local_mut().membership.nodes = NodeList::of_ids([4]);
         let granted = text(&bench.node, Quorate::No);
-        assert_eq!(granted, "vote for node 4: the server decided so");
+        assert_eq!(granted, "vote for node 4: that is the arbiter's decision");
         bench.link(Link::Down(LinkFault::Closed));
         let lost = text(&bench.node, Quorate::No);
-        let expected = "no vote for node 4: the connection to the server was lost";
+        let expected = "no vote for node 4: the connection to the arbiter was lost";
         assert_eq!(lost, expected);
 
         let mut bench = Bench::voting();
         bench.node.local_mut().membership.nodes = NodeList::of_ids([3, 4]);
         bench.receive(vote_info(2, Vote::Nack, RING));
         let refused = text(&bench.node, Quorate::No);
-        assert_eq!(refused, "no vote for nodes 3, 4: the server decided so");
+        assert_eq!(
+            refused,
+            "no vote for nodes 3, 4: that is the arbiter's decision"
+        );
     }
 
     #[test]

@@ -244,7 +244,7 @@ fn many_missing_nodes_share_a_sentence() {
         data_center: 0,
     }));
     let text = text_after_boot(&report);
-    let start = "Node 3, node 4 and 4 others are down or cut off. n1 has quorum, and ";
+    let start = "Node 3, node 4 and 4 others are down or cut off. n1 has quorum. Run ";
     assert!(text.starts_with(start), "{text}");
 }
 
@@ -253,6 +253,6 @@ fn wrong_setting_is_announced_with_its_cause() {
     let mut report = node_report(N1);
     report.other_name = vec![NodeId(2)];
     let text = text_after_boot(&report);
-    assert!(text.contains("n2 has another cluster_name"), "{text}");
+    assert!(text.contains("n2 has a different cluster_name"), "{text}");
     assert!(text.ends_with("doctor on n1"), "{text}");
 }

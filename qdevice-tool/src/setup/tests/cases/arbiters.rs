@@ -16,9 +16,19 @@ fn edited_arbiters_are_checked_too() {
     let mut world = joined(2, Algorithm::FfSplit);
     let set = set("other");
     for (host, port, wish, reason) in [
-        ("other", None, &set, "another CA"),
-        ("other", None, &Wish::Join(Join::default()), "another CA"),
-        ("a", Some(7), &Wish::Join(Join::default()), "still answers"),
+        ("other", None, &set, "a different CA"),
+        (
+            "other",
+            None,
+            &Wish::Join(Join::default()),
+            "a different CA",
+        ),
+        (
+            "a",
+            Some(7),
+            &Wish::Join(Join::default()),
+            "is still responding",
+        ),
     ] {
         world.nodes[0].file.set_arbiters(&[host.to_owned()], port);
         let refusal = whole(&mut world, 0, wish).unwrap_err();
@@ -52,7 +62,7 @@ fn c_arbiter_beside_working_one_needs_consent() {
         answers.hosts.insert("copy".to_owned(), host);
         let plan = plan(&site, &wish, &answers).unwrap();
         let said = [plan.questions, plan.warnings]
-            .map(|texts| texts.concat().contains("two quorate halves"));
+            .map(|texts| texts.concat().contains("both halves quorate"));
         assert_eq!(said, [is_old_up && !is_ours, !is_old_up]);
     }
 }
@@ -164,7 +174,7 @@ fn set_warns_of_a_shorter_list() {
     world.nodes[0].boot();
     let (site, wish) = (world.site(0), set("a"));
     let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
-    assert!(plan.notes.concat().contains("survives fewer"), "{plan:?}");
+    assert!(plan.notes.concat().contains("survive fewer"), "{plan:?}");
 }
 
 #[test]

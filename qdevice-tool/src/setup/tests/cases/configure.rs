@@ -23,7 +23,7 @@ fn configure_names_what_the_device_still_lacks() {
             .notes
             .concat();
         assert_eq!(
-            ["without delay", "same name"].map(|text| notes.contains(text)),
+            ["promptly", "same name"].map(|text| notes.contains(text)),
             [warns; 2]
         );
     }
@@ -42,7 +42,7 @@ fn configure_has_the_guards_of_join() {
         cluster(2, "two_node: 1\n", Some(sbd))
     };
     let refusal = whole(&mut beside_sbd(5), 0, &configure).unwrap_err();
-    assert!(refusal.contains("SBD resets this node"), "{refusal}");
+    assert!(refusal.contains("SBD will reset this node"), "{refusal}");
     let mut world = beside_sbd(35);
     whole(&mut world, 0, &configure).unwrap();
     assert!(world.nodes[0].is_joining);
@@ -111,7 +111,7 @@ fn configure_compares_the_terms_of_its_token() {
     for (terms, words) in [
         (&changed(|it| it.connected.push(NodeId(2))), "Both clusters"),
         (&changed(|it| it.is_node = true), "runs on a node"),
-        (&other_nodes, "another nodelist"),
+        (&other_nodes, "a different nodelist"),
         (&lms, "algorithm lms"),
     ] {
         assert!(outcome(&world, terms).contains(words), "{words}");

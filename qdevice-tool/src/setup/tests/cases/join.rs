@@ -44,7 +44,7 @@ fn stopped_node_warns_of_mixed_keys() {
         let (site, wish) = (world.site(0), join("a", Algorithm::FfSplit));
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         assert_eq!(
-            ["stop the whole cluster", "fewer failures"]
+            ["Stop the whole cluster", "fewer failures"]
                 .map(|text| plan.warnings.concat().contains(text)),
             [warns; 2]
         );
@@ -88,7 +88,7 @@ fn half_joined_cluster_can_finish_without_a_node() {
     // The daemon reads the marker only when it starts.
     assert_eq!(run.steps, [Step::ReleaseVote, Step::RestartDaemon]);
     let asked = run.questions;
-    assert!(asked.contains("n3 must be switched off"), "{asked}");
+    assert!(asked.contains("n3 must be powered off"), "{asked}");
     assert!(world.is_quorate(0, &[0, 1], true) && world.is_quorate(1, &[0, 1], true));
 }
 
@@ -180,7 +180,7 @@ fn other_ca_asks_without_a_connection() {
         let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
         // A script may replace only an arbiter that is lost.
         let said =
-            [plan.warnings, plan.questions].map(|texts| texts.concat().contains("another CA"));
+            [plan.warnings, plan.questions].map(|texts| texts.concat().contains("a different CA"));
         assert_eq!(said, [stops_arbiter, !stops_arbiter]);
     }
 }
@@ -224,7 +224,7 @@ fn join_ends_an_unloaded_two_node() {
     }
     world.nodes[0].file.apply(&key);
     let refusal = whole(&mut world, 0, &set("copy")).unwrap_err();
-    assert!(refusal.contains("two_node beside"), "{refusal}");
+    assert!(refusal.contains("both two_node and"), "{refusal}");
     whole(&mut world, 0, &Wish::Join(Join::default())).unwrap();
     whole(&mut world, 0, &set("copy")).unwrap();
     assert!(world.can_vote(0) && !world.nodes[0].file.is_set(TWO_NODE));
@@ -404,7 +404,7 @@ fn join_checks_a_device_from_an_editor() {
     assert_eq!(warnings("a"), "");
     assert!(warnings("a,copy").contains("Two arbiters"));
     let refusal = planned("quorum.device.votes", "2").unwrap_err().to_string();
-    assert!(refusal.contains("does not start"), "{refusal}");
+    assert!(refusal.contains("will not start"), "{refusal}");
 }
 
 #[test]
@@ -418,7 +418,10 @@ fn join_replaces_a_lost_device_by_no_other_one() {
         let mut world = joined(2, Algorithm::FfSplit);
         world.nodes[0].file = conf(2, "");
         let refusal = whole(&mut world, 0, &wish).unwrap_err();
-        assert!(refusal.contains("has lost the quorum device"), "{refusal}");
+        assert!(
+            refusal.contains("no longer contains the quorum device"),
+            "{refusal}"
+        );
     }
 }
 
@@ -438,7 +441,7 @@ fn reload_does_not_hide_a_new_port() {
                 .insert(Address::new("a", port), Answer::Accepts);
         }
         let refusal = plan(&site, &wish, &answers).unwrap_err().to_string();
-        assert!(refusal.contains("still answers"), "{refusal}");
+        assert!(refusal.contains("is still responding"), "{refusal}");
     }
 }
 

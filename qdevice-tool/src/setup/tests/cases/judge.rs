@@ -28,7 +28,7 @@ fn assert_short_watchdog_is_refused(site: &mut Site, step: Step) {
         }),
     });
     let refusal = judge(site, &[step]).unwrap_err().to_string();
-    assert!(refusal.contains("SBD resets this node"), "{refusal}");
+    assert!(refusal.contains("SBD will reset this node"), "{refusal}");
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn remove_asks_about_the_time_between() {
     let asks = |world: World| {
         let plan = plan(&world.site(0), &Wish::Remove, &Answers::default()).unwrap();
         let mut questions = plan.questions.iter();
-        questions.any(|text| text.contains("Until the last node has finished"))
+        questions.any(|text| text.contains("Until this command has finished on the last node"))
     };
     assert!(asks(joined(3, Algorithm::FfSplit)));
     assert!(asks(joined(3, Algorithm::Lms)));
@@ -108,7 +108,7 @@ fn remove_wakes_no_two_node() {
     }
     for node in [0, 1] {
         let asked = whole(&mut world, node, &Wish::Remove).unwrap().questions;
-        assert!(asked.contains("need each other"), "{asked}");
+        assert!(asked.contains("depend on each other"), "{asked}");
         assert!(!world.nodes[node].file.is_set(TWO_NODE));
     }
 }
@@ -142,7 +142,7 @@ fn remove_only_warns_of_an_unloaded_token() {
     let edited = text.replace("totem {", "totem {\ntoken: 5000");
     world.nodes[0].file = CorosyncConf::parse(edited.as_bytes());
     let run = whole(&mut world, 0, &Wish::Remove).unwrap();
-    assert!(run.warnings.contains("edits of totem.token"), "{run:?}");
+    assert!(run.warnings.contains("edits to totem.token"), "{run:?}");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn lost_section_still_gets_two_node() {
     world.has_fence_devices = true;
     let asked = whole(&mut world, 0, &Wish::Remove).unwrap().questions;
     assert!(
-        asked.contains("gets two_node") && world.nodes[0].file.is_set(TWO_NODE),
+        asked.contains("will use two_node") && world.nodes[0].file.is_set(TWO_NODE),
         "{asked}"
     );
 }
@@ -256,7 +256,7 @@ fn undo_wakes_no_ignored_two_node() {
         let mut site = world.site(0);
         site.conf.as_mut().unwrap().as_mut().unwrap().before_join = Some(conf(2, keys));
         let plan = plan(&site, &Wish::Remove, &Answers::default()).unwrap();
-        assert_eq!(plan.questions.concat().contains("two_node back"), returns);
+        assert_eq!(plan.questions.concat().contains("two_node again"), returns);
     }
 }
 

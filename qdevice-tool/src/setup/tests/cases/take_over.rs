@@ -29,7 +29,7 @@ fn take_over_needs_a_lost_arbiter() {
     for wish in [set("copy"), join("other", Algorithm::FfSplit)].map(taking_over) {
         let mut world = without_node_2();
         let refusal = whole(&mut world, 0, &wish).unwrap_err();
-        assert!(refusal.contains("still answers at a,"), "{refusal}");
+        assert!(refusal.contains("is still responding at a,"), "{refusal}");
         world.arbiters.remove("a");
         whole(&mut world, 0, &wish).unwrap();
         assert!(world.can_vote(0));
@@ -49,7 +49,7 @@ fn second_run_finds_the_earlier_arbiter() {
             world.nodes[0].before_join = None;
         }
         let refusal = whole(&mut world, 0, &taking_over(set("copy"))).unwrap_err();
-        assert!(refusal.contains("still answers at a,"), "{refusal}");
+        assert!(refusal.contains("is still responding at a,"), "{refusal}");
     }
 }
 
@@ -62,7 +62,7 @@ fn new_ca_does_not_hide_the_agreed_arbiter() {
     assert!(
         whole(&mut world, 0, &wish)
             .unwrap_err()
-            .contains("still answers")
+            .contains("is still responding")
     );
     // With the same CA, the agreed arbiter keeps counting.
     whole(&mut world, 0, &taking_over(set("copy"))).unwrap();
@@ -134,7 +134,7 @@ fn take_over_of_a_first_vote_asks_first() {
     world.nodes[2].switch_off();
     let first = run(&mut world, 1, &taking_over(wish), 0, &mut |_, _| {}).unwrap();
     assert!(
-        first.questions.contains("n3 must be switched off"),
+        first.questions.contains("n3 must be powered off"),
         "{first:?}"
     );
 }

@@ -121,7 +121,7 @@ fn lost_cluster(site: &mut Site<'_>) -> Result<()> {
     site.expect_output(
         ARBITER,
         &["forget", "test", "--dry-run"],
-        "Nothing has changed",
+        "Nothing was changed",
     )?;
     expect_lost(site)?;
     restart_arbiter(site)?;

@@ -9,6 +9,9 @@ use anyhow::{Context as _, Result, ensure};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
 
+/// Words that begin an alternative to the preceding steps.
+const ALTERNATIVES: [&str; 4] = [". Or", ". Alternatively", ". If", ". To keep"];
+
 pub(super) struct Reader<'a> {
     pub(super) machines: Machines<'a>,
     /// Machine whose doctor has given the fix.
@@ -31,7 +34,7 @@ impl Reader<'_> {
         let (mut has_acted, mut output) = (false, String::new());
         while at < fix.len() {
             let (before, rest) = fix.split_at(at);
-            if has_acted && [". Or", ". If"].iter().any(|word| rest.starts_with(word)) {
+            if has_acted && ALTERNATIVES.iter().any(|word| rest.starts_with(word)) {
                 break;
             }
             if has_acted && rest.starts_with(", or ") {
@@ -68,29 +71,19 @@ impl Reader<'_> {
             .map(|word| word.trim_end_matches([',', '.', ':']))
             .collect();
         match words[..] {
-            ["run", "this", ..] => return Ok(false),
+            ["run", "this" | "the", ..] => return Ok(false),
             ["run", ..] => *output = self.run(before, &rest["run ".len()..])?,
-            [
-                "the",
-                "command",
-                "that",
-                "it",
-                "prints",
-                "on",
-                which,
-                "node",
-                ..,
-            ] => {
+            ["the", "printed", "command", "on", which, "node", ..] => {
                 let place = if which == "every" { "nodes" } else { self.here };
-                let option = match words[8..] {
-                    ["with", option, value, "added", ..] => format!(" {option} {value}"),
-                    ["with", option, "added", ..] => format!(" {option}"),
+                let option = match words[6..] {
+                    ["adding", option @ "--algorithm", value, ..] => format!(" {option} {value}"),
+                    ["adding", option, ..] => format!(" {option}"),
                     _ => String::new(),
                 };
                 machines.run(place, &(printed_command(output)?.to_owned() + &option))?;
             }
             ["set", key, "to", value, ..] if key.starts_with("quorum.") => {
-                if before.ends_with("When all nodes have joined this one, ") {
+                if before.ends_with("Once all nodes have rejoined, ") {
                     let (cluster, ids) = (machines.0, machines.0.ids());
                     cluster.votes().settle("one ring", EVENT_TIMEOUT, |now| {
                         now.all(&ids, |status| status.members.len() == ids.len())
@@ -125,7 +118,7 @@ impl Reader<'_> {
         let (written, behind) = text.split_at(end.unwrap_or(text.len()));
         let places = [
             ("every node", "nodes"),
-            ("the server", "server"),
+            ("the arbiter host", "server"),
             ("n1", "n1"),
             ("n2", "n2"),
             ("n3", "n3"),
@@ -137,7 +130,7 @@ impl Reader<'_> {
         };
         let place = match places.into_iter().find(|(words, _)| is_named(*words)) {
             Some((_, place)) => place,
-            None if before.ends_with("Where it has changed, ") => "n2",
+            None if before.ends_with("On each node that you change, ") => "n2",
             None if written == "corosync-cfgtool -R" && self.here == "server" => "n1",
             None => self.here,
         };

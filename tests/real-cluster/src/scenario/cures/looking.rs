@@ -39,7 +39,7 @@ struct Trial<'a> {
 }
 
 const HANGING: &str = "PATH=/run/hanging:$PATH";
-const LATE: &str = "no answer in time from";
+const LATE: &str = "the following timed out";
 
 fn play(stage: &Stage<'_>, mode: Mode) -> Result<Outcome> {
     let mut outcome = Outcome::default();
@@ -156,7 +156,7 @@ impl Trial<'_> {
             install /dev/stdin /run/failing/systemctl"#,
         )?;
         let wait = "PATH=/run/failing:$PATH corosync-qdevice-tool wait --safe 0 || echo status $?";
-        let words = ["but Pacemaker does not", "status 1\n"];
+        let words = ["but Pacemaker is not", "status 1\n"];
         until_printed(self.machines, "n1", wait, &words).map(drop)
     }
 
@@ -187,14 +187,14 @@ impl Trial<'_> {
             // This comes first: when the vote of the daemon has expired, `wait` gives that as its reason.
             if daemon == "corosync-qdevice" {
                 let wait = "timeout 30 corosync-qdevice-tool wait --safe 1 || echo status $?";
-                let words = ["corosync-qdevice sends no report", "status 1\n"];
+                let words = ["corosync-qdevice is not reporting its status", "status 1\n"];
                 until_printed(self.machines, machine, wait, &words)?;
             }
             self.expect(machine, daemon, &["Code: "])?;
             self.machines
                 .run(machine, &format!("kill -CONT $(cat /run/{file}.pid)"))?;
         }
-        until_printed(self.machines, "n1", "journal", &["This daemon stood still"]).map(drop)
+        until_printed(self.machines, "n1", "journal", &["This daemon was stalled"]).map(drop)
     }
 
     /// Replaces a program with one that hangs. No command line of it may start twice.

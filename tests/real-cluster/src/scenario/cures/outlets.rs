@@ -70,7 +70,7 @@ fn slow_name_server(machines: Machines<'_>) -> Result<()> {
         until [ -e /run/name-server ]; do sleep 0.1; done
         echo nameserver 127.0.0.1 >resolv.conf; echo hosts: dns >nsswitch.conf"
     ))?;
-    let late = "no answer in time";
+    let late = "the following timed out";
     let tool = "corosync-qdevice-tool";
     until_printed(machines, "n1", &format!("{tool} status"), &[SURVIVES, late])?;
     until_printed(
@@ -106,10 +106,7 @@ fn other_user(machines: Machines<'_>) -> Result<()> {
         cp {NAGIOS} $(command -v corosync-qdevice-tool) /run/copy; chmod -R a+rwX /run/corosync-qdevice"
     ))?;
     let user = "setpriv --reuid=nobody --regid=65534 --clear-groups env PATH=/run/copy:/run/bin:/usr/sbin:/usr/bin";
-    let words = [
-        "OK: ",
-        "Not checked: Cannot check the watchdog timeout of SBD",
-    ];
+    let words = ["OK: ", "Not checked: Cannot check the SBD watchdog timeout"];
     until_printed(
         machines,
         "n1",

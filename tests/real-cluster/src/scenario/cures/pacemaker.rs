@@ -38,7 +38,7 @@ fn defeated_vote(stage: &Stage<'_>) -> Result<Outcome> {
         says(machines, "n2", &[SURVIVES, "Pacemaker has no fencing"])?;
 
         machines.run("n1", "crm_attribute -N n1 -n standby -v on -l reboot")?;
-        let end = hand("end the standby", "n1", "crm_attribute -N n1 -n standby -D -l reboot");
+        let end = hand("take the nodes out of standby", "n1", "crm_attribute -N n1 -n standby -D -l reboot");
         cure(machines, "n1", Code::StandbyWins, &[end])?;
 
         machines.run("n1", "crm_attribute -N n1 -n standby -v on -l forever")?;

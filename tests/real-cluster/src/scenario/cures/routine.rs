@@ -63,7 +63,7 @@ fn set_up(machines: Machines<'_>) -> Result<()> {
     let join = machines.prepare_join()?;
     machines.run("server", "options -s req; systemctl restart corosync-qnetd")?;
     machines.run("n1", &join)?;
-    let waiting = ["Code: joining", "after the last join"];
+    let waiting = ["Code: joining", "once all nodes join"];
     server_says(machines, &waiting)?;
     let text = says(machines, "n1", &waiting)?;
     ensure!(
@@ -104,7 +104,7 @@ fn order(stage: &Stage<'_>) -> Result<Outcome> {
     with_device(stage, |machines| {
         let (away, lost, back) = (
             "warning This node is not connected to arbiter",
-            "warning This node has lost the vote and its quorum, because it does not see n1",
+            "warning This node has lost the vote and its quorum, because it has lost contact with n1",
             "notice  This node has the vote and its quorum again",
         );
         machines.run("server", "systemctl stop corosync-qnetd")?;

@@ -57,7 +57,7 @@ fn cure(machines: Machines<'_>, status: &str, lines: &[Line]) -> Result<()> {
 
 fn options(machines: Machines<'_>) -> Result<()> {
     let nagios = format!("{NAGIOS} --qnetd");
-    let invalid = "does not start with its options: tls must be one of";
+    let invalid = "cannot start with its configured options: tls must be one of";
     machines.run("server", "options -s require")?;
     server_says(machines, &[invalid])?;
     until_printed(machines, "server", &nagios, &["WARNING: ", invalid])?;
@@ -72,14 +72,14 @@ fn options(machines: Machines<'_>) -> Result<()> {
     cure(machines, &status, &[correct])?;
 
     machines.run("server", "options -s req -l 10.77.0.77")?;
-    let status = server_says(machines, &["at its next start: -l 10.77.0.77"])?;
+    let status = server_says(machines, &["the next time it starts: -l 10.77.0.77"])?;
     cure(
         machines,
         &status,
-        &[hand("undo this edit", "server", "options -s req")],
+        &[hand("undo this change", "server", "options -s req")],
     )?;
 
-    let overlap = "both halves can be quorate for some seconds";
+    let overlap = "both halves can be quorate for a few seconds";
     machines.run(
         "server",
         "options -s req -S vote_handover=c; systemctl restart corosync-qnetd",
@@ -105,7 +105,7 @@ fn keys(machines: Machines<'_>) -> Result<()> {
         .split_once(", and start it again")
         .context("no restore")?;
     let restore = [
-        Line::Choose("with a backup"),
+        Line::Choose("if you have a backup"),
         Line::Word("FILE", "keys.tar --yes"),
     ];
     cure(machines, &format!("{status}\n"), &restore)?;
@@ -115,7 +115,7 @@ fn keys(machines: Machines<'_>) -> Result<()> {
         "corosync-qnetd-tool backup --move moved.tar --yes",
     )?;
     let moved = "This arbiter has moved to another machine";
-    let status = server_says(machines, &[moved, "Fix: leave this server off"])?;
+    let status = server_says(machines, &[moved, "Fix: leave this arbiter off"])?;
     for command in [
         "corosync-qnetd-tool status",
         "corosync-qnetd-tool doctor",
@@ -142,7 +142,7 @@ fn too_many_votes(machines: Machines<'_>) -> Result<()> {
 
 /// Stops node 1 of a cluster that does not survive that. The server must have promised only its own vote, and keep that promise.
 pub(super) fn lose_first_node_beside_vote(machines: Machines<'_>) -> Result<()> {
-    let ask_node = "To see whether a cluster survives a failure, run corosync-qdevice-tool status on its nodes.";
+    let ask_node = "To see whether a cluster would survive a failure, run corosync-qdevice-tool status on its nodes.";
     let status = server_says(machines, &[KEEPS_VOTE, ask_node])?;
     let metrics = "corosync-qnetd-tool metrics";
     let page = until_printed(

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use libqdevice::report::Code;
 
 pub(super) const SURVIVES: &str = "The cluster keeps its quorum after any single failure.";
-pub(super) const KEEPS_VOTE: &str = "keeps the vote of this arbiter if any one node fails.";
+pub(super) const KEEPS_VOTE: &str = "will keep this arbiter's vote if any one node fails.";
 
 /// Waits until `status` on a node has all these words. Returns its output.
 pub(super) fn says(machines: Machines<'_>, node: &str, words: &[&str]) -> Result<String> {

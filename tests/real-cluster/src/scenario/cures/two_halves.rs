@@ -61,7 +61,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 }
 
 const BOTH: &str = "After a split, both nodes are quorate";
-const OF_PEER: &str = "If its corosync has two_node, both nodes are quorate after a split";
+const OF_PEER: &str = "If corosync uses two_node there, both nodes are quorate after a split";
 
 /// Splits the cluster until both nodes are quorate alone.
 fn split_brain(cluster: &Cluster) -> Result<()> {
@@ -112,7 +112,7 @@ fn two_node(cluster: &Cluster) -> Result<()> {
     split_brain(cluster)?;
     let hint = machines.run("n1", &format!("! corosync-qdevice-tool join {QNETD} 2>&1"))?;
     ensure!(
-        hint.contains("corosync-qnetd-tool token CLUSTER on the server"),
+        hint.contains("corosync-qnetd-tool token CLUSTER on the arbiter host"),
         "{hint}"
     );
     cure(machines, "n1", Code::NoDevice, &[])?;
@@ -148,7 +148,11 @@ fn template(cluster: &Cluster) -> Result<()> {
     let machines = Machines::set_up(cluster)?;
     expect_content(machines)?;
     apply_template(cluster, 2)?;
-    says(machines, "n2", &["After a reboot, this node has NO DEVICE"])?;
+    says(
+        machines,
+        "n2",
+        &["After a reboot, this node will have NO DEVICE"],
+    )?;
     let copy = hand(
         "copy corosync.conf from n1",
         "n2",
@@ -193,14 +197,18 @@ fn template_on_all_nodes(cluster: &Cluster) -> Result<()> {
         apply_template(cluster, id)?;
     }
     for node in ["n1", "n2"] {
-        says(machines, node, &["After a reboot, this node has NO DEVICE"])?;
+        says(
+            machines,
+            node,
+            &["After a reboot, this node will have NO DEVICE"],
+        )?;
     }
     let fix = first_fix(machines, "n1", Code::ConfNotLoaded)?;
     let (_, rest) = fix
-        .split_once("If that file has lost the device too, run ")
+        .split_once("If the device is missing from that file too, run ")
         .context("no alternative")?;
     let (command, _) = rest
-        .split_once(", and give section quorum exactly these keys on every node")
+        .split_once(", and put exactly the keys that it shows in the quorum section on every node")
         .context("no edit")?;
     let running = machines.run("n1", command)?;
     for id in cluster.ids() {
@@ -253,7 +261,7 @@ fn early_handover(cluster: &Cluster) -> Result<()> {
     let machines = Machines::set_up(cluster)?;
     let restart = "options -s req -S vote_handover=c; systemctl restart corosync-qnetd";
     machines.run("server", restart)?;
-    let warning = "both halves can be quorate for some seconds";
+    let warning = "both halves can be quorate for a few seconds";
     says(machines, "n1", &[SURVIVES, warning])?;
     let overlap = kill_holder(machines)?;
     ensure!(

@@ -44,7 +44,7 @@ fn unloaded_edits(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("n1", edit)?;
         let words = [
             "It is unknown",
-            "mcastport 5415, but corosync runs with 5405",
+            "mcastport 5415, but corosync is running with 5405",
         ];
         says(machines, "n1", &words)?;
         reboot(cluster, 1)?;
@@ -54,7 +54,7 @@ fn unloaded_edits(stage: &Stage<'_>) -> Result<Outcome> {
         expect_content(machines)?;
 
         machines.run("n1", edit)?;
-        let lines = [hand("undo this edit", "n1", undo)];
+        let lines = [hand("undo this change", "n1", undo)];
         cure(machines, "n1", Code::ConfNotLoaded, &lines)?;
         reboot(cluster, 1)?;
         heal(cluster)
@@ -75,7 +75,7 @@ fn edited_copy(stage: &Stage<'_>) -> Result<Outcome> {
             "n1",
             &[
                 "It is unknown",
-                "a reboot changes corosync.conf",
+                "a reboot would change corosync.conf",
                 "Code: proxmox-copy",
             ],
         )?;
@@ -118,7 +118,7 @@ fn device_in_copy(stage: &Stage<'_>) -> Result<Outcome> {
             &format!("mkdir /etc/pve && printf %s '{without_device}' >/etc/pve/corosync.conf"),
         )?;
         let words = [
-            "After a reboot, this node has NO DEVICE",
+            "After a reboot, this node will have NO DEVICE",
             "Code: proxmox-copy",
         ];
         says(machines, "n2", &words)?;

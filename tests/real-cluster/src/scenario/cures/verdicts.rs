@@ -135,7 +135,7 @@ fn arbiter_on_node(stage: &Stage<'_>) -> Result<Outcome> {
         let token = quick_token(cluster, first, CLUSTER, &address.to_string())?;
         machines.run("nodes", &format!("corosync-qdevice-tool join {token} --yes"))?;
         says(machines, "n1", &["does NOT survive the failure of n1.", "Code: shared-machine"])?;
-        let harm = ["can LOSE THE VOTE of this arbiter", "n1 of cluster \"test\" connects from this machine"];
+        let harm = ["can LOSE THE VOTE from this arbiter", "n1 of cluster \"test\" connects from the arbiter host itself"];
         until_printed(machines, "n1", "corosync-qnetd-tool status", &harm)?;
         until_printed(machines, "n1", &format!("{NAGIOS} --qnetd"), &["WARNING: ", harm[1]])?;
         until_printed(machines, "n1", "corosync-qnetd-tool metrics", &["keeps_vote{cluster=\"test\"} 0"])?;
@@ -174,11 +174,14 @@ fn disabled_unit(stage: &Stage<'_>) -> Result<Outcome> {
         says(
             machines,
             "n2",
-            &["After a reboot, this node has NO VOTE", "Code: not-enabled"],
+            &[
+                "After a reboot, this node will get NO VOTE",
+                "Code: not-enabled",
+            ],
         )?;
         let forecast = machines.run("n2", "corosync-qdevice-tool forecast")?;
         ensure!(
-            forecast.contains("After a reboot, this node has NO VOTE"),
+            forecast.contains("After a reboot, this node will get NO VOTE"),
             "{forecast}"
         );
         until_printed(machines, "n2", NAGIOS, &["WARNING: After a reboot"])?;
@@ -260,7 +263,7 @@ fn reinstalled_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("server", reinstall)?;
         let text = says(machines, "n1", &["NO QUORUM"])?;
         ensure!(!text.contains("force-quorum"), "{text}");
-        let refused = "corosync-qdevice-tool force-quorum --yes 2>&1 | grep 'still answers'";
+        let refused = "corosync-qdevice-tool force-quorum --yes 2>&1 | grep 'is still responding'";
         machines.run("n1", refused)?;
         Reader {
             machines,
@@ -329,7 +332,7 @@ fn last_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         run_tool(cluster, &others[1], "systemctl stop corosync-qnetd")?;
         let text = says(machines, "n1", &[SURVIVES, "Code: arbiter-missing"])?;
         ensure!(text.matches("granted").count() == 2, "{text}");
-        ensure!(text.contains("Do not reboot a host now"), "{text}");
+        ensure!(text.contains("Do not reboot any host now"), "{text}");
         let degraded = Answer {
             survives: Some(true),
             ..Answer::AT_RISK
@@ -382,7 +385,7 @@ fn stopped_pacemaker(stage: &Stage<'_>) -> Result<Outcome> {
             can_spare_host: false,
             nagios: "UNKNOWN",
         };
-        all_say(machines, "n1", unknown, &["Pacemaker does not"])?;
+        all_say(machines, "n1", unknown, &["Pacemaker is not"])?;
         service.start()?;
         expect_content(Machines(service.cluster()))
     })

@@ -106,7 +106,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-const ANSWERS: &str = "The earlier arbiter still answers";
+const ANSWERS: &str = "The previous arbiter is still responding";
 
 /// Runs two nodes with these programs. The arbiter listens on all addresses of its host.
 fn with_programs(
@@ -196,7 +196,7 @@ fn take_over_by_hand(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> 
     for command in ["take-over --yes", "--take-over"] {
         expect_refusal(cluster, 2, command, ANSWERS)?;
     }
-    expect_refusal(cluster, 2, "force-quorum --yes", "answers")?;
+    expect_refusal(cluster, 2, "force-quorum --yes", "responding")?;
     arbiter.kill()?;
     on_node(cluster, 2, "take-over --yes")?;
     expect_partitions(cluster, &[1], &[2], &[2])
@@ -238,8 +238,8 @@ fn take_over_later(cluster: &Cluster, arbiter: Daemon, set: &str, take_over: &st
     arbiter.kill()?;
     type_on(cluster, 2, STOP)?;
     expect_partitions(cluster, &[1], &[], &[])?;
-    expect_refusal(cluster, 1, set, "earlier arbiters are off")?;
-    expect_no_change(cluster, 1, "take-over", "needs your consent")?;
+    expect_refusal(cluster, 1, set, "previous arbiters are off")?;
+    expect_no_change(cluster, 1, "take-over", "requires confirmation")?;
     type_on(cluster, 1, &format!("corosync-qdevice-tool {take_over}"))?;
     expect_partitions(cluster, &[1], &[], &[1])
 }
@@ -249,7 +249,7 @@ fn take_over_on_arbiter(cluster: &Cluster, arbiter: Daemon, second: &Host) -> Re
     type_on(cluster, 2, STOP)?;
     expect_partitions(cluster, &[1], &[], &[])?;
     let set = format!("arbiters set {}", addresses(2)[1]);
-    expect_refusal(cluster, 1, &set, "earlier arbiters are off")?;
+    expect_refusal(cluster, 1, &set, "previous arbiters are off")?;
     let proposed = "corosync-qdevice-tool take-over";
     for command in [
         "corosync-qnetd-tool status --json",

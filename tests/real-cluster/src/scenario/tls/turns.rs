@@ -55,7 +55,9 @@ impl Rejection {
     const fn reason(self, side: Side) -> &'static str {
         match (self, side) {
             (Self::WrongCluster, _) => "certificate with valid CN",
-            (Self::UnknownAuthority, Side::Ours) => "is not signed by an authority of this server",
+            (Self::UnknownAuthority, Side::Ours) => {
+                "is not signed by a CA that this arbiter trusts"
+            }
             (Self::UnknownAuthority, Side::C) => "Peer's Certificate issuer is not recognized",
             (Self::Expired, Side::Ours) => "expired on",
             (Self::Expired, Side::C) => "Peer's Certificate has expired",
@@ -208,5 +210,5 @@ fn reject_without_common_version(cluster: &mut Cluster) -> Result<()> {
         "TLS handshake failed: server and client have no TLS version",
     )?;
     let qdevice = cluster.node(1)?.qdevice()?.output().to_owned();
-    wait_for(&qdevice, "see the crypto policy of both hosts")
+    wait_for(&qdevice, "check the crypto policy on both hosts")
 }
