@@ -165,7 +165,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     A problem has appeared, become intermittent or cleared. The `old` and `new` arguments are HealthLevel values and may be
+     A problem has appeared, become unstable or cleared. The `old` and `new` arguments are HealthLevel values and may be
      equal.
      The reason is the state shown in the Health property.
      The `text` entry in the details explains what has happened, what it means, and what to do.

@@ -124,7 +124,7 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
-     A problem has appeared, become intermittent or cleared. The `old` and `new` arguments are HealthLevel values and may be
+     A problem has appeared, become unstable or cleared. The `old` and `new` arguments are HealthLevel values and may be
      equal.
      The level gone means that no node is connected. The reason is healthy, node-missing, not-chosen, no-quorum, unstable
      or forgotten.

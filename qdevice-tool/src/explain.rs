@@ -17,9 +17,9 @@ pub(super) fn device(report: &DeviceReport) -> String {
         ConnectionState::Disconnected => format!("is not connected to {server} and will try again"),
     };
     let cast = match (report.cast.vote, report.cast.active) {
-        (Vote::Ack, _) => "It is casting the device's vote for its partition",
-        (_, true) => "It is withholding the device's vote from its partition",
-        (_, false) => "It is not casting the vote yet",
+        (Vote::Ack, _) => "It has been casting the device's vote for its partition",
+        (_, true) => "It has been withholding the device's vote from its partition",
+        (_, false) => "It has not been casting the vote",
     };
     let ring = report.ring.map_or_else(
         || "corosync has not reported a membership yet".to_owned(),

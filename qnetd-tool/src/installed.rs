@@ -96,7 +96,7 @@ impl Installed {
             return Ok(());
         };
         if let Some(user) = QNETD.user() {
-            let action = format!("Create {} for the corosync-qnetd user", dir.display());
+            let action = format!("Create {} for the daemon's user", dir.display());
             change.step(&action, || Ok(create_dir_for(dir, user)?))?;
         }
         Ok(())

@@ -214,7 +214,7 @@ fn bind_ipc(cli: &Cli) -> Result<IpcSocket, Fatal> {
         let Fatal { level, text } = fatal(Level::Error, &"Can't create unix socket", &error);
         let fix = match (cli.group, error.raw_os_error()) {
             (Some(group), Some(NOT_PERMITTED)) => format!(
-                ". The corosync-qnetd user is not a member of the socket's group. Fix: usermod -a -G {group} coroqnetd"
+                ". The daemon's user is not a member of the socket's group. Fix: usermod -a -G {group} coroqnetd"
             ),
             _ => String::new(),
         };

@@ -168,9 +168,9 @@ fn remedy(error: &io::Error) -> &'static str {
     use io::ErrorKind::{NotFound, PermissionDenied, QuotaExceeded, StorageFull};
     let is_one_of = |kinds: &[io::ErrorKind]| kinds.contains(&error.kind());
     if is_one_of(&[NotFound]) {
-        "create its directory and make the corosync-qnetd user the owner"
+        "create its directory and make the daemon's user the owner"
     } else if is_one_of(&[PermissionDenied]) {
-        "make its directory writable by the corosync-qnetd user"
+        "make its directory writable by the daemon's user"
     } else if is_one_of(&[StorageFull, QuotaExceeded]) {
         "free up space on its file system"
     } else {

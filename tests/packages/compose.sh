@@ -133,7 +133,7 @@ backup_and_restore() {
     on server 'cd /root/give && rm restore/old.tar && chmod 755 restore'
     typed server 'docker compose up -d'
     container_serves
-    refuses server "$engine exec -i qnetd corosync-qnetd-tool restore - --yes </root/give/qnetd.tar" 'The server must stop'
+    refuses server "$engine exec -i qnetd corosync-qnetd-tool restore - --yes </root/give/qnetd.tar" 'requires stopping the arbiter'
     fix=$(on server "sed -e 's/.*on the host, run //' -e s/CONTAINER/qnetd/g -e 's#IMAGE#$image#' -e s/FILE/qnetd.tar/ /run/refusal")
     step server "${fix/qnetd.tar/missing.tar}"
     check "after a wrong name of the file, the arbiter runs again" on server "$engine exec qnetd sh -c :"
@@ -274,7 +274,7 @@ odd_starts() {
     container_serves
     check "the start warns of the lost -s req" on server "$engine logs qnetd 2>&1 | grep 'Warning: .*Fix: add -s req'"
     runs server "$engine exec qnetd corosync-qnetd-tool doctor" >/dev/null
-    says 'set the option -s req in the arguments of the container'
+    says "set the option -s req in the container's arguments"
     check "the doctor names nothing that the image lacks" fails grep -e systemctl -e /etc/default -e 'as root' "$work/output"
     fix=$(sed -n -e 's/CONTAINER/qnetd/' -e "s#IMAGE#$image#" -e "s/^ *Fix: run \($engine run .*'\).*/\1/p" "$work/output")
     step server "${fix:-false}"

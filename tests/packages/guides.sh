@@ -14,7 +14,7 @@ follow() {
             line=${line%\\}$name
         done
         case $line in
-        *'# on the arbiter host'* | *'# on the server'*) places=${arbiter_host:-server} ;;
+        *'# on the arbiter host'*) places=${arbiter_host:-server} ;;
         *'# on every host'*) places=$machines ;;
         *'# on each node'* | *'# on every node'*) places=${nodes:-node1 node2} ;;
         *'# on one node'* | *'# on one of the others'*) places=node1 ;;

@@ -134,7 +134,7 @@ pub fn node_command() -> Command {
         .arg(word("check", "Check for problems and suggest fixes"))
         .arg(word(
             "renew",
-            "Renew the key (with --join), or create a request",
+            "Get (--join) or request a new key and certificate",
         ))
         .next_help_heading("Certificates")
         .arg(valued(

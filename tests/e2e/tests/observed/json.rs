@@ -69,7 +69,7 @@ fn json_follows_schema_in_every_state() {
     }
     let explained = node(&testbed, 2, &["--explain"]);
     assert!(
-        explained.contains("It is withholding the device's vote from its partition"),
+        explained.contains("It has been withholding the device's vote from its partition"),
         "{explained}"
     );
     let history = server(&testbed, &["--history", "-c", "loopback"]);
