@@ -99,7 +99,12 @@ pub struct Moved {
 impl Moved {
     /// Says how to finish the move, or to undo it. `restore_command` restores the file whose name follows it.
     pub fn next_steps(&self, file: &Path, restore_command: &str) -> String {
-        let (file, disabled) = (shown(file), disabled(&self.dir));
+        let (file, argument) = if file == Path::new("-") {
+            ("the archive".to_owned(), "- <FILE".to_owned())
+        } else {
+            (shown(file), shown(file))
+        };
+        let disabled = disabled(&self.dir);
         let [dir, disabled] =
             [&self.dir, &disabled].map(|path| shell_word(&path.to_string_lossy()));
         let undo = if self.dir.exists() { "/*" } else { "" };
@@ -111,7 +116,7 @@ impl Moved {
         };
         let steps = format!(
             "This arbiter has been stopped and can no longer start. Copy {file} to the new arbiter host and run there:\n  \
-             {restore_command} {file}\n\
+             {restore_command} {argument}\n\
              When all nodes are connected there, delete {file} and the files in {disabled}.\n\
              Keep that directory, because it prevents the daemon from starting without TLS.\n\
              To undo the move, stop the new arbiter permanently and {way_back}"
@@ -134,16 +139,12 @@ fn disabled(dir: &Path) -> PathBuf {
 fn is_resumed(dir: &Path) -> Result<bool, Failure> {
     let disabled = disabled(dir);
     match (Database::files(dir), Database::files(&disabled)) {
-        (Some(_), None) => Ok(false),
+        (Some(_), _) => Ok(false),
         (None, Some(_)) => Ok(true),
         (None, None) => Err(CertError::NoDatabase {
             dir: dir.to_owned(),
         }
         .into()),
-        (Some(_), Some(_)) => Err(Failure::failed(format!(
-            "{0} is the database left by an earlier move. If the new arbiter works, delete the old database: rm -r {0}",
-            shell_word(&disabled.to_string_lossy())
-        ))),
     }
 }
 
@@ -203,6 +204,10 @@ pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<M
     if !moved.was_running {
         // A server that this program cannot reach may run nevertheless.
         Stopped::check(server_dir(dir))?;
+    }
+    if Database::files(&disabled).is_some() {
+        // The server has moved away and back before.
+        durable::rename(&disabled, &database_dir::old(dir)).map_err(failed)?;
     }
     let stopped = database_dir::take_out(dir, &disabled)
         .map_err(|error| failed(error).into())

@@ -7,6 +7,7 @@
 use crate::server::joined::JoinedDir;
 use crate::shared::files::{Owner, names_in};
 use crate::shared::other_files::other_file;
+use chrono::Utc;
 use libqdevice::certs::DenyList;
 use libqdevice::io::durable;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
@@ -76,6 +77,11 @@ pub(super) fn spare(dir: &Path, suffix: &str) -> PathBuf {
         Some(name) if is_mount_point(dir) => dir.join(name),
         Some(_) | None => path,
     }
+}
+
+/// Returns a [`spare`] path for a database that is no longer used.
+pub(super) fn old(dir: &Path) -> PathBuf {
+    spare(dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")))
 }
 
 /// Returns the path with a dot and a suffix after its name.

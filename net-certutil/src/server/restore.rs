@@ -66,8 +66,7 @@ fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
 fn replace(new: &Path, dir: &Path) -> io::Result<Restored> {
     let mut old = None;
     if database_dir::has_files(dir)? {
-        let suffix = format!("old-{}", Utc::now().format("%Y%m%d%H%M%S"));
-        database_dir::take_out(dir, old.insert(database_dir::spare(dir, &suffix)))?;
+        database_dir::take_out(dir, old.insert(database_dir::old(dir)))?;
     }
     database_dir::put_in(new, dir)?;
     Ok(Restored::Replaced { old })

@@ -43,6 +43,20 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
 }
 
 #[test]
+fn moves_again_after_moving_back() {
+    for host in [Host::new(), Host::with_volume()] {
+        let Some(host) = host else { return };
+        host.run_ok(OURS.server, &["-i"]);
+        let run = |words: &str| host.run_ok("sh", &["-c", &format!("{} {words}", OURS.server)]);
+        for _ in 0..2 {
+            let steps = run(&format!("--move - 2>&1 >{FILE}"));
+            assert!(steps.contains("--restore - <FILE\n"), "{steps}");
+            run(&format!("--restore - <{FILE}"));
+        }
+    }
+}
+
+#[test]
 fn restore_names_the_nodes_that_it_locks_out() {
     let Some((server, _node)) = enrolled() else {
         return;
