@@ -136,6 +136,8 @@ life_update() {
     follow "$container_guide" Update
     regain_votes
     check "the changed program runs" daemon_on server2 'grep "changed by the trial" exe'
+    typed server2 'docker exec qnetd corosync-qnetd-tool certs renew CLUSTER'
+    step node1 "$(tail -n 1 "$work/output")"
     check "the machine reboots" boots_again server2 5
     regain_votes
 }
@@ -152,6 +154,10 @@ life_move() {
     container_serves
     for name in node1 node2; do typed $name 'corosync-qdevice-tool arbiters set ADDRESS'; done
     regain_votes
+    typed server3 'docker exec qnetd corosync-qnetd-tool token CLUSTER --add'
+    says 'is the address inside this container'
+    typed server3 'docker exec qnetd corosync-qnetd-tool token CLUSTER --add --host fd00::6'
+    says 'has no IPv6 address'
     check "the old machine reboots" boots_again server2 5
     check "and starts no container" on server2 "running=\$($engine ps -q) && test -z \"\$running\""
     typed server2 'docker compose up -d'

@@ -88,7 +88,10 @@ impl TokenAddress {
             problems.push(Problem::by_hand(reason, "delete that file"));
         }
         match Supervisor::find() {
-            Supervisor::Container => problems.extend(self.inner_address()),
+            Supervisor::Container => {
+                problems.extend(self.inner_address());
+                problems.extend(self.missing_ipv6());
+            }
             Supervisor::Systemd => {
                 problems.extend(self.changing_address());
                 problems.extend(self.closed_port(listener));
@@ -104,6 +107,20 @@ impl TokenAddress {
         );
         let fix = "run this command again with --host and the address of the container's host";
         (self.origin == Origin::Detected).then(|| Problem::by_hand(reason, fix))
+    }
+
+    fn missing_ipv6(&self) -> Option<Problem> {
+        let addresses = own::remote_addresses(&self.host);
+        if addresses.is_empty() || addresses.iter().any(IpAddr::is_ipv4) || own::has_ipv6() {
+            return None;
+        }
+        Some(Problem::by_hand(
+            format!(
+                "This container has no IPv6 address, so connections to {} may not be forwarded to it",
+                self.host
+            ),
+            "if the nodes cannot connect, recreate the container with host networking, or use an IPv4 address",
+        ))
     }
 
     fn changing_address(&self) -> Option<Problem> {

@@ -40,6 +40,11 @@ pub(super) fn remote_addresses(name: &str) -> Vec<IpAddr> {
 /// Maximum time to resolve a name.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Whether this host has an IPv6 address that other hosts can reach.
+pub(super) fn has_ipv6() -> bool {
+    fs::read_to_string("/proc/net/if_inet6").is_ok_and(|list| !ipv6_addresses(&list).is_empty())
+}
+
 /// Returns the only IPv4 address that other hosts can reach, or without any, the only such IPv6 address.
 fn only_address() -> Option<IpAddr> {
     // A kernel without one of the families has no file for it.
