@@ -108,6 +108,7 @@ life_backup() {
     check "the backup of a stopped container fails" fails runs server2 "$command"
     check "and keeps the previous file" runs server2 'tar -tf qnetd.tar | grep key4.db'
     step server2 "$engine start qnetd"
+    check "the next backup keeps it too" runs server2 "${command%%#*} && tar -tf qnetd.tar.~1~ | grep key4.db"
 }
 
 life_reboot() {
@@ -132,7 +133,8 @@ life_update() {
     regain_votes
     check "the container has that library" daemon_on server2 'grep "update 1 of the trial" root/usr/lib/*/libc.so.6'
     say "Update of the program"
-    on server2 'cd /root/project && echo "// changed by the trial" >>qnetd/src/main.rs && git commit -q -a -m second'
+    runs server2 "sed -i '1s/\$/ Edited./' compose.yaml"
+    on server2 'cd /root/project && echo "// changed by the trial" >>qnetd/src/main.rs && echo >>compose.yaml && git commit -q -a -m second'
     follow "$container_guide" Update
     regain_votes
     check "the changed program runs" daemon_on server2 'grep "changed by the trial" exe'
@@ -148,7 +150,7 @@ life_move() {
     check "the second machine has a clone" engine_machine server3 6
     typed server3 'docker compose build qnetd'
     follow "$container_guide" 'Move to another machine'
-    on server2 'cat /root/give/qnetd.tar' | on server3 'cat >/root/give/qnetd.tar'
+    on server2 'cat /root/give/moved.tar' | on server3 'cat >/root/give/qnetd.tar'
     follow "$container_guide" Restore
     arbiter_host=server3 address=10.0.0.6
     container_serves
@@ -160,8 +162,8 @@ life_move() {
     says 'has no IPv6 address'
     check "the old machine reboots" boots_again server2 5
     check "and starts no container" on server2 "running=\$($engine ps -q) && test -z \"\$running\""
-    typed server2 'docker compose up -d'
-    soon "its arbiter also refuses a start by hand" on server2 "$engine logs qnetd 2>&1 | grep 'has moved'"
+    typed server2 'install -D -o 5403 -m 400 qnetd.tar restore/qnetd.tar && docker compose up -d'
+    soon "its arbiter also refuses a start by hand, with a forgotten backup" on server2 "$engine logs qnetd 2>&1 | grep 'has moved'"
     check "and does not answer" on node1 '! nc -z -w 1 10.0.0.5 5403'
     arbiter_host=server2 follow "$container_guide" Remove
 }
