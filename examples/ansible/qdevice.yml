@@ -30,7 +30,7 @@
   become: true
   tags: install
   # An update restarts the daemon.
-  serial: 1
+  throttle: 1
   vars:
     package: "{{ 'corosync-qdevice' if 'cluster' in group_names else 'corosync-qnetd' }}"
     has_apt: "{{ ansible_facts.pkg_mgr == 'apt' }}"
@@ -118,6 +118,14 @@
   vars:
     arbiter_address: "{{ qnetd_address | default(qnetd) }}"
   tasks:
+    - name: Install the arbiter if --limit has left it out
+      ansible.builtin.package:
+        name: corosync-qnetd
+      delegate_to: "{{ qnetd }}"
+      run_once: true
+      tags: install
+      when: hostvars[qnetd].ours is not defined and qdevice_packages is not defined and qdevice_repository is not defined
+
     - name: Report a node that has not joined
       ansible.builtin.command:
         argv: [corosync-qdevice-tool, arbiters, set, "{{ arbiter_address }}", --dry-run, --json]

@@ -176,6 +176,11 @@ playbook_with_files() {
     soon "both nodes have the vote" votes 2
     check "from the given address" on node2 'grep "host: 10.0.0.1" /etc/corosync/corosync.conf'
     changes 0 "$play --check"
+    step node1 "$playbook --limit cluster --tags install"
+    says 'node1 -> server'
+    on node1 'systemctl stop ssh; rm -rf /root/.ansible/cp'
+    runs node1 "$play --check" >/dev/null
+    check "an unreachable node does not stop the others" test "$(grep -c -e '^node1 .*unreachable=1' -e '^node2 .*unreachable=0 *failed=0' "$work/output")" = 2
     lan_down
 }
 changes() { # HOSTS COMMAND
