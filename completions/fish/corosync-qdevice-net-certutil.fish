@@ -17,7 +17,7 @@ complete -c corosync-qdevice-net-certutil -s M -d 'Import the signed certificate
 complete -c corosync-qdevice-net-certutil -s m -d 'Import certificate and key from another node'
 complete -c corosync-qdevice-net-certutil -l list -d 'List the certificates of this node'
 complete -c corosync-qdevice-net-certutil -l check -d 'Check for problems and suggest fixes'
-complete -c corosync-qdevice-net-certutil -l renew -d 'Renew the key (with --join), or create a request'
+complete -c corosync-qdevice-net-certutil -l renew -d 'Get (--join) or request a new key and certificate'
 complete -c corosync-qdevice-net-certutil -l replace -d 'Replace an existing database and keep the old one'
 complete -c corosync-qdevice-net-certutil -l json -d 'Print JSON (with --list and --check)'
 complete -c corosync-qdevice-net-certutil -s h -d 'Show the short usage text'
