@@ -15,7 +15,7 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
         let daemon = context.daemon();
         if reports::connected(daemon, name)?.is_some() {
             bail!(Problem::by_hand(
-                format!("Cluster \"{name}\" is connected, so it is not lost"),
+                format!("Cannot forget cluster \"{name}\" while its nodes are connected"),
                 "to retire it, first run corosync-qdevice-tool remove on every node"
             ));
         }

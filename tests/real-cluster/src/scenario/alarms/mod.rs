@@ -113,7 +113,7 @@ fn death_after_lost_link(site: &mut Site<'_>) -> Result<()> {
 
 fn lost_cluster(site: &mut Site<'_>) -> Result<()> {
     let forget = ["forget", "test"];
-    site.expect_output(ARBITER, &forget, "is connected, so it is not lost")?;
+    site.expect_output(ARBITER, &forget, "while its nodes are connected")?;
     site.cut_power(N1)?;
     site.expect_mails(40, [NONE, DEATH, DEATH])?;
     site.cut_power(N2)?;
