@@ -18,7 +18,10 @@ pub struct Judgement {
 /// A pattern in the list of reasons.
 #[derive(Debug)]
 struct Entry<'a> {
-    pattern: &'a str,
+    /// Pattern for the cell and the action.
+    place: &'a str,
+    /// Pattern for the change of one fact, whose name it spells out.
+    fact: &'a str,
     is_used: bool,
 }
 
@@ -37,8 +40,8 @@ pub fn judge(earlier: &Record, later: &Record, cells: &[Cell], reasons: &str) ->
         }
     }
     if judgement.cells == Cell::select(&[])?.len() {
-        for Entry { pattern, .. } in entries.iter().filter(|entry| !entry.is_used) {
-            let failure = format!("this entry of reasons.txt matches nothing: {pattern}");
+        for Entry { place, fact, .. } in entries.iter().filter(|entry| !entry.is_used) {
+            let failure = format!("this entry of reasons.txt matches nothing: {place}: {fact}");
             judgement.failures.push(failure);
         }
     }
@@ -80,18 +83,19 @@ impl Judgement {
             // Files and quorum outlast an action. Their difference belongs to the action that has caused it.
             fresh.retain(|one| !(is_about_cluster(one) && last.contains(one)));
             last = found;
-            if fresh.is_empty() {
-                continue;
-            }
-            let line = format!("{cell}: {}: {}", new.action, fresh.join(", "));
-            let mut is_explained = false;
-            for entry in entries.iter_mut().filter(|it| matches(it.pattern, &line)) {
-                (entry.is_used, is_explained) = (true, true);
-            }
-            if is_explained {
-                self.explained += 1;
-            } else {
-                self.failures.push(line);
+            let place = format!("{cell}: {}", new.action);
+            for fact in fresh {
+                let mut is_explained = false;
+                for entry in entries.iter_mut() {
+                    if matches(entry.place, &place) && matches(entry.fact, &fact) {
+                        (entry.is_used, is_explained) = (true, true);
+                    }
+                }
+                if is_explained {
+                    self.explained += 1;
+                } else {
+                    self.failures.push(format!("{place}: {fact}"));
+                }
             }
         }
     }
@@ -140,8 +144,15 @@ fn entries<'a>(reasons: &'a str, release: &str) -> Result<Vec<Entry<'a>>> {
             ensure!(!name.contains(' ') && !reason.trim().is_empty(), wrong());
             owner = Some(name);
         } else if owner.with_context(wrong)? == release {
+            let (place, fact) = line.trim().rsplit_once(": ").unwrap_or_default();
+            ensure!(
+                fact.split_once(' ')
+                    .is_some_and(|(name, _)| !name.contains('*')),
+                "reasons.txt needs the full name of one fact after the last colon at: {line}"
+            );
             entries.push(Entry {
-                pattern: line.trim(),
+                place,
+                fact,
                 is_used: false,
             });
         }
@@ -208,7 +219,8 @@ mod tests {
         let mut judgement = Judgement::default();
         judgement.add("CELL", &old, &new, &mut []);
         let expected = [
-            "CELL: remove: exit 0 => 4, serving [1] => []",
+            "CELL: remove: exit 0 => 4",
+            "CELL: remove: serving [1] => []",
             "CELL: remove: exit 0 => 4",
         ];
         assert_eq!(judgement.failures, expected);
@@ -242,12 +254,18 @@ mod tests {
     }
 
     #[test]
-    fn pattern_covers_whole_line() {
-        assert!(matches("a*: exit 0 => *", "ab: exit 0 => 1"));
-        assert!(!matches(
-            "*: exit 0 => 1",
-            "a: exit 0 => 1, serving [1] => []"
-        ));
+    fn pattern_excuses_only_its_own_fact() {
+        let [old, new] = [("0", "[1, 2]"), ("4", "[]")].map(|(exit, serving)| {
+            let mut one = removal(exit);
+            one.facts.insert("serving".to_owned(), serving.to_owned());
+            one
+        });
+        let found = failures(old, Some(new), "old: It refuses.\n  *: exit * => 4*");
+        assert_eq!(found, ["CELL: remove: serving [1, 2] => []"]);
+        assert!(!matches("exit * => 4", "exit 0 => 4/0"));
+        for pattern in ["*", "*: *", "*: * => *"] {
+            assert!(entries(&format!("old: Why.\n  {pattern}"), "old").is_err());
+        }
     }
 
     #[test]
