@@ -5,7 +5,7 @@ use crate::figures::{Figures, percentile};
 use crate::fleet::{Fleet, OnLoss, source};
 use crate::member::would_block;
 use crate::server::{Program, Server};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use libqdevice::wire::{Echo, Message, PreInit};
 use mio::net::TcpStream;
 use rustix::io::Errno;
@@ -69,7 +69,7 @@ impl Kind {
     }
 }
 
-/// Measures how hostile clients affect normal clients.
+/// Measures how hostile clients affect normal clients. Fails if our server exits, or stops serving normal clients.
 ///
 /// `hostile_clients` selects the groups of hostile clients: their names start with this text.
 pub(crate) fn measure(
@@ -111,7 +111,13 @@ pub(crate) fn measure(
                 note("memory (MiB)", seen.memory / 1024.0);
                 note("bad connections ended", number(seen.ended));
                 note("good connections lost", number(fleet.lost));
+                let (lost, echoes) = (fleet.lost, seen.during_attack.len());
+                ensure!(
+                    program.name != "ours" || (lost == 0 && echoes > 0),
+                    "{name}: normal clients lost {lost} connections and received {echoes} echo replies"
+                );
             }
+            Err(error) if program.name == "ours" => return Err(error.context(name)),
             Err(error) => {
                 eprintln!("{name}, {}: {error}", program.name);
                 note("the server died", 1.0);
