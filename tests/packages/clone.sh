@@ -36,7 +36,7 @@ builds_in_2_gb() {
     on node1 'umount /proc/meminfo'
     check "it leaves 200 MB to the system" test "$kib" -gt 0 -a "$kib" -lt $((total - 200000))
 }
-keeps() { on node1 "cd /root/give && tar -c $1" | tar -x -C "$built"; }
+keeps() (set -o pipefail && on node1 "cd /root/give && tar -c $1" | tar -x -C "$built")
 
 from_clone() {
     local line command name token before lines
@@ -65,7 +65,7 @@ from_clone() {
         check "$name: apt offers the C packages, and an upgrade keeps ours" online $name 'apt-get update && apt-get -y full-upgrade &&
             apt-cache madison corosync-qnetd | grep " 3\." && dpkg-query -W "corosync-q*" | grep "	4\."'
     done
-    keeps '*.deb'
+    check "the packages are copied" keeps '*.deb'
     splits Yes No
 }
 
@@ -83,14 +83,15 @@ for_arm() {
     command=$(grep -o '[^ ]*build-deb --server --arch arm64' "$here/../../docs/guide/install.md")
     builds "${command/arm64/armhf}"
     builds "${command/ --server/}"
-    keeps '*-arm*.deb'
+    rm -f "$built"/*-arm*.deb
+    check "the packages are copied" keeps '*-arm*.deb'
 }
 
 on_arm() {
     local arm
     for arm in $arms; do
         say "An emulated arbiter on $arm"
-        emulated_arbiter "$arm" "$built"/corosync-q*-"$arm".deb
+        run_trial emulated_arbiter "$arm" "$built"/corosync-q*-"$arm".deb
     done
 }
 
@@ -129,6 +130,6 @@ for name in $machines; do on "$name" 'mkdir -p /root/give'; done
 ssh_access
 git -C "$here" bundle create -q - HEAD | on node1 'cat >/root/project'
 for trial in ${TRIALS:-from_clone usual_build for_arm from_release on_arm}; do
-    "$trial"
+    run_trial "$trial"
 done
 summary

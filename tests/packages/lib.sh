@@ -9,7 +9,9 @@ passed=0 failed=0
 check() {
     local what=$1 out
     shift
-    if out=$("$@" 2>&1 </dev/null); then
+    # In the condition of an "if", bash would ignore a "set -e" of the command.
+    out=$("$@" 2>&1 </dev/null)
+    if [ $? = 0 ]; then
         passed=$((passed + 1))
         echo "ok      $what"
     else
@@ -17,6 +19,12 @@ check() {
         echo "FAILED  $what"
         printf '%s\n' "$out" | tail -n 15 | sed 's/^/        /'
     fi
+}
+
+# run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks have not run.
+run_trial() {
+    "$@"
+    [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
 
 # soon WHAT COMMAND...: like check, once the command succeeds; half a minute at most, or $tries half seconds.

@@ -21,7 +21,7 @@ packages=$work/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
 pack() (
-    set -e
+    set -e -o pipefail
     cd "$here/../.."
     rm -rf "$packages"
     tree=$packages/tree
@@ -70,6 +70,6 @@ done
 trap down EXIT
 for trial in ${TRIALS:-as_installed unusual_machines commands_plain commands_proxmox callers_pvecm \
     callers_pvecm_other_server callers_crmsh aborted_trial}; do
-    "$trial" "$work/quick-root" || check "the machine of $trial boots" false
+    run_trial "$trial" "$work/quick-root"
 done
 summary

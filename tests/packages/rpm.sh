@@ -121,6 +121,6 @@ say "rpmlint"
 rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm | tail -n 20
 check "rpmlint has no error" rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm
 trial_root
-trial
-update_from_suse
+run_trial trial
+run_trial update_from_suse
 summary

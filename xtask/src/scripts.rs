@@ -137,6 +137,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn package_trial_fails_with_any_step() {
+        for (trial, passes) in [
+            ("check it steps true", true),
+            ("check it steps false", false),
+            ("steps false", false),
+        ] {
+            let script = format!(
+                "WORK=unused; . ../tests/packages/lib.sh; steps() (set -e; $1; true); run_trial {trial}; summary"
+            );
+            assert_eq!(
+                crate::machine::succeeds("bash", &["-c", &script]),
+                passes,
+                "{trial}"
+            );
+        }
+    }
+
+    #[test]
     fn first_line_or_path_names_the_shell() {
         for (path, text, shell) in [
             ("a", "#!/bin/sh -e", Some("sh")),
