@@ -162,10 +162,10 @@ Failed in:
     }
 
     #[test]
-    fn latest_release_has_its_names() {
+    fn latest_release_has_its_reports() {
         let root = crate::workspace_root();
         let release = latest_release(&root).unwrap();
-        let list = root.join(format!("tests/released/names/{release}.txt"));
-        assert!(list.exists(), "{release}");
+        let reports = root.join("tests/released/reports").join(&release);
+        assert!(reports.exists(), "{release}");
     }
 }

@@ -286,7 +286,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
 fn add_names(root: &Path) -> Outcome {
     let version = version::version(root)?;
     let add = ["run", "-q", "-p", "released", "--", "add", &version];
-    cargo(root, &[&add[..], &["tests/released/names"]].concat())
+    cargo(root, &[&add[..], &["tests/released/names.txt"]].concat())
 }
 
 /// Tests real corosync nodes after building all programs.

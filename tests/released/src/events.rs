@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn signals_have_released_arguments() {
-        let released = include_str!("../names/018da59.txt");
+        let released = include_str!("../names.txt");
         let is_released = |event: &Event| event.kind != EventKind::ForceChanged;
         let mut signals = 0;
         for event in events(0).into_iter().filter(is_released) {

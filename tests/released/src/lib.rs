@@ -1,7 +1,7 @@
 //! Public names of the programs: what scripts, monitoring and other programs use.
 //!
 //! ```text
-//! lists      the list of each release in names/, and the comparison with today's programs
+//! lists      the released names in names.txt, and the comparison with today's programs
 //! declared   names in the tables that the programs are made from: options, settings, socket, files
 //! json       fields and words of the reports, as today's types write them
 //! events     fields and words of the events
@@ -18,7 +18,7 @@ mod metrics;
 mod running;
 mod samples;
 
-pub use lists::{Names, add, add_example, missing, released};
+pub use lists::{Names, add, add_example, missing};
 pub use running::print_names;
 
 use anyhow::Result;

@@ -1,30 +1,15 @@
-//! Lists of public names, one file for each release. A list never changes.
+//! The list of the public names of all releases, which only grows.
 
 use crate::{declared, running};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::process::Command;
 use test_support::bus::top;
 
 /// Public names, one per line of a list.
 pub type Names = BTreeSet<String>;
-
-/// Returns the list of each release.
-///
-/// # Errors
-///
-/// A file cannot be read.
-pub fn released() -> Result<Vec<Names>> {
-    let mut lists = Vec::new();
-    for file in fs::read_dir(folder())? {
-        let text = fs::read_to_string(file?.path())?;
-        lists.push(text.lines().map(str::to_owned).collect());
-    }
-    Ok(lists)
-}
 
 /// Returns the names of a release that today's programs do not have.
 ///
@@ -45,12 +30,12 @@ pub fn missing<'a>(released: &'a Names, today: &Names) -> Vec<&'a str> {
         .collect()
 }
 
-/// Adds the list of a new release to a folder.
+/// Adds the names of a new release to the list.
 ///
 /// # Errors
 ///
-/// The release has another list already, or the names are incomplete.
-pub fn add(folder: &Path, version: &str, today: &Names) -> Result<()> {
+/// The list cannot be read or written, or the names are incomplete.
+pub fn add(list: &Path, today: &Names) -> Result<()> {
     for kind in running::KINDS {
         let is_there = today.iter().any(|name| self::kind(name) == kind);
         ensure!(
@@ -59,17 +44,10 @@ pub fn add(folder: &Path, version: &str, today: &Names) -> Result<()> {
              dbus-daemon, busctl and ip. Fix: run as root: cargo xtask release --names-only"
         );
     }
-    let file = folder.join(format!("{version}.txt"));
-    let lines: Vec<&str> = today.iter().map(String::as_str).collect();
-    let text = lines.join("\n") + "\n";
-    if fs::read_to_string(&file).is_ok_and(|old| old == text) {
-        return Ok(());
-    }
-    let mut created = File::create_new(&file).with_context(|| {
-        let file = file.display();
-        format!("{file}: a list never changes; a release with other names needs another version")
-    })?;
-    Ok(created.write_all(text.as_bytes())?)
+    let released = fs::read_to_string(list).with_context(|| list.display().to_string())?;
+    let mut names = today.clone();
+    names.extend(released.lines().map(str::to_owned));
+    Ok(fs::write(list, Vec::from_iter(names).join("\n") + "\n")?)
 }
 
 /// Keeps the library's example and its output for a new release, unless an earlier one has the same.
@@ -99,8 +77,4 @@ pub fn add_example(version: &str) -> Result<()> {
 
 fn kind(name: &str) -> &str {
     name.split(' ').next().unwrap_or_default()
-}
-
-fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("names")
 }

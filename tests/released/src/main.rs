@@ -11,8 +11,8 @@ use std::process::ExitCode;
 enum Command {
     /// Prints the names that only running daemons show
     Running,
-    /// Adds the public names of a new release to a folder, and keeps the library's example
-    Add { version: String, folder: PathBuf },
+    /// Adds the public names of a new release to a list, and keeps the library's example
+    Add { version: String, list: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -32,9 +32,9 @@ fn run(command: Command) -> Result<()> {
     let program = std::env::current_exe()?;
     match command {
         Command::Running => released::print_names(&program),
-        Command::Add { version, folder } => {
+        Command::Add { version, list } => {
             let today = released::today(&program)?;
-            released::add(&folder, &version, &today)?;
+            released::add(&list, &today)?;
             released::add_example(&version)
         }
     }

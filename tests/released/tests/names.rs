@@ -1,8 +1,7 @@
 //! Everything that scripts and other programs could use in earlier releases still exists.
 
 use libqdevice::certs::{CertError, Database};
-use released::{Names, missing, released, today};
-use std::collections::BTreeSet;
+use released::{Names, missing, today};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -15,16 +14,13 @@ fn names_of_every_release_exist() {
         return test_support::skip::because(missing);
     }
     let today = today(Path::new(env!("CARGO_BIN_EXE_released"))).unwrap();
-    let lists = released().unwrap();
-    assert!(lists.len() >= 3, "a list is missing");
-    let missing: BTreeSet<&str> = lists
-        .iter()
-        .flat_map(|names| missing(names, &today))
-        .collect();
+    let released = names(include_str!("../names.txt"));
+    assert!(released.len() >= 2256, "the list may only grow");
+    let missing = missing(&released, &today);
     assert!(
         missing.is_empty(),
         "public names of earlier releases are missing; CONTRIBUTING.md says how to retire one:\n{}",
-        Vec::from_iter(missing).join("\n")
+        missing.join("\n")
     );
 }
 
@@ -43,32 +39,22 @@ fn comparison_finds_missing_names() {
 }
 
 #[test]
-fn list_of_a_release_never_changes() {
+fn new_release_keeps_earlier_names() {
     if test_support::skip::without_namespaces()
         || test_support::skip::without(&["dbus-daemon", "busctl", "ip"])
     {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("1.0.txt");
+    let file = folder.path().join("names.txt");
+    fs::write(&file, "option of an earlier release\n").unwrap();
     // As `cargo xtask release` runs it.
-    let add = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
-        command
-            .args(["add", "1.0"])
-            .arg(folder.path())
-            .output()
-            .unwrap()
-    };
-    let (added, list) = (add(), fs::read_to_string(&file));
-    fs::write(&file, "option of the release\n").unwrap();
-    let (refused, kept) = (add(), fs::read_to_string(&file));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
+    let added = command.args(["add", "1.0"]).arg(&file).output().unwrap();
     assert!(added.status.success(), "{added:?}");
-    let list = names(&list.unwrap());
+    let list = names(&fs::read_to_string(&file).unwrap());
     assert!(list.contains("hook COROSYNC_EVENT") && list.contains("option corosync-qnetd -f"));
-    let error = String::from_utf8(refused.stderr).unwrap();
-    assert!(error.contains("a list never changes"), "{error}");
-    assert_eq!(kept.unwrap(), "option of the release\n");
+    assert!(list.contains("option of an earlier release"));
 }
 
 fn names(text: &str) -> Names {
