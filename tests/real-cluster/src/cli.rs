@@ -153,7 +153,7 @@ fn host_commands() -> [Command; 5] {
 
 fn suite() -> Arg {
     let help = "Only the runs of a suite. quick: twelve short runs; usual: our programs and a few mixed runs; \
-                mixed: the other mixed runs; control: the C programs alone; long: the scenarios that otherwise need --scenario";
+                mixed: the other mixed runs; long: the scenarios that otherwise need --scenario";
     Arg::new("suite")
         .long("suite")
         .value_name("NAME")
@@ -415,7 +415,10 @@ mod tests {
     #[test]
     fn every_run_is_in_ci_or_nightly() {
         let covered = &ci_runs() | &nightly_runs();
-        let mut wanted = &runs("--pairing ours") | &runs("--pairing c-c");
+        let mut wanted = runs("--pairing ours");
+        for long in ["overlap", "twenty-stalls", "tls-full"] {
+            wanted.extend(runs(&format!("--pairing ours --scenario {long}")));
+        }
         let ours = Pairing::WITH_OURS[0];
         wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
         assert_eq!(&wanted - &covered, BTreeSet::new());

@@ -10,10 +10,8 @@ pub enum Suite {
     Quick,
     /// The other usual scenarios with our programs, and a few with one C program. `cargo xtask test --all` runs it.
     Usual,
-    /// The other runs of the usual scenarios with one C program.
+    /// The other runs of the usual scenarios with one C program, and a few long scenarios with one.
     Mixed,
-    /// The usual scenarios with the C programs alone.
-    Control,
     /// The scenarios that otherwise run only by name, with our programs.
     Long,
 }
@@ -55,15 +53,12 @@ const WITH_C_ARBITER: [&str; 5] = [
     "reload",
 ];
 
+/// Prefixes of the long scenarios that also run with one C program.
+const LONG_AND_MIXED: [&str; 3] = ["overlap-", "twenty-stalls", "tls-full"];
+
 impl Suite {
     /// All suites.
-    pub const ALL: [Self; 5] = [
-        Self::Quick,
-        Self::Usual,
-        Self::Mixed,
-        Self::Control,
-        Self::Long,
-    ];
+    pub const ALL: [Self; 4] = [Self::Quick, Self::Usual, Self::Mixed, Self::Long];
 
     /// Returns the name on the command line.
     #[must_use]
@@ -72,14 +67,13 @@ impl Suite {
             Self::Quick => "quick",
             Self::Usual => "usual",
             Self::Mixed => "mixed",
-            Self::Control => "control",
             Self::Long => "long",
         }
     }
 
     /// Returns the suite of a run.
     ///
-    /// `None` for a long scenario with a C program, and for Pacemaker with mixed programs.
+    /// `None` for the C programs alone, for most long scenarios with a C program, and for Pacemaker with mixed programs.
     #[must_use]
     pub fn of(scenario: &Scenario, pairing: Pairing) -> Option<Self> {
         if QUICK.contains(&(&scenario.name, &pairing.to_string())) {
@@ -88,9 +82,14 @@ impl Suite {
         let listed = match (pairing.qdevice, pairing.qnetd) {
             (Side::Ours, Side::Ours) if scenario.by_name_only => return Some(Self::Long),
             (Side::Ours, Side::Ours) => return Some(Self::Usual),
-            _ if scenario.by_name_only => return None,
-            (Side::C, Side::C) => return Some(Self::Control),
-            _ if scenario.with_pacemaker => return None,
+            (Side::C, Side::C) => return None,
+            _ if LONG_AND_MIXED
+                .iter()
+                .any(|it| scenario.name.starts_with(it)) =>
+            {
+                return Some(Self::Mixed);
+            }
+            _ if scenario.by_name_only || scenario.with_pacemaker => return None,
             (Side::C, Side::Ours) => WITH_C_NODES,
             (Side::Ours, Side::C) => WITH_C_ARBITER,
         };
@@ -111,8 +110,8 @@ mod tests {
     fn new_scenario_runs_without_being_listed() {
         let new = Scenario::new("new", "is in no list", |_| Ok(Outcome::default()));
         let suites = Pairing::ALL.map(|pairing| Suite::of(&new, pairing));
-        let expected = [Suite::Usual, Suite::Mixed, Suite::Mixed, Suite::Control];
-        assert_eq!(suites, expected.map(Some));
+        let mixed = Some(Suite::Mixed);
+        assert_eq!(suites, [Some(Suite::Usual), mixed, mixed, None]);
     }
 
     #[test]
