@@ -6,6 +6,7 @@
 use crate::clock::Moment;
 use crate::quorum_status::QuorumStatus;
 use crate::votes::{Entry, Present};
+use anyhow::{Result, ensure};
 use libqdevice::base::NodeId;
 use std::fmt;
 use std::ops::Range;
@@ -83,6 +84,43 @@ pub fn overlaps(entries: &[Entry], end: Moment) -> Vec<Overlap> {
     }
     found.extend(open.map(|open| close(open, end)));
     found
+}
+
+/// Returns a history without the states of the limit `late-notification` in a formed ring.
+///
+/// In such a state the vote is withdrawn, but the node is still quorate because corosync needs the token to recount.
+#[must_use]
+pub fn without_late_notifications(mut entries: Vec<Entry>) -> Vec<Entry> {
+    for entry in &mut entries {
+        entry
+            .quorum_status
+            .take_if(|status| status.in_service() && status.total < status.quorum);
+    }
+    entries
+}
+
+/// Returns the total time of the limit `late-notification` in formed rings.
+///
+/// Fails if one occurrence reaches `bound`, or if two partitions that had enough votes were in service at once.
+pub fn late_notification_time(
+    entries: Vec<Entry>,
+    end: Moment,
+    bound: Duration,
+) -> Result<Duration> {
+    let total = |entries: &[Entry]| {
+        let mut sum = Duration::ZERO;
+        for overlap in overlaps(entries, end) {
+            if overlap.ring == Ring::Formed {
+                ensure!(overlap.length < bound, "{overlap}");
+                sum += overlap.length;
+            }
+        }
+        Ok(sum)
+    };
+    let all = total(&entries)?;
+    let both = total(&without_late_notifications(entries))?;
+    ensure!(both < Duration::from_millis(20), "both served for {both:?}");
+    Ok(all.saturating_sub(both))
 }
 
 /// Returns how long no node was quorate between two times.
@@ -227,6 +265,18 @@ mod tests {
         assert_eq!(outside(&[(0, 45)]), 5);
         assert_eq!(outside(&[(30, 99), (0, 20)]), 10);
         assert_eq!(outside(&[(0, 99), (20, 30)]), 0);
+    }
+
+    #[test]
+    fn late_notification_has_cause_and_bound() {
+        for (total, end, expected) in [(1, 599, Some(599)), (1, 600, None), (2, 20, None)] {
+            let mut log = vec![entry(0, 1, &[1], QUORATE), entry(0, 2, &[2], QUORATE)];
+            let status = log[0].quorum_status.as_mut().unwrap();
+            (status.total, status.quorum) = (total, 2);
+            let bound = Duration::from_millis(600);
+            let time = late_notification_time(log, Moment::from_millis(end), bound);
+            assert_eq!(time.ok(), expected.map(Duration::from_millis));
+        }
     }
 
     #[test]

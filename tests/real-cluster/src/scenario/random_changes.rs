@@ -4,7 +4,7 @@
 //! the nodes are split and whatever change is unfinished. At the end, the nodes must agree on the last list.
 
 use super::random_faults::{
-    cause_fault, expect_no_overlap, millis, restart_ended_qdevices, running_nodes, split,
+    cause_fault, millis, restart_ended_qdevices, running_nodes, split, with_random_faults,
 };
 use super::{Outcome, Scenario, Stage};
 use crate::arbiters::{Arbiters, addresses, socket, wait_for_client};
@@ -56,7 +56,7 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
         ..times
     };
     let conf = Conf::of_nodes(2 + rng.below(3), device);
-    stage.with_cluster(conf, |cluster, outcome| {
+    with_random_faults(stage, conf, |cluster, outcome| {
         for id in cluster.ids() {
             cluster.node(id)?.host().set_names(&names())?;
         }
@@ -95,7 +95,7 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
         list.wait_for_agreement(cluster)?;
         outcome.add("agreed after", Moment::now().since(whole));
         println!("arbiters-change: {} changes", list.changes);
-        expect_no_overlap(cluster, outcome)
+        Ok(())
     })
 }
 

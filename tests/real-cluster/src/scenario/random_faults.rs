@@ -1,13 +1,13 @@
 //! Causes random faults for five minutes. There must be no split brain.
 
-use super::{Outcome, RandomRun, Scenario, Stage, total_overlap};
+use super::{Outcome, RandomRun, Scenario, Stage, TOLERANCE, check_history};
 use crate::arbiters::{Arbiters, Failure};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
 use crate::conf::{Conf, Device, Transport};
 use crate::interrupt;
-use crate::overlap::time_without_service;
-use anyhow::{Result, ensure};
+use crate::overlap::{late_notification_time, time_without_service, without_late_notifications};
+use anyhow::Result;
 use libqdevice::base::{Algorithm, SplitMix64};
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher as _, Hasher as _};
@@ -46,7 +46,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 
 fn random_faults(stage: &Stage<'_>, conf: Conf, count: usize) -> Result<Outcome> {
     let mut rng = stage.random.numbers("random-faults");
-    stage.with_cluster(conf, |cluster, outcome| {
+    with_random_faults(stage, conf, |cluster, outcome| {
         let mut arbiters = Arbiters::start(cluster, count)?;
         cluster.start_cluster()?;
         cluster.wait_for_all_votes()?;
@@ -66,16 +66,28 @@ fn random_faults(stage: &Stage<'_>, conf: Conf, count: usize) -> Result<Outcome>
         println!("random-faults: {faults} faults");
         let nobody = time_without_service(&cluster.votes().entries(), began, Moment::now());
         outcome.add("nobody served for", nobody);
-        expect_no_overlap(cluster, outcome)
+        Ok(())
     })
 }
 
-/// Fails if there was a split brain.
-pub(super) fn expect_no_overlap(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
-    let both = total_overlap(cluster);
-    outcome.add("both served for", both);
-    ensure!(both < Duration::from_millis(20), "both served for {both:?}");
-    Ok(())
+/// Runs `act` with a new cluster, and fails if there was a split brain.
+///
+/// Random faults can combine into the limit `late-notification`, which is reported by name if it stays within its bound.
+pub(super) fn with_random_faults(
+    stage: &Stage<'_>,
+    conf: Conf,
+    act: impl FnOnce(&mut Cluster, &mut Outcome) -> Result<()>,
+) -> Result<Outcome> {
+    let bound = conf.device.sync_timeout;
+    stage.with_cluster_tolerating(bound, conf, |cluster, outcome| {
+        act(cluster, outcome)?;
+        let entries = cluster.votes().entries();
+        let late = late_notification_time(entries.clone(), Moment::now(), bound)?;
+        if !late.is_zero() {
+            outcome.add("limit late-notification for", late);
+        }
+        check_history(cluster, &without_late_notifications(entries), TOLERANCE)
+    })
 }
 
 impl RandomRun {
