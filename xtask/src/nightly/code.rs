@@ -7,8 +7,10 @@ use super::parts::Part;
 use crate::run::output;
 use std::path::Path;
 
-/// Documents that no part reads, as patterns of git.
-const UNREAD: [&str; 2] = [":!ARCHITECTURE.md", ":!CONTRIBUTING.md"];
+/// Documents that never invalidate a record, as patterns of git.
+///
+/// Some parts look up the latest release in the changelog, but a new release also adds to `tests/released/reports`.
+const UNREAD: [&str; 3] = [":!CHANGELOG.md", ":!ARCHITECTURE.md", ":!CONTRIBUTING.md"];
 
 /// All documents.
 const DOCUMENTS: [&str; 2] = [":!*.md", ":!docs"];

@@ -145,6 +145,7 @@ fn record_survives_only_unread_files() {
     };
     for (file, unproven) in [
         ("ARCHITECTURE.md", ""),
+        ("CHANGELOG.md", ""),
         ("docs/guide/picture.svg", "packages"),
         ("bench/README.md", "packages"),
         ("qdevice/src/main.rs", "packages"),
