@@ -39,7 +39,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     let whole = Scenario::new(
         "replay-whole",
         "the simulated world of --seed, with all its steps, ends in the same way on real nodes",
-        |stage| replay(stage, &chosen_world(stage)?),
+        |stage| {
+            let world = chosen_world(stage)?;
+            let options = format!("--pairing {} --seed {}", stage.pairing, world.seed);
+            replay(stage, &world).context(format!(
+                "To repeat it: cargo xtask cluster run --scenario replay-whole {options}"
+            ))
+        },
     );
     let stopped_twice = Scenario::new(
         "replay-stopped-twice",

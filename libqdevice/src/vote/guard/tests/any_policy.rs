@@ -68,12 +68,13 @@ fn shrink(start: &World, mut steps: Vec<Step>) -> Vec<Step> {
     steps
 }
 
-/// `GUARD_SEEDS` sets another number of worlds.
+/// `GUARD_SEEDS` sets another number of worlds, and `GUARD_FROM` another first seed.
 #[test]
 fn random_policy_never_doubles_the_vote() {
     let seeds = std::env::var("GUARD_SEEDS").map_or(500, |seeds| seeds.parse().unwrap());
+    let first = std::env::var("GUARD_FROM").map_or(0, |seed| seed.parse().unwrap());
     let mut moves = 0;
-    for seed in 0..seeds {
+    for seed in first..first + seeds {
         match play(seed, Handover::Safe) {
             Ok(count) => moves += count as u64,
             Err(steps) => panic!("two rings have the vote with seed {seed}: {steps:?}"),
