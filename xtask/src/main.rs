@@ -45,7 +45,7 @@ enum Task {
     Demo,
     /// Set up and run the quick tests; with a NAME or options of cargo test, those among all tests
     Test(testing::Options),
-    /// Set up and run the long campaigns and the other runs with C programs (needs root; takes hours)
+    /// Set up and run the release check and the searches for new faults (needs root; takes hours)
     Nightly(nightly::Options),
     /// Build all programs as the tests do, in target/debug
     Build,

@@ -401,12 +401,14 @@ mod tests {
         &runs("--suite quick") | &runs("--suite usual")
     }
 
-    /// Returns the runs of `cargo xtask nightly`, which takes its commands from this table.
+    /// Returns the runs of the release check, which takes its commands from this table.
     fn nightly_runs() -> BTreeSet<(String, Pairing)> {
         let (_, table) = include_str!("../../README.md")
             .split_once("## Longer campaigns")
             .unwrap();
-        let rows = table.lines().filter(|line| line.starts_with("| `"));
+        let rows = table
+            .lines()
+            .filter(|line| line.starts_with("| `") && !line.starts_with("| `search-"));
         let commands = rows.filter_map(|row| row.split('`').nth(3));
         let options = commands.filter_map(|it| it.strip_prefix("cargo xtask cluster run "));
         options.flat_map(runs).collect()

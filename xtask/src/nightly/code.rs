@@ -16,18 +16,15 @@ const UNREAD: [&str; 3] = [":!CHANGELOG.md", ":!ARCHITECTURE.md", ":!CONTRIBUTIN
 const DOCUMENTS: [&str; 2] = [":!*.md", ":!docs"];
 
 /// Groups of parts that read no document. The others run commands of the guides, or compare the manual with the programs.
-pub(super) const WITHOUT_DOCUMENTS: [&str; 12] = [
+pub(super) const WITHOUT_DOCUMENTS: [&str; 9] = [
     "sim",
     "model",
     "server-guard",
-    "votequorum",
-    "replay",
     "differential",
     "planner",
     "advice",
     "many-clients",
     "certutil",
-    "fuzz",
     "advisories",
 ];
 

@@ -1,4 +1,4 @@
-//! `cargo xtask nightly`: runs the long campaigns, records them, and gives one verdict.
+//! `cargo xtask nightly`: runs the release check and the searches, records them, and gives one verdict.
 
 mod code;
 mod parts;
@@ -14,17 +14,21 @@ use clap::Args;
 use parts::Part;
 use records::{Record, Records, Verdict};
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Options {
-    /// Take only these parts or groups of parts
+    /// Take only these parts or groups of parts, such as check (the release check) or search
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Also run the parts that have passed with this code
     #[arg(long, group = "mode")]
     again: bool,
+    /// Time after which a search starts no further round
+    #[arg(long, default_value_t = 10)]
+    minutes: u64,
     /// Only show the parts and their commands
     #[arg(long, group = "mode")]
     list: bool,
@@ -51,14 +55,16 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the parts that have not passed with the code of the last commit.
+/// Prints the parts of the release check that have not passed with the code of the last commit.
 pub(crate) fn name_unproven(root: &Path) -> Outcome {
     let names = unproven(root)?;
     if names.is_empty() {
-        println!("All parts of cargo xtask nightly have passed with this code.");
+        println!("The release check has passed with this code.");
     } else {
         let names = names.join(" ");
-        println!("Some campaigns have not passed with this code. Fix: cargo xtask nightly {names}");
+        println!(
+            "The release check has not passed with this code. Fix: cargo xtask nightly {names}"
+        );
     }
     Ok(())
 }
@@ -66,13 +72,13 @@ pub(crate) fn name_unproven(root: &Path) -> Outcome {
 fn unproven(root: &Path) -> Result<Vec<String>, String> {
     let (text, records) = (parts::read_table(root)?, Records::read(root)?);
     let mut parts = parts::parse(&text)?;
-    parts.retain(|part| !records.has_passed(part));
+    parts.retain(|part| !part.is_search() && !records.has_passed(part));
     Ok(parts.iter().map(|part| part.name.to_owned()).collect())
 }
 
 fn install_for(part: &Part<'_>) -> Outcome {
     setup::install_or_name(&setup::ALL)?;
-    if part.is_named("fuzz") {
+    if part.is_named("search-fuzz") {
         setup::install_or_name(&[setup::FUZZER])?;
     }
     if part.is_named("packages") {
@@ -98,7 +104,7 @@ fn run_parts(
                 "Note: {} will not count, because of uncommitted changes.",
                 part.name
             );
-        } else if !options.again && records.has_passed(part) {
+        } else if !options.again && !part.is_search() && records.has_passed(part) {
             println!(
                 "==> {}: has passed with this code; --again repeats it",
                 part.name
@@ -109,7 +115,7 @@ fn run_parts(
         let installed = install(part);
         let clock = Clock::start();
         let verdict = match installed {
-            Ok(()) => run_part(root, part, &mut results),
+            Ok(()) => run_part(root, part, options, &mut results),
             Err(why) => {
                 results.skip(part.name, 1, [why]);
                 Verdict::Skipped
@@ -128,27 +134,17 @@ fn run_parts(
     Ok(results)
 }
 
-fn run_part(root: &Path, part: &Part<'_>, results: &mut Results) -> Verdict {
-    let mut shell = Command::new("sh");
-    shell.current_dir(root).args(["-ec", part.command]);
-    shell.env("PATH", machine::path());
-    // The results are read from plain text.
-    shell.env("CARGO_TERM_COLOR", "never");
+fn run_part(root: &Path, part: &Part<'_>, options: &Options, results: &mut Results) -> Verdict {
     let mut skips = BTreeSet::new();
+    let clock = Clock::start();
     let outcome = step(part.name, || {
-        let mut passed_tests = None;
-        lines_of(shell, part.command, |line| {
-            if let Some((_, reason)) = results::skipped(line) {
-                skips.insert(reason.to_owned());
-            } else if let Some(count) = results::passed(line) {
-                *passed_tests.get_or_insert(0) += count;
+        loop {
+            run_round(root, part, &mut skips)?;
+            let has_time = clock.elapsed().as_secs() / 60 < options.minutes;
+            if !(part.is_search() && has_time && skips.is_empty()) {
+                return Ok(());
             }
-        })?;
-        // cargo succeeds if its filter matches nothing, for example after a test was renamed.
-        if passed_tests == Some(0) {
-            return Err(format!("{}: no test has run", part.command));
         }
-        Ok(())
     });
     if outcome.is_ok() && !skips.is_empty() {
         results.skip(part.name, 1, skips);
@@ -158,4 +154,30 @@ fn run_part(root: &Path, part: &Part<'_>, results: &mut Results) -> Verdict {
     } else {
         Verdict::Failed
     }
+}
+
+/// Runs the command of a part once, and adds the reasons for anything that it skips to `skips`.
+fn run_round(root: &Path, part: &Part<'_>, skips: &mut BTreeSet<String>) -> Outcome {
+    let seed = RandomState::new().hash_one(()) >> 32;
+    // An error begins with this command, so it shows how to repeat a finding.
+    let command = part.command.replace("$SEED", &seed.to_string());
+    println!("{command}");
+    let mut shell = Command::new("sh");
+    shell.current_dir(root).args(["-ec", &command]);
+    shell.env("PATH", machine::path());
+    // The results are read from plain text.
+    shell.env("CARGO_TERM_COLOR", "never");
+    let mut passed_tests = None;
+    lines_of(shell, &command, |line| {
+        if let Some((_, reason)) = results::skipped(line) {
+            skips.insert(reason.to_owned());
+        } else if let Some(count) = results::passed(line) {
+            *passed_tests.get_or_insert(0) += count;
+        }
+    })?;
+    // cargo succeeds if its filter matches nothing, for example after a test was renamed.
+    if passed_tests == Some(0) {
+        return Err(format!("{command}: no test has run"));
+    }
+    Ok(())
 }

@@ -67,8 +67,18 @@ impl<'a> Part<'a> {
         Some(Self { name, command })
     }
 
-    /// Returns whether this is the name of the part or of its group: `sim` is the group of `sim-lists`.
+    /// Returns whether the part looks for new faults. All other parts form the release check.
+    pub(super) fn is_search(&self) -> bool {
+        self.is_named("search")
+    }
+
+    /// Returns whether this is the name of the part or of its group: `sim` is the group of `sim-worlds`.
+    ///
+    /// The group `check` is the release check.
     pub(super) fn is_named(&self, name: &str) -> bool {
+        if name == "check" {
+            return !self.is_search();
+        }
         self.name
             .strip_prefix(name)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
@@ -89,6 +99,7 @@ mod tests {
         let all = parse(include_str!("../../../tests/README.md")).unwrap();
         for part in &all {
             assert_eq!(select(&all, &[part.name]), Ok(vec![*part]));
+            assert!(part.is_search() || !part.command.contains("$SEED"));
             let is_valid = machine::succeeds("sh", &["-nc", part.command]);
             assert!(is_valid, "{}", part.command);
         }

@@ -139,6 +139,26 @@ fn newest_result_decides_whether_part_repeats() {
 }
 
 #[test]
+fn search_takes_new_seeds_until_it_fails() {
+    let search = "echo $SEED >>target/runs; test $(wc -l <target/runs) -lt 4";
+    let Some(repository) = Repository::with(&[("a", "true"), ("search-b", search)]) else {
+        return;
+    };
+    let run = |words| {
+        (
+            repository.nightly(words).conclude_strictly(),
+            repository.runs(),
+        )
+    };
+    assert_eq!(run(&["check"]), (ExitCode::SUCCESS, 0));
+    assert_eq!(run(&["--minutes", "0"]), (ExitCode::SUCCESS, 1));
+    assert_eq!(run(&["search"]), (ExitCode::FAILURE, 4));
+    assert_eq!(repository.unproven(), "");
+    let seeds = fs::read_to_string(repository.root().join("target/runs")).unwrap();
+    assert_eq!(seeds.lines().collect::<BTreeSet<_>>().len(), 4);
+}
+
+#[test]
 fn record_survives_only_unread_files() {
     let Some(repository) = Repository::with(&[("model", "true"), ("packages", "true")]) else {
         return;

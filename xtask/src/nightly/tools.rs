@@ -32,12 +32,12 @@ pub(super) const ALL: [Tool<'_>; 5] = [
         install: "cargo install --locked cargo-mutants@27.1.0",
     },
     Tool {
-        part: "fuzz",
+        part: "search-fuzz",
         probe: "rustup run nightly rustc --version",
         install: "rustup toolchain install nightly --profile minimal --no-self-update",
     },
     Tool {
-        part: "fuzz",
+        part: "search-fuzz",
         probe: "cargo fuzz --version",
         install: "cargo install --locked cargo-fuzz",
     },
