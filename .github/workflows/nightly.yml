@@ -5,6 +5,11 @@ on:
   schedule:
     - cron: "17 1 * * *"
   workflow_dispatch:
+  workflow_call:
+    inputs:
+      group:
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -20,7 +25,7 @@ jobs:
       - uses: actions/checkout@v4
       - id: list
         run: |
-          cargo xtask nightly --list >parts
+          cargo xtask nightly --list ${{ inputs.group }} >parts
           echo "parts=[$(sed 's/ .*//; s/.*/"&"/' parts | paste -sd,)]" >>"$GITHUB_OUTPUT"
 
   part:

@@ -10,6 +10,14 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/ci.yml
+
+  check:
+    uses: ./.github/workflows/nightly.yml
+    with:
+      group: check
+
   # This job runs the build scripts of other people's crates, so it does not get the key.
   build:
     runs-on: ubuntu-latest
@@ -29,7 +37,7 @@ jobs:
           path: target/release-files
 
   publish:
-    needs: build
+    needs: [tests, check, build]
     runs-on: ubuntu-latest
     container: debian:12
     timeout-minutes: 20
@@ -65,7 +73,7 @@ jobs:
         uses: actions/deploy-pages@v4
 
   image:
-    needs: build
+    needs: [tests, check, build]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     permissions:
