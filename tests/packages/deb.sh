@@ -225,6 +225,6 @@ for trial in ${TRIALS:-signed_repositories installed_release fresh_installation 
     verdict_reboots verdict_key_file metrics_timer commands_pcs callers_pcs crmsh_with_token crmsh_copies_key guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
     guide_proxmox guide_ansible guide_template guide_prometheus guide_tasks guide_lost_arbiter guide_outdated_node \
     guide_upgrade guide_uninstall guide_drill guide_daily_questions guide_pcs_new_node guide_debian_13 guide_container guide_compose}; do
-    "$trial" || check "the machines of $trial boot" false
+    run_trial "$trial"
 done
 summary
