@@ -136,7 +136,7 @@ OPTIONS
     sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"\"' >$crmsh; systemctl restart corosync-qnetd"
     check "TLS stays required beside crmsh's empty options" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Required"'
     check "the journal says so" sh_inside 'journalctl --sync; journalctl -u corosync-qnetd | grep "only -s req is kept"'
-    check "the doctor names the other options" sh_inside 'corosync-qnetd-tool --doctor | grep "lacks: -s req -S .*/a b -m 77$"'
+    check "the doctor names the other options" sh_inside 'corosync-qnetd-tool --doctor | grep "omits the following: -s req -S .*/a b -m 77$"'
     sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >$crmsh; systemctl restart corosync-qnetd"
     check "-s in /etc/sysconfig counts" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Supported"'
     sh_inside "rm $crmsh $options; systemctl restart corosync-qnetd"
