@@ -167,19 +167,34 @@ fn answered(cluster: &Cluster, since: Moment) -> Duration {
 /// Counts the log lines of both qdevices. Ignores debug messages, and the announcements of health, which every split causes.
 fn lines(cluster: &Cluster) -> Result<usize> {
     let mut count = 0;
-    let announcement = format!("info    Cluster {CLUSTER} is ");
     for id in cluster.ids() {
         let text = fs::read_to_string(cluster.node(id)?.qdevice()?.output())?;
-        // Three words of time, then the level.
-        let levels = text
-            .lines()
-            .filter(|line| !line.contains(&announcement))
-            .filter_map(|line| line.split_whitespace().nth(3));
-        count += levels.filter(|level| LEVELS.contains(level)).count();
+        count += text.lines().filter(|line| is_counted(line)).count();
     }
     Ok(count)
+}
+
+fn is_counted(line: &str) -> bool {
+    // Three words of time, then the level.
+    let level = line.split_whitespace().nth(3);
+    level.is_some_and(|level| LEVELS.contains(&level))
+        && !line.contains(&format!("info    Cluster {CLUSTER}"))
 }
 
 const LEVELS: [&str; 7] = [
     "emerg", "alert", "crit", "error", "warning", "notice", "info",
 ];
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn ignores_only_announcements_of_health() {
+        let is_counted = |text| super::is_counted(&format!("Jan 01 03:00:51 {text}"));
+        assert!(!is_counted(
+            "info    Cluster test is degraded: n1 has quorum again"
+        ));
+        assert!(!is_counted("info    Cluster test: n1 has no quorum"));
+        assert!(is_counted("warning Cluster test: n1 has no quorum"));
+        assert!(is_counted("info    Vote changed from Ask later to NACK"));
+    }
+}
