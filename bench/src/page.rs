@@ -10,28 +10,28 @@ use std::path::Path;
 /// Text, figure and number of clients of each result.
 const RESULTS: [(&str, &str, u64); 5] = [
     (
-        "all nodes connect at once: time until the last has its vote (s)",
+        "Time until every node has its vote when all connect at once (s)",
         "storm: time to the last first vote (s)",
         10_000,
     ),
     (
-        "a cluster splits: time until one half has the vote, 99th percentile (ms)",
+        "Time to grant the vote after a split, 99th percentile (ms)",
         "split: ACK p99 (ms)",
         10_000,
     ),
     (
-        "each node sends a heartbeat a second: use of one processor (%)",
+        "CPU usage with one heartbeat per node per second (% of one core)",
         HEARTBEATS,
         10_000,
     ),
     (
-        "memory of the server (MiB)",
+        "Memory used by the arbiter (MiB)",
         "restart: memory (MiB)",
         10_000,
     ),
     (
-        "an idle `corosync-qdevice`: wake-ups per minute",
-        "idle device: wake-ups per minute",
+        "CPU time of an idle `corosync-qdevice` (s per hour)",
+        "idle device: CPU per hour (s)",
         1,
     ),
 ];
@@ -39,14 +39,14 @@ const RESULTS: [(&str, &str, u64); 5] = [
 /// Text, figure and number of clients of each cost that is compared with other servers.
 const RATIOS: [(&str, &str, u64); 4] = [
     (
-        "a node joins: processor time",
+        "CPU time per connecting node",
         "storm: CPU per client (us)",
         2000,
     ),
-    ("a heartbeat: processor time", HEARTBEATS, 2000),
-    ("memory per node", "storm: memory per client (KiB)", 2000),
+    ("CPU time per heartbeat", HEARTBEATS, 2000),
+    ("Memory per node", "storm: memory per client (KiB)", 2000),
     (
-        "start with TLS: processor time",
+        "CPU time to start with TLS",
         "TLS RSA-2048: CPU to start (ms)",
         100,
     ),
@@ -61,9 +61,10 @@ const PICTURE: (&str, &str) = (
     "storm: time to the last first vote (s)",
 );
 
-const HEAD: &str = "| result | C | ours |\n|---|---:|---:|\n";
+const HEAD: &str = "| Measurement | C version | This version |\n|---|---:|---:|\n";
 
-const RATIOS_HEAD: &str = "| cost of our server | times C | times the floor |\n|---|---:|---:|\n";
+const RATIOS_HEAD: &str =
+    "| Cost | Relative to the C version | Relative to the floor |\n|---|---:|---:|\n";
 
 /// Updates the results and the picture in the directory of the page.
 pub(crate) fn update(figures: &Figures, docs: &Path) -> Result<()> {
