@@ -147,7 +147,7 @@ impl NewIdentity {
         durable::rename(&new, &old).map_err(failed)?;
         let old = old.display();
         env.print(format_args!(
-            "The certificates from the previous arbiter were moved to {old}"
+            "The previous certificates were moved to {old}"
         ));
         Ok(())
     }

@@ -283,7 +283,7 @@ fn replaces_certificates_of_previous_server() {
     assert_eq!(database.join("key4.db").metadata().unwrap().uid(), NOBODY);
     assert_eq!(replaced.exit, Some(0), "{replaced:?}");
     assert!(
-        replaced.out.contains("previous arbiter were moved to")
+        replaced.out.contains("certificates were moved to")
             && replaced.err.contains("no longer get a vote"),
         "{replaced:?}"
     );
