@@ -15,7 +15,7 @@
 //! ```
 //!
 //! The model leaves out clock drift, a refused heartbeat, a vote that a daemon leaves to the next one, a forced vote, changes of
-//! the arbiters, and the C programs. It does not check the old quorum of a ring that has lost its token.
+//! the arbiters, and the C programs. It does not check how long a ring without a token stays quorate after its vote has ended.
 
 mod link;
 mod node;

@@ -351,6 +351,11 @@ impl Node {
 
 /// Questions of the oracle and the walk.
 impl Node {
+    /// Whether a running daemon casts the vote in a ring that has formed, even if that ring has lost its token since.
+    pub(super) fn casts_vote(&self) -> bool {
+        self.is_vote_cast && !self.is_unattended && !self.votequorum.is_syncing()
+    }
+
     /// Whether an old message of corosync has restored a vote that was withdrawn or had timed out.
     pub(super) fn has_restored_vote(&self) -> bool {
         self.votequorum.flags().cast && !self.is_vote_cast

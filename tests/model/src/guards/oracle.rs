@@ -49,7 +49,7 @@ pub(super) fn needs_vote(node: &Node) -> bool {
     info.is_some_and(|info| votequorum.members().len() < info.quorum as usize)
 }
 
-/// Checks that at most one partition serves, and that no forming node outside it claims a quorum.
+/// Checks that at most one partition serves or is quorate by the vote, and that no forming node outside it claims a quorum.
 ///
 /// Adds the exceptions that this state needs to `used`.
 pub(super) fn check(nodes: &[Node], used: &mut BTreeSet<Exception>) -> Result<(), String> {
@@ -65,6 +65,13 @@ pub(super) fn check(nodes: &[Node], used: &mut BTreeSet<Exception>) -> Result<()
     }
     if rings.len() > 1 {
         return Err(format!("Two partitions serve: {rings:?}"));
+    }
+    let voters = nodes
+        .iter()
+        .filter(|node| node.casts_vote() && node.votequorum.is_quorate() && needs_vote(node));
+    let voting: BTreeSet<RingId> = voters.map(|node| node.votequorum.ring()).collect();
+    if voting.len() > 1 {
+        return Err(format!("Two rings are quorate by the vote: {voting:?}"));
     }
     let Some(ring) = rings.first() else {
         return Ok(());

@@ -75,6 +75,7 @@ pub enum ServerStep {
     Ack,
     Cancel,
     Expire,
+    NoteArrivals,
     Crash,
     Restart,
 }
@@ -149,10 +150,11 @@ const NODE_STEPS: [NodeStep; 9] = [
     NodeStep::Start,
 ];
 
-const SERVER_STEPS: [ServerStep; 5] = [
+const SERVER_STEPS: [ServerStep; 6] = [
     ServerStep::Ack,
     ServerStep::Cancel,
     ServerStep::Expire,
+    ServerStep::NoteArrivals,
     ServerStep::Crash,
     ServerStep::Restart,
 ];

@@ -159,6 +159,7 @@ impl World {
             ServerStep::Ack => self.act(server, |access| access.ack()),
             ServerStep::Cancel => self.act(server, |access| access.cancel()),
             ServerStep::Expire => self.act(server, |access| access.expire()),
+            ServerStep::NoteArrivals => self.act(server, |access| access.note_arrivals()),
             ServerStep::Crash => self.servers[server].replace(self.now, None),
             ServerStep::Restart => {
                 let saved = self.servers[server].save(self.now);

@@ -4,16 +4,14 @@
     reason = "the path of a method of `Access` has one fixed lifetime"
 )]
 
-mod any_policy;
 mod expiry;
 mod grants;
 mod recovery;
 mod store;
-mod world;
 
 use super::{
-    Access, Ballot, ClientKind, ConnectionEnd, Contact, Farewell, FirstNode, Grant, Guard,
-    GuardStore, Saved, SavedCluster, Until,
+    Access, ClientKind, ConnectionEnd, Contact, Farewell, FirstNode, Grant, Guard, GuardStore,
+    Saved, SavedCluster, Until,
 };
 use crate::base::{
     Algorithm, ClusterName, Handover, Millis, NodeId, NodeList, Quorate, RingId, Time, Vote,
