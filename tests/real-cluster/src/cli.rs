@@ -423,7 +423,8 @@ mod tests {
         }
         let ours = Pairing::WITH_OURS[0];
         wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
-        assert_eq!(&wanted - &covered, BTreeSet::new());
+        let benchmarks = runs("--pairing ours-ours --scenario benchmark-");
+        assert_eq!(&wanted - &covered, benchmarks);
     }
 
     #[test]

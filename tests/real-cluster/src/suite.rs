@@ -73,13 +73,14 @@ impl Suite {
 
     /// Returns the suite of a run.
     ///
-    /// `None` for the C programs alone, for most long scenarios with a C program, and for Pacemaker with mixed programs.
+    /// `None` for benchmarks, for the C programs alone, for most long scenarios with a C program, and for Pacemaker with mixed programs.
     #[must_use]
     pub fn of(scenario: &Scenario, pairing: Pairing) -> Option<Self> {
         if QUICK.contains(&(&scenario.name, &pairing.to_string())) {
             return Some(Self::Quick);
         }
         let listed = match (pairing.qdevice, pairing.qnetd) {
+            _ if scenario.name.starts_with("benchmark-") => return None,
             (Side::Ours, Side::Ours) if scenario.by_name_only => return Some(Self::Long),
             (Side::Ours, Side::Ours) => return Some(Self::Usual),
             (Side::C, Side::C) => return None,
