@@ -1,10 +1,10 @@
 //! Runs `join`, `arbiters set` and `remove` where they must refuse, ask, or name a way out.
 
 use super::administrator::{run_tool, shell};
+use super::command_sites::with_nodes;
 use super::commands::{
     STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, expect_warning, heal,
-    on_node, places, quick_token, reboot, reboot_majority, split, start_joined,
-    start_without_device, token,
+    on_node, places, reboot, reboot_majority, split, start_joined, token,
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
@@ -98,10 +98,7 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn half_joined(stage: &Stage<'_>) -> Result<Outcome> {
-    stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
-        start_without_device(cluster, " two_node: 1\n")?;
-        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
-        let join = format!("join {token}");
+    with_nodes(stage, 2, " two_node: 1\n", |cluster, join| {
         // The option does not pass over a node that runs.
         expect_waiting(
             &on_node(cluster, 1, &format!("{join} --take-over --yes"))?,
@@ -121,19 +118,17 @@ fn half_joined(stage: &Stage<'_>) -> Result<Outcome> {
         expect_refusal(cluster, 1, "join --take-over", "must be powered off")?;
         expect_state(&on_node(cluster, 1, "join --take-over --yes")?, "voting")?;
         expect_partitions(cluster, &[1], &[], &[1])?;
-        on_node(cluster, 2, &join)?;
+        on_node(cluster, 2, join)?;
         heal(cluster)?;
-        expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        expect_state(&on_node(cluster, 2, join)?, "voting")?;
         split(cluster, &[1], &[2], &[1])
     })
 }
 
 fn remove_with_stopped_daemon(stage: &Stage<'_>) -> Result<Outcome> {
-    stage.with_cluster(Conf::of_nodes(3, Device::default()), |cluster, _| {
-        start_without_device(cluster, "")?;
-        let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+    with_nodes(stage, 3, "", |cluster, join| {
         for id in cluster.ids() {
-            on_node(cluster, id, &format!("join {token} --algorithm lms"))?;
+            on_node(cluster, id, &format!("{join} --algorithm lms"))?;
         }
         run_tool(
             cluster,
@@ -167,11 +162,9 @@ fn remove_with_stopped_daemon(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn join_after_half_removal(stage: &Stage<'_>) -> Result<Outcome> {
-    stage.with_cluster(Conf::of_nodes(3, Device::default()), |cluster, _| {
-        start_without_device(cluster, "")?;
-        let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
+    with_nodes(stage, 3, "", |cluster, join| {
         for id in cluster.ids() {
-            on_node(cluster, id, &format!("join {token} --algorithm lms"))?;
+            on_node(cluster, id, &format!("{join} --algorithm lms"))?;
         }
         for id in [3, 1, 2, 1] {
             on_node(cluster, id, "remove --yes")?;
