@@ -3,7 +3,7 @@
 
 dist=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=${WORK:?a folder for roots and packages}
-packages=$work/deb
+packages=${DEB_FOLDER:-$work/deb}
 # Debian's names of the processors that a release has beside x86-64.
 arms='arm64 armhf'
 
@@ -40,7 +40,8 @@ build_root() {
             list+=,libc6-dev:$arm,libssl-dev:$arm,libstd-rust-web-dev:$arm,libnss3:$arm,libselinux1:$arm,libcap-ng0:$arm
         done
     fi
-    [ "$(cat "$work/build-root.made" 2>/dev/null)" = "$list" ] && return
+    # A root that was made for ARM also serves the other builds.
+    [[ $(cat "$work/build-root.made" 2>/dev/null) = "$list"* ]] && return
     rm -rf "$work/build-root" "$work/build-root.made"
     bootstrap bookworm "$work/build-root" --variant=buildd --architectures="$architectures" --include="$list" || return
     # The container needs these programs, which cannot be installed for two processors.

@@ -1,4 +1,4 @@
-# Runs `cargo xtask nightly`. Each part has a job of its own, because GitHub ends a job after six hours.
+# Runs `cargo xtask nightly`. The release check is one job, so that all its parts test the same packages.
 name: Nightly
 
 on:
@@ -15,35 +15,21 @@ permissions:
   contents: read
 
 jobs:
-  list:
-    runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
-    timeout-minutes: 10
-    outputs:
-      parts: ${{ steps.list.outputs.parts }}
-    steps:
-      - uses: actions/checkout@v4
-      - id: list
-        run: |
-          cargo xtask nightly --list ${{ inputs.group }} >parts
-          echo "parts=[$(sed 's/ .*//; s/.*/"&"/' parts | paste -sd,)]" >>"$GITHUB_OUTPUT"
-
-  part:
-    needs: list
+  campaign:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.list.outputs.parts) }}
+        group: ${{ fromJSON(inputs.group && format('["{0}"]', inputs.group) || '["check", "search"]') }}
     runs-on: ubuntu-latest
     # The campaigns know the C programs of Debian 12. They create namespaces and boot systemd.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
-    timeout-minutes: 240
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
         with:
           # Earlier releases are built from their commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - run: cargo xtask nightly ${{ matrix.part }}
+      - run: cargo xtask nightly ${{ matrix.group }}

@@ -1,5 +1,8 @@
-# Trial of the verdicts about a reboot: with systemd, and with machines that really boot.
-# quick.sh and deb.sh source this file after commands.sh.
+#!/bin/bash
+# Trials of the verdicts about a reboot: with systemd, and with machines that really boot.
+set -u
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
 
 # follows MACHINE TOOL PROBLEM: runs the command that status names as the fix of a problem.
 follows() {
@@ -18,9 +21,8 @@ loses_node1() {
 }
 is_alone() { [ "$(quorum_of node2)" = "1 $1" ]; }
 
-verdict_reboots() { # [ROOT]
+verdict_reboots() {
     local commands=0 token server=corosync-qnetd-tool
-    local server_root=${1:-$work/root} node_root=${1:-$work/root}
     say "What status says about a reboot"
     installed_machines "$node_root" || return
     all_join
@@ -54,9 +56,8 @@ verdict_reboots() { # [ROOT]
 }
 
 # A missing key is a finding. A file that was only written again is not.
-verdict_key_file() { # [ROOT]
+verdict_key_file() {
     local commands=0 token name key=/etc/corosync/authkey
-    local server_root=${1:-$work/root} node_root=${1:-$work/root}
     say "What status says about the key of corosync"
     installed_machines "$node_root" || return
     step node1 corosync-keygen
@@ -80,9 +81,8 @@ verdict_key_file() { # [ROOT]
 copies_key() { check "$2 gets the key of $1" on "$2" "echo $(on "$1" "base64 -w 0 $key") | base64 -d >$key"; }
 
 # The timer for node_exporter: on machines with both packages, and beside a program that no SIGTERM ends.
-metrics_timer() { # [ROOT]
+metrics_timer() {
     local commands=0 token name folder=/var/lib/prometheus/node-exporter
-    local server_root=${1:-$work/root} node_root=${1:-$work/root}
     say "The timer for metrics"
     installed_machines "$node_root" || return
     all_join
@@ -111,3 +111,6 @@ metrics_timer() { # [ROOT]
 reports_up() { # MACHINE LINE
     diff <(echo "$2") <(on "$1" "timeout 10 systemctl start corosync-metrics && grep -h '^corosync_[a-z]*_up ' $folder/*.prom")
 }
+
+server_root=$small_root node_root=$small_root
+small_root && run_trials verdict_reboots verdict_key_file metrics_timer

@@ -1,5 +1,4 @@
-# Trials of the resource agent corosync-qnetd, with which a cluster manager runs the server. deb.sh sources this file
-# after guide.sh.
+# Trials of the resource agent corosync-qnetd, with which a cluster manager runs the server.
 
 # ocf AGENT ACTION [OCF_RESKEY_NAME=VALUE...]: calls a resource agent of Debian's resource-agents.
 ocf() {

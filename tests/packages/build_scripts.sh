@@ -1,19 +1,24 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after guides.sh. The machines expand these words.
-# Trials of dist/build-rpm, of the search for Rust, and of the playbook, on the last commit.
+#!/bin/bash
+# Trials of dist/build-rpm, of the search for Rust, and of Ansible, on the last commit.
 #
-# A stand-in for Rust copies the programs of quick.sh. clone.sh and rpm.sh compile them.
+# A stand-in for Rust copies the shipped programs. clone.sh and rpm.sh compile them.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
+set -u
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
+. "$here/signatures.sh"
 
 # Debian 12 with both package managers.
 dnf_root() {
     local list=corosync,libnss3-tools,openssh-server,openssh-client,git,gpg,wget,binutils,xz-utils,dnf,rpm
-    made_root "$work/dnf-root" bookworm $list,ansible-core,python3-apt,firewalld,nftables,ufw >"$work/output" 2>&1 &&
-        chroot "$work/dnf-root" systemctl disable --quiet firewalld ufw
+    made_root "$roots/dnf-root" bookworm $list,ansible-core,python3-apt,firewalld,nftables,ufw 'systemctl disable --quiet firewalld ufw'
 }
 
 # Gives a machine the project in /root/project, and the stand-in for Rust in /opt/rust/bin.
 gets_project() { # MACHINE
     git -C "$here" bundle create -q - HEAD | on "$1" 'mkdir -p /root/give /opt/rust/bin && cat >/root/project'
-    tar -C "$packages/tree/target/debian" -c release | on "$1" 'tar -C /opt -x'
+    tar -C "$packages" -c release | on "$1" 'tar -C /opt -x'
     on "$1" 'cd /opt/rust/bin && cat >cargo && chmod 755 cargo && cp cargo rustc' <<'SCRIPT'
 #!/bin/sh -e
 case $1 in
@@ -34,7 +39,7 @@ empty_rpm() { # NAME VERSION LINE...
 gets_distribution() { # VERSION_OF_RUST
     local name base
     rm -rf "$work/distribution"
-    base=$(/usr/lib/rpm/elfdeps --requires "$packages"/tree/target/debian/release/* | sort -u | xargs)
+    base=$(/usr/lib/rpm/elfdeps --requires "$packages"/release/* | sort -u | xargs)
     empty_rpm base 1 "Provides: $base /bin/bash /bin/sh /usr/bin/certutil /usr/bin/systemd-sysusers /usr/bin/pkg-config systemd libsoftokn3.so()(64bit)" &&
         empty_rpm corosync 3.1.9 'Provides: libcmap.so.4()(64bit) libcpg.so.4()(64bit) libvotequorum.so.8()(64bit)' &&
         empty_rpm tools 1 'Provides: git gcc rpm-build systemd-rpm-macros' &&
@@ -49,7 +54,7 @@ gets_distribution() { # VERSION_OF_RUST
 }
 
 clone_with_dnf() {
-    local node_root=$work/dnf-root server_root=$work/dnf-root commands=0 lines line command name token
+    local node_root=$roots/dnf-root server_root=$roots/dnf-root commands=0 lines line command name token
     say "From a clone to the vote, with dnf"
     dnf_root && lan_up || return
     ssh_access
@@ -102,16 +107,16 @@ tokens_over_ipv6() {
 }
 
 # Each of these packages conflicts with the Rust that dist/build-deb would install.
-beside_other_rust() { # ROOT
+beside_other_rust() {
     local machines=server cluster_conf=none build='cd /root/give && clone/dist/build-deb' toolchain=/root/.rustup/toolchains/stable
     say "dist/build-deb beside the rustup of Debian 13"
-    made_root "$work/trixie-root" trixie git >"$work/output" 2>&1 && server_root=$work/trixie-root machine_with rustup || return
+    made_root "$roots/trixie-root" trixie git && server_root=$roots/trixie-root machine_with rustup || return
     says 'Fix: rustup toolchain install stable'
     on server "mkdir -p $toolchain && cp -r /opt/rust/bin $toolchain"
     check "it builds with a toolchain of rustup" online server "$build && ls corosync-qnetd.deb corosync-qdevice.deb /usr/bin/rustup"
 
     say "dist/build-deb beside the cargo of Debian 12"
-    server_root=$1 machine_with cargo || return
+    server_root=$small_root machine_with cargo || return
     check "the proposed command works" online server "$(tail -n 1 "$work/output" | sed 's/.*Fix: //') -y --no-install-recommends"
     # dpkg now reports an old OpenSSL, and the build ends before it compiles.
     on server 'sed -i "/^Package: libssl3$/,/^$/s/^Version: .*/&~old/" /var/lib/dpkg/status; ln -s /bin/false /usr/local/bin/dpkg-buildpackage'
@@ -132,7 +137,7 @@ playbook='ansible-playbook -i INVENTORY -e cluster_name=trial -e qnetd=server -e
 
 # Ansible runs on node1, and node2 has the C package.
 playbook_machines() {
-    local node_root=$work/dnf-root server_root=$work/dnf-root name
+    local node_root=$roots/dnf-root server_root=$roots/dnf-root name
     dnf_root && c_packages && lan_up || return
     ssh_access
     machine=node1 give "$here/../../examples/ansible/qdevice.yml" "$(ours qnetd)" "$(ours qdevice)"
@@ -187,3 +192,53 @@ changes() { # HOSTS COMMAND
     step node1 "$2"
     check "it reports changes on $1 hosts" test "$(grep -c 'changed=0 ' "$work/output")" = $((3 - $1))
 }
+
+# Ansible runs on a node here.
+guide_ansible() {
+    say "Ansible"
+    fresh_machines || return
+    machine=node1 give "$here/../../examples/ansible/qdevice.yml"
+    on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY
+        printf "[privilege_escalation]\nbecome_method=su\n" >/root/give/ansible.cfg'
+    leads_to_vote $tools Ansible
+    follow $tools Ansible
+    check "the second run changes nothing" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
+    say "Remove the device"
+    follow $tasks 'Remove the device'
+    soon "the cluster is quorate without a device" is_without_device
+    lan_down
+}
+
+# Ansible writes corosync.conf from a template, whose section quorum comes from the guide.
+guide_template() {
+    local guide=docs/guide/templates.md name token
+    say "A template writes corosync.conf"
+    fresh_machines || return
+    on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY; cat >/root/give/template.yml' <<'PLAY'
+- hosts: cluster
+  gather_facts: false
+  tasks:
+    - ansible.builtin.template: {src: corosync.conf.j2, dest: /etc/corosync/corosync.conf}
+PLAY
+    for name in node1 node2; do documented $name 'apt install ./corosync-qdevice.deb' $guide; done
+    documented server 'apt install ./corosync-qnetd.deb' $guide
+    documented server 'corosync-qnetd-tool token CLUSTER' $guide
+    token=$(token_in_output)
+    documented node1 'corosync-qdevice-tool join TOKEN --dry-run' $guide
+    says 'remove quorum.two_node'
+    { two_nodes | sed '/^quorum {/,/^}/d'; sed -n '/^   quorum {/,/^   }/s/^   //p' "$here/../../$guide"; } |
+        on node1 'cat >/root/give/corosync.conf.j2'
+    step node1 'ansible-playbook -i INVENTORY template.yml'
+    documented node1 'corosync-cfgtool -R' $guide
+    documented node1 'corosync-qdevice-tool join TOKEN' $guide
+    documented node2 'corosync-qdevice-tool join TOKEN' $guide
+    soon "both nodes have the vote" votes 2
+    step node1 'ansible-playbook -i INVENTORY template.yml'
+    check "join has left both files as they were" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
+    for name in node1 node2; do documented $name 'corosync-qdevice-tool doctor' $guide; done
+    splits Yes No
+    lan_down
+}
+
+small_root && trial_root &&
+    run_trials beside_other_rust clone_with_dnf playbook_with_files playbook_other_sources guide_ansible guide_template

@@ -1,6 +1,5 @@
 # shellcheck shell=bash
 # Trials in which pcs, crmsh and pvecm must print the same with our packages as with the C packages.
-# quick.sh and deb.sh source this file after guides.sh.
 # shellcheck disable=SC2034,SC2154 # The other files of the trials set and read these variables.
 
 # Boots machines that can log in to each other, and installs the packages of one make. No server has a CA yet.
@@ -47,7 +46,7 @@ same_transcripts() { # STEPS
 }
 
 callers_root() {
-    server_root=$work/callers-root node_root=$work/callers-root
+    server_root=$roots/callers-root node_root=$roots/callers-root
     made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client,crmsh >/dev/null
 }
 

@@ -12,8 +12,8 @@ set -u
 . "$here/commands.sh"
 # shellcheck source=tests/packages/emulated.sh
 . "$here/emulated.sh"
-server_root=$work/clone-root node_root=$work/clone-root
-built=$work/clone
+server_root=$roots/clone-root node_root=$roots/clone-root
+built=$roots/clone
 commands=0
 
 # builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
@@ -79,8 +79,9 @@ usual_build() {
 
 for_arm() {
     local command
-    say "Packages for ARM"
-    command=$(grep -o '[^ ]*build-deb --server --arch arm64' "$here/../../docs/guide/install.md")
+    say "Packages for ARM, without optimisation"
+    command=$(grep -o '[^ ]*build-deb --server --arch arm64' "$here/../../docs/guide/install.md") || return
+    command="DEB_BUILD_OPTIONS=noopt $command"
     builds "${command/arm64/armhf}"
     builds "${command/ --server/}"
     rm -f "$built"/*-arm*.deb
@@ -123,13 +124,10 @@ from_release() {
     splits Yes No
 }
 
-made_root "$node_root" trixie git,corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 || { tail "$work/output"; exit 1; }
+made_root "$node_root" trixie git,corosync,libnss3-tools,openssh-server,openssh-client || exit 1
 mkdir -p "$built"
 lan_up || exit 1
 for name in $machines; do on "$name" 'mkdir -p /root/give'; done
 ssh_access
 git -C "$here" bundle create -q - HEAD | on node1 'cat >/root/project'
-for trial in ${TRIALS:-from_clone usual_build for_arm from_release on_arm}; do
-    run_trial "$trial"
-done
-summary
+run_trials from_clone usual_build for_arm from_release on_arm

@@ -1,5 +1,4 @@
 # Trials of the commands token, join, arbiters set and remove: from the packages, with systemd, on a server and two nodes.
-# quick.sh and deb.sh source this file after guide.sh.
 
 tool=corosync-qdevice-tool
 conf=/etc/corosync/corosync.conf
@@ -89,10 +88,10 @@ refuses_reload() { # FILE ARGUMENTS
     soon "corosync has the old file" on node1 "cmp /run/good $conf"
 }
 
-commands_plain() { # ROOT
+commands_plain() {
     local commands=0 set_up=docs/reference/commands.md token name
     say "One command on each machine: plain corosync"
-    installed_machines "$1" || return
+    installed_machines "$small_root" || return
     shows server 'corosync-qnetd-tool token trial' $set_up
     token=$(token_in_output)
     refuses node1 "runuser -u nobody -- $tool join $token" 'as root'
@@ -173,10 +172,10 @@ all_files_have() {
     done
 }
 
-commands_proxmox() { # ROOT
+commands_proxmox() {
     local commands=0 token name
     say "One command on each machine: /etc/pve"
-    proxmox_machines "$1" || return
+    proxmox_machines "$small_root" || return
     makes_token
     refuses_reload /etc/pve/corosync.conf "join $token"
     all_join --add
@@ -206,32 +205,4 @@ commands_proxmox() { # ROOT
     splits No No
     lan_down
     rm -rf "$work/pve"
-}
-
-# Needs a root with pcs and Pacemaker, and guides.sh.
-commands_pcs() {
-    local commands=0 token name
-    say "One command on each machine: pcs"
-    installed_machines "$work/root" || return
-    pcs_cluster
-    on server 'systemctl stop pcsd'
-    all_join
-    check "pcs shows the device" on node1 'pcs quorum device status | grep "State:.*Connected" && pcs quorum config | grep "Model: net"'
-    check "pcs stops and starts the cluster with it" on node1 'pcs cluster stop --all && pcs cluster start --all --wait'
-    soon "both nodes have the vote" votes 2
-    all_remove
-    check "without fence devices, two_node stays away" on node1 "! grep two_node $conf"
-
-    all_join --add
-    for name in node1 node2; do
-        machine=$name give "$here/../real-cluster/src/pacemaker/fence_test"
-        on $name 'install /root/give/fence_test /usr/sbin/'
-    done
-    step node1 'pcs stonith create power fence_test pcmk_host_list=node1,node2 --force'
-    soon "Pacemaker has a fence device" on node2 'stonith_admin --list node1 | grep power'
-    all_remove
-    for name in node1 node2; do
-        check "with it, $name has two_node again" on $name 'corosync-quorumtool -s | grep "Flags:.*2Node"'
-    done
-    lan_down
 }

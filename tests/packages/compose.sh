@@ -1,21 +1,22 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after guides.sh. The machines expand these words.
-# Trials of the container's guide with real Docker and podman, on the last commit. Each builds the image, so only the nightly campaigns run them.
-# With PREBUILT=1, the image gets the programs of quick.sh instead of compiling them.
+#!/bin/bash
+# Trials of the container's guide with real Docker and podman, on the last commit.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
+set -u
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
+. "$here/engine.sh"
 
-container_guide=dist/container/README.md
-image=localhost/corosync-qnetd
+compose_docker() { docker_root && engine=docker server_root=$roots/docker-root compose_trial prebuilt; }
+compose_podman() { podman_root && engine=podman server_root=$roots/podman-root compose_trial prebuilt; }
+# Only this trial compiles the programs. The others put the shipped ones into the image.
+compose_compiled() { docker_root && CASES=fresh_container engine=docker server_root=$roots/docker-root compose_trial base; }
 
-docker_root() { made_root "$work/docker-root" trixie docker.io,docker-cli,docker-compose,docker-buildx,iptables,git; }
-compose_docker() { docker_root >"$work/output" 2>&1 && engine=docker server_root=$work/docker-root compose_trial; }
-compose_podman() { podman_root >"$work/output" 2>&1 && engine=podman server_root=$work/podman-root compose_trial; }
-
-compose_trial() {
-    local commands=0 token node_root=$work/ssh-root case name base=base
-    [ -z "${PREBUILT:-}" ] || base=prebuilt
+compose_trial() { # IMAGE
+    local commands=0 token node_root=$roots/ssh-root case name base=$1
     say "Compose with $engine"
-    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 && c_packages || return
-    check "a stand-in for Debian's image is made" ${base}_image
-    check "the latest release is packed" pack_release
+    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client && c_packages || return
+    check "a stand-in for Debian's image is made" "${base}_image"
     SHARED_PVE=$(shared_pve) cluster_conf=proxmox_conf lan_up || return
     start_pmxcfs
     machines='node1 node2' ssh_access
@@ -30,54 +31,14 @@ compose_trial() {
     rm -r "$work/pve"
 }
 
-packages_of_build() { sed -n 's/.*--no-install-recommends \([^&]*\).*/\1/p' "$here/../../dist/container/Containerfile" | xargs -n 1; }
-
-# The machines reach no mirror, so this Debian has some packages in a local repository.
-offline_debian() { # FOLDER PACKAGES
-    local root=$1 list="corosync-qnetd $2"
-    if [ "$(cat "$root.made" 2>/dev/null)" != "$list" ]; then
-        rm -rf "$root"
-        bootstrap bookworm "$root" --variant=minbase --customize-hook="chroot \"\$1\" sh -c 'mkdir -p /srv/debs/partial &&
-            apt-get install -y -d --reinstall -o Dir::Cache::Archives=/srv/debs --no-install-recommends $list'" || return
-        (cd "$root/srv/debs" && dpkg-scanpackages . >Packages) || return
-        echo 'deb [trusted=yes] file:/srv/debs ./' >"$root/etc/apt/sources.list"
-        printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
-        echo "$list" >"$root.made"
-    fi
-}
-
-# Debian with the packages that the Containerfile names, and the crates in a cache.
+# Debian with the packages that the Containerfile names, and the crates in a cache. It does not optimise, to save time.
 base_image() {
     local root=$work/base-image
     offline_debian "$root" "$(packages_of_build | xargs)" || return
     rm -f "$root/root/.cargo/config.toml"
     CARGO_HOME=$root/root/.cargo cargo fetch -q --locked --target host-tuple --manifest-path "$here/../../Cargo.toml" &&
-        printf '[net]\noffline = true\n' >"$root/root/.cargo/config.toml" || return
-    # As for the packages, this shortens a trial.
-    [ "${DEB_BUILD_OPTIONS:-}" != noopt ] || printf '[build]\nrustflags = ["-Copt-level=0"]\n' >>"$root/root/.cargo/config.toml"
+        printf '[net]\noffline = true\n[build]\nrustflags = ["-Copt-level=0", "-Ccodegen-units=16"]\n' >"$root/root/.cargo/config.toml"
 }
-
-# Debian with stand-ins for cargo and rustc, which copy finished programs. They append the daemon's main.rs to the daemon, so that
-# a change of that file gives another program.
-prebuilt_image() (
-    root=$work/prebuilt-image package=$work/compilers compilers='ca-certificates|cargo-web|rustc-web|gcc|pkg-config|libssl-dev'
-    offline_debian "$root" "binutils libc6 $(packages_of_build | grep -Evx "$compilers" | xargs)" || exit
-    rm -rf "$package"
-    mkdir -p "$package"/{DEBIAN,usr/bin} "$root/opt/release"
-    cp "$packages"/tree/target/debian/release/corosync-qnetd* "$root/opt/release" &&
-        rustc --edition 2024 -o "$root/opt/take-database" "$here/../../dist/container/take-database/src/main.rs" || exit
-    install /dev/stdin "$package/usr/bin/cargo" <<'SCRIPT'
-#!/bin/sh -e
-case $1 in
-build) echo Compiling && mkdir target && cp -r /opt/release target && cat qnetd/src/main.rs >>target/release/corosync-qnetd ;;
-tree) mkdir -p vendor/none-0 && echo 'none v0|MIT' ;;
-esac
-SCRIPT
-    printf '#!/bin/sh\ncp /opt/take-database usr/bin\n' | install /dev/stdin "$package/usr/bin/rustc"
-    printf '%s\n' 'Package: compilers' 'Version: 1' 'Architecture: all' 'Maintainer: none' 'Description: Stand-ins' \
-        'Depends: binutils, libssl3' "Provides: ${compilers//|/, }" >"$package/DEBIAN/control"
-    dpkg-deb -b "$package" "$root/srv/debs" && cd "$root/srv/debs" && dpkg-scanpackages . >Packages
-)
 
 # Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is a bridge of this machine.
 starts_engine() {
@@ -93,11 +54,6 @@ starts_engine() {
 imports() { # FOLDER NAME OPTION...
     tar -C "$1" -c . | "$here/sysboot.sh" in "${arbiter_host:-server}" "$engine" import "${@:3}" - "$2"
 }
-# contained COMMAND: runs it in the container "qnetd".
-contained() { on "${arbiter_host:-server}" "$engine exec qnetd $1"; }
-container_serves() { tries=120 soon "the container serves" contained 'corosync-qnetd-tool -s'; }
-container_votes() { test "$(contained 'corosync-qnetd-tool -l -v' | grep -c -e 'Vote:.*(ACK)' -e 'TLS active:.*Yes')" = 4; }
-has_clean_doctor() { contained 'corosync-qnetd-tool doctor' | tee /dev/stderr | grep '^Summary: no errors, no warnings'; }
 removes_container() { on server "$engine rm -f qnetd" >/dev/null 2>&1; }
 
 fresh_container() {
@@ -324,6 +280,7 @@ our_nodes_join() {
 released_volume() {
     local options='-d --name qnetd -p 5403:5403 -v old:/data --read-only --tmpfs /run/corosync-qnetd:mode=0777 --cap-drop all'
     say "A volume of the latest release"
+    check "that release is packed" pack_release
     [ "$engine" = docker ] || options+=' --read-only-tmpfs=false'
     rm -rf "$work/image"
     check "its image is made" "$released/dist/container/image" "$released/quick/tree/target/debian" "$work/image"
@@ -353,3 +310,5 @@ released_clone() {
         cmp /root/new/dist/container/start /proc/\$(pidof corosync-qnetd)/root/usr/bin/start"
     typed server 'docker compose down'
 }
+
+run_trials compose_docker compose_podman compose_compiled

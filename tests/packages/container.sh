@@ -1,26 +1,30 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # quick.sh sources this file after compose.sh. The machines expand these words.
+#!/bin/bash
 # The life of a container from its first start to its removal, with the commands of its guide and the files of the last commit.
-#
-# The image is built several times, so it gets the programs of quick.sh. The trials in compose.sh compile them.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
+set -u
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
+. "$here/engine.sh"
 
 container_docker_12() {
-    made_root "$work/docker-12-root" bookworm docker.io,docker-compose,iptables,git >"$work/output" 2>&1 &&
-        engine=docker compose_command=docker-compose container_life "$1" "$work/docker-12-root"
+    made_root "$roots/docker-12-root" bookworm docker.io,docker-compose,iptables,git &&
+        engine=docker compose_command=docker-compose container_life "$roots/docker-12-root"
 }
-container_docker_13() { docker_root >"$work/output" 2>&1 && engine=docker container_life "$1" "$work/docker-root"; }
-container_podman() { podman_root >"$work/output" 2>&1 && engine=podman container_life "$1" "$work/podman-root"; }
+container_docker_13() { docker_root && engine=docker container_life "$roots/docker-root"; }
+container_podman() { podman_root && engine=podman container_life "$roots/podman-root"; }
 
 # The arbiter moves from server2 to server3. The machine "server" has only the switch and a mirror for updates.
-container_life() { # ROOT ROOT_WITH_ENGINE
-    local node_root=$1 server_root=$1 arbiter_host=server2 address=10.0.0.5 commands=0 token stage
-    say "The life of a container, with ${2##*/}"
+container_life() { # ROOT_WITH_ENGINE
+    local node_root=$small_root server_root=$small_root arbiter_host=server2 address=10.0.0.5 commands=0 token stage
+    say "The life of a container, with ${1##*/}"
     check "a stand-in for Debian's image is made" prebuilt_image
     lan_up || return
     deliver ours
     rm -rf "$work/updates" && mkdir "$work/updates" && touch "$work/updates/Packages"
     # It ends with the machine, because it is among its processes.
     nsenter -t "$(cat "$SB_DIR/server/init.pid")" -n -p setsid -f python3 -m http.server -d "$work/updates" 80 >/dev/null 2>&1
-    server_root=$2
+    server_root=$1
     # The storage of an engine must survive a reboot, and cannot be on the overlay of the machine.
     echo 'for it in docker containers; do mkdir -p ../$it var/lib/$it; mount --bind ../$it var/lib/$it; done' >>"$work/names"
     check "the first machine has a clone" engine_machine server2 5
@@ -187,3 +191,5 @@ life_removal() {
         ! find /var/lib -path '*/qnetd/nssdb*/key4.db' | grep ."
     soon "the cluster is quorate without a device" is_without_device
 }
+
+small_root && run_trials container_docker_12 container_docker_13 container_podman

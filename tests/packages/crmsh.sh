@@ -1,9 +1,13 @@
-# Trials with clusters that crmsh 5 has created, on Debian 13. deb.sh sources this file after commands.sh.
+#!/bin/bash
+# Trials with clusters that crmsh 5 has created, on Debian 13.
+set -u
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
 
 crmsh_root() {
-    made_root "$work/crmsh-root" trixie corosync,libnss3-tools,pacemaker,crmsh,csync2,cpio,sudo,openssh-server,openssh-client &&
-        # As on SUSE, only crmsh enables anything.
-        chroot "$work/crmsh-root" systemctl disable --quiet corosync pacemaker ssh
+    # As on SUSE, only crmsh enables anything.
+    made_root "$roots/crmsh-root" trixie corosync,libnss3-tools,pacemaker,crmsh,csync2,cpio,sudo,openssh-server,openssh-client \
+        'systemctl disable --quiet corosync pacemaker ssh'
 }
 
 # Boots the machines, and lets crmsh make a cluster of node1 and node2. The nodes cannot log in to the server.
@@ -56,7 +60,7 @@ locks_node3_out() {
 revoke_node3='corosync-qnetd-tool certs revoke trial --node node3 --yes'
 
 crmsh_with_token() {
-    local machines="server node1 node2 node3" server_root=$work/crmsh-root node_root=$work/crmsh-root commands=0 token name
+    local machines="server node1 node2 node3" server_root=$roots/crmsh-root node_root=$roots/crmsh-root commands=0 token name
     say "crmsh 5: the nodes join with a token, and reboot"
     crmsh_cluster || return
     check "only Pacemaker is enabled" on node1 'systemctl is-enabled pacemaker && ! systemctl is-enabled corosync'
@@ -92,7 +96,7 @@ crmsh_with_token() {
 }
 
 crmsh_copies_key() {
-    local machines="server node1 node2 node3" server_root=$work/crmsh-root node_root=$work/crmsh-root commands=0 token name
+    local machines="server node1 node2 node3" server_root=$roots/crmsh-root node_root=$roots/crmsh-root commands=0 token name
     local fingerprint renewal
     say "crmsh 5 adds the device itself, and gives a new node the key of the old ones"
     crmsh_cluster || return
@@ -111,3 +115,5 @@ crmsh_copies_key() {
     locks_node3_out
     lan_down
 }
+
+run_trials crmsh_with_token crmsh_copies_key

@@ -1,22 +1,13 @@
 #!/bin/bash
-# deb.sh TARBALL: builds Debian's packages without a network and tries them under a real systemd.
-#
-# Root and mmdebstrap are needed. WORK keeps the roots and packages between runs.
+# Tries Debian's packages under a real systemd.
 set -u
-tarball=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
-. "$here/guide.sh"
-. "$here/commands.sh"
-. "$here/advice.sh"
-. "$here/guides.sh"
-. "$here/crmsh.sh"
+. "$here/follow.sh"
 . "$here/installed.sh"
 . "$here/machines.sh"
 . "$here/agent.sh"
 . "$here/fips.sh"
 . "$here/signatures.sh"
-. "$here/questions.sh"
-. "$here/callers.sh"
 
 # What is left of the files and folders of both packages.
 leftovers() {
@@ -33,22 +24,26 @@ has_debug_information() {
     rm -rf "$work/x"
     dpkg-deb -x "$(ours qnetd)" "$work/x" || return
     build=$(readelf -n "$work/x/usr/bin/corosync-qnetd" | sed -n 's/.*Build ID: //p')
-    dpkg-deb -f "$work"/deb/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
+    dpkg-deb -f "$packages"/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
 }
 is_bus_name() { inside busctl --system status "$1"; }
 
 lintian_is_content() {
-    local root=$work/lintian-root
+    local root=$roots/lintian-root
     made_root "$root" trixie lintian || return
     rm -rf "$root/packages" && cp -r "$packages" "$root/packages" &&
         unshare -n -m -p -f --mount-proc="$root/proc" chroot "$root" sh -c 'lintian --allow-root --fail-on error,warning /packages/*.changes'
 }
 
-installed_release() { as_installed "$work/root" && unusual_machines "$work/root"; }
+package_files() {
+    say "lintian of Debian 13"
+    check "lintian has nothing to say" lintian_is_content
+    check "debug information is in a package of its own" has_debug_information
+}
 
 fresh_installation() {
     say "A clean root: the server installed, a node of C"
-    up fresh "$work/root" || return
+    up fresh "$roots/root" || return
     check "installs" install_debs "$(ours qnetd)"
     check "has what dist/contents lists" has_what_is_listed qnetd
     check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qnetd/hooks.d)" = "root:root 755"'
@@ -108,7 +103,7 @@ fresh_installation() {
 # What pcs does on the host of the server; Debian's package fails there, because its folder is root's.
 pcs_sets_up() {
     say "pcs on a server"
-    up pcs "$work/root" || return
+    up pcs "$roots/root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "pcs qdevice status net" inside pcs qdevice status net --full
     check "pcs qdevice stop" inside pcs qdevice stop net
@@ -133,7 +128,7 @@ pcs_sets_up() {
 # Stopping the device at any moment of its heuristics.
 heuristics() {
     say "The device stopped while its heuristics run"
-    up heuristics "$work/root" || return
+    up heuristics "$roots/root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "has what dist/contents lists" has_what_is_listed qdevice
     check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qdevice/hooks.d)" = "root:root 755"'
@@ -167,7 +162,7 @@ heuristics() {
 
 upgrade() {
     say "C packages with an enrolled cluster: upgrade, downgrade, upgrade, purge"
-    up upgrade "$work/root" || return
+    up upgrade "$roots/root" || return
     check "C packages install" install_debs "$(theirs qnetd)" "$(theirs qdevice)"
     check "the node gets a certificate" enrol
     sh_inside 'sed -i "s/^COROSYNC_QNETD_OPTIONS=.*/COROSYNC_QNETD_OPTIONS=\"-m 77\"/" /etc/default/corosync-qnetd'
@@ -213,18 +208,6 @@ upgrade() {
     down
 }
 
-[ "${SKIP_BUILD:-}" = 1 ] || "$dist/build-in-root" "$tarball" || exit 1
-[ "${BUILD_ONLY:-}" != 1 ] || exit 0
-say "lintian of Debian 13"
-check "lintian has nothing to say" lintian_is_content
-check "debug information is in a package of its own" has_debug_information
-check "the repositories are made and signed" make_sites "$tarball"
-trial_root
-c_packages
-for trial in ${TRIALS:-signed_repositories installed_release fresh_installation pcs_sets_up heuristics upgrade three_machines over_ssh agent_moves_server \
-    verdict_reboots verdict_key_file metrics_timer commands_pcs callers_pcs crmsh_with_token crmsh_copies_key guide_pcs guide_crmsh three_arbiters_pcs three_arbiters_crmsh fips_mode \
-    guide_proxmox guide_ansible guide_template guide_prometheus guide_tasks guide_lost_arbiter guide_outdated_node \
-    guide_upgrade guide_uninstall guide_drill guide_daily_questions guide_pcs_new_node guide_debian_13 guide_container guide_compose}; do
-    run_trial "$trial"
-done
-summary
+small_root && trial_root && c_packages &&
+    run_trials package_files fresh_installation pcs_sets_up heuristics upgrade agent_moves_server fips_mode signed_repositories \
+        as_installed unusual_machines

@@ -60,7 +60,7 @@ slow_mail_server() {
 
 # The hosts have short names. node3 is a relay that rejects such senders.
 strict_relay() {
-    local root=$work/trixie-postfix-root
+    local root=$roots/trixie-postfix-root
     check "the relay is installed" made_root "$root" trixie corosync,libnss3-tools,postfix
     plugs_in node3 4 && node_root=$root boots node3
     check "it requires full domain names" configure_mail node3 'postconf myhostname=relay.example.org mydestination=example.org \

@@ -1,7 +1,7 @@
-# Trial in OpenSSL's FIPS mode, with the FIPS module of Debian 13. deb.sh sources this file.
+# Trial in OpenSSL's FIPS mode, with the FIPS module of Debian 13.
 
 fips_mode() {
-    local root=$work/fips-root db=/etc/corosync/qdevice/net/nssdb server=/etc/corosync/qnetd/nssdb file
+    local root=$roots/fips-root db=/etc/corosync/qdevice/net/nssdb server=/etc/corosync/qnetd/nssdb file
     say "OpenSSL in FIPS mode"
     [ -e "$root/usr/bin/pk12util" ] || "$here/mkroot.sh" "$root" trixie libnss3-tools,openssl-provider-fips || return
     rm -rf "$root/etc/corosync" "$root/root/nss" "$root/etc/ssl/openssl.cnf"

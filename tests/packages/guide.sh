@@ -1,5 +1,4 @@
-# Trials on three machines: the first steps, and the commands that messages propose. deb.sh, guides.sh and
-# repository.sh source this file.
+# A server and two nodes in one network, and the first steps on them.
 
 lan=corosync-trial-$$
 machines="server node1 node2"
@@ -51,8 +50,8 @@ plugs_in() { # MACHINE NUMBER
 }
 
 boots() { # MACHINE
-    local root=${node_root:-$work/root}
-    [[ $1 != server* ]] || root=${server_root:-$work/root}
+    local root=${node_root:-$roots/root}
+    [[ $1 != server* ]] || root=${server_root:-$roots/root}
     SB_HOOK=$work/names "$here/sysboot.sh" up "$1" "$root" "$lan-$1"
 }
 reboots() { "$here/sysboot.sh" down "$1" && boots "$1"; }
@@ -175,15 +174,6 @@ have_votes() { # BEGIN
 }
 votes() { on server "test \"\$(corosync-qnetd-tool -l -v | grep -c 'Vote:.*(ACK)')\" = $1"; }
 
-# Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
-three_machines() {
-    lan_up || return
-    first_steps
-    proposed_commands
-    moved_server
-    lan_down
-}
-
 first_steps() {
     local commands=0 token begin name
     say "First steps: a server and two nodes"
@@ -255,81 +245,6 @@ ssh_access() {
     done
 }
 
-# Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the others.
-proposals() {
-    sed -e 's/\. Then /, /g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
-        grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
-}
-
-# solved MACHINE REPORT PROBLEM [OTHER [BY_HAND]]: follows the fix that a report has for a problem.
-#
-# The commands run on the machine OTHER. BY_HAND is what the fix describes in words.
-solved() {
-    local other=${4:-$1} proposed
-    soon "$1: $2 finds: $3" finds "$1" "$2" "$3"
-    proposed=$(finds "$1" "$2" "$3" | proposals)
-    check "$other: ${proposed//$'\n'/; }" on "$other" "set -ex; ${5:-true}; ${proposed:-false}"
-    soon "which solves it" finds_no_more "$1" "$2" "$3"
-}
 finds() { on "$1" "$2" | grep -F -A 1 -- "$3"; }
-finds_no_more() {
-    local report
-    report=$(on "$1" "$2")
-    echo "$report" | grep '^ok ' && ! echo "$report" | grep -F -- "$3"
-}
-
-proposed_commands() {
-    local firewall options=/etc/default/corosync-qnetd
-    local server='corosync-qnetd-tool --doctor' node='corosync-qdevice-tool --doctor'
-    say "Commands that the doctors propose"
-    for firewall in firewalld ufw; do
-        check "$firewall starts" on server "$(starts $firewall)"
-        soon "and blocks the port" on node1 '! nc -z -w 1 server 5403'
-        solved server "$server" 'The firewall blocks port 5403'
-        check "started again" on server "$(starts $firewall)"
-        check "it still lets nodes connect" on node1 'nc -z -w 1 server 5403'
-        on server "$(stops $firewall)"
-    done
-    # systemd-timesyncd does not run in a container, so the command can only enable it.
-    if finds server "$server" 'The clock is not synchronised' >/dev/null; then
-        check "timedatectl set-ntp true" on server "$(finds server "$server" 'The clock is not synchronised' | proposals)"
-        check "enables the NTP client" on server 'systemctl is-enabled systemd-timesyncd'
-    fi
-
-    on server "echo 'COROSYNC_QNETD_OPTIONS=\"-l 127.0.0.1\"' >$options; systemctl restart corosync-qnetd"
-    solved server "$server" 'which other hosts cannot reach' server "rm $options"
-    on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s off\"' >$options; systemctl restart corosync-qnetd"
-    solved server "$server" 'The arbiter is running with -s off' server "rm $options"
-    on server 'systemctl stop corosync-qnetd'
-    solved server "$server" 'Cannot connect to corosync-qnetd'
-    on server 'systemctl stop corosync-qnetd'
-    solved node1 "$node" 'Cannot connect to the arbiter' server
-
-    on node1 'systemctl stop corosync'
-    solved node1 "$node" 'corosync is not running'
-    on node1 'systemctl stop corosync-qdevice'
-    solved node1 "$node" 'Cannot connect to corosync-qdevice'
-    soon "both nodes have the vote" votes 2
-}
 starts() { if [ "$1" = ufw ]; then echo 'ufw --force enable && ufw reload'; else echo 'systemctl restart firewalld'; fi; }
 stops() { if [ "$1" = ufw ]; then echo 'ufw disable'; else echo 'systemctl stop firewalld'; fi; }
-
-# The server's identity in a file and back, as the messages of the certificate program say.
-moved_server() {
-    local commands=0
-    say "Back up, restore and move the server"
-    documented server 'corosync-qnetd-tool backup qnetd.tar' docs/guide/tasks.md
-    runs server 'corosync-qnetd-certutil --restore qnetd.tar'
-    proposed_by_output
-    check "finds its own identity" runs server 'corosync-qnetd-certutil --restore qnetd.tar'
-    proposed_by_output
-    soon "both nodes have the vote" votes 2
-    check "stops for good" runs server 'corosync-qnetd-certutil --move moved.tar'
-    proposed_by_output
-    soon "both nodes have the vote" votes 2
-}
-proposed_by_output() {
-    local proposed
-    proposed=$(proposals <"$work/output")
-    check "it proposes: ${proposed//$'\n'/; }" on server "set -ex; ${proposed:-false}"
-}

@@ -1,12 +1,11 @@
 # Trials on an installed machine: daemons started by their units as their users, and what administrators and their
-# programs do with them. deb.sh and quick.sh source this file after lib.sh.
+# programs do with them.
 
-options=/etc/default/corosync-qnetd
 
 # A server and a node of ours on one machine.
-as_installed() { # ROOT
+as_installed() {
     say "As installed: a server and a node"
-    up installed "$1" || return
+    up installed "$small_root" || return
     # As where a cluster manager starts the server, so the unit has never run.
     inside systemctl mask --quiet corosync-qnetd
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
@@ -169,7 +168,6 @@ RULES
     check "others may not" fails call nobody $node org.corosync.Qdevice1.Manager ReloadCertificates
     soon "the node has the vote" is_connected
 }
-fails() { ! "$@"; }
 
 # Programs of the administrator for events of the server.
 server_hooks() {

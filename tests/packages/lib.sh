@@ -1,8 +1,16 @@
-# What the trials share. $work is where roots and packages are; sourced with `set -u`.
+# What all trials share. It is sourced with `set -u`.
+#
+# $roots keeps the file systems of the machines between runs. $work belongs to one script, so that several can run at once.
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+export WORK=${WORK:-${here%/tests/packages}/target/packages}
 . "$here/../../dist/build-root.sh"
+roots=$(realpath -m "$WORK")
+work=$roots/work/$(basename "$0" .sh)${TRIALS:+-${TRIALS%% *}}
+mkdir -p "$work"
+packages=${SHIPPED:-${here%/tests/packages}/target/shipped}
 export SB_DIR=$work/boot
+options=/etc/default/corosync-qnetd
 passed=0 failed=0
 
 # check WHAT COMMAND...: counts and tells; a failure shows what the command said.
@@ -20,12 +28,27 @@ check() {
         printf '%s\n' "$out" | tail -n 15 | sed 's/^/        /'
     fi
 }
+fails() { ! "$@"; }
 
 # run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks have not run.
 run_trial() {
     "$@"
     [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
+
+# run_trials NAME...: runs these trials, or else those in $TRIALS, and fails if any check has failed.
+run_trials() {
+    local trial start
+    for trial in ${TRIALS:-$*}; do
+        start=$SECONDS
+        run_trial "$trial"
+        echo "        $trial took $((SECONDS - start)) s"
+    done
+    summary
+}
+
+# locks PATH: waits until no other script works on PATH, and keeps them away until this subshell ends.
+locks() { exec 9>"$1.lock" && flock 9; }
 
 # soon WHAT COMMAND...: like check, once the command succeeds; half a minute at most, or $tries half seconds.
 soon() {
@@ -39,7 +62,13 @@ soon() {
 }
 
 # The machine under trial.
-up() { "$here/sysboot.sh" up "$1" "$2"; machine=$1; }
+up() { # NAME ROOT
+    machine=$1
+    # An interrupted run may have left it.
+    down
+    trap down EXIT
+    "$here/sysboot.sh" up "$1" "$2"
+}
 inside() { "$here/sysboot.sh" in "$machine" "$@"; }
 sh_inside() { inside sh -c "$1"; }
 down() { "$here/sysboot.sh" down "$machine" --wipe; }
@@ -58,24 +87,24 @@ summary() {
     [ "$failed" = 0 ]
 }
 
-# made_root FOLDER SUITE PACKAGES: makes a root that can boot, unless the folder has one with these packages.
-made_root() {
-    [ "$(cat "$1.made" 2>/dev/null)" = "$3" ] && return
+# made_root FOLDER SUITE PACKAGES [SCRIPT]: makes a root that can boot and runs the script there, unless the folder has one with these packages.
+made_root() (
+    locks "$1"
+    [ "$(cat "$1.made" 2>/dev/null)" = "$3" ] && exit
     rm -rf "$1" "$1.made"
-    "$here/mkroot.sh" "$@" && echo "$3" >"$1.made"
-}
+    "$here/mkroot.sh" "$1" "$2" "$3" >"$1.log" 2>&1 || { tail "$1.log"; exit 1; }
+    chroot "$1" sh -ec "${4:-}" && echo "$3" >"$1.made"
+)
+small_root=$roots/small-root
+small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 
 # A root to try packages in, made once: with who calls the programs, and without their daemons.
 trial_root() {
     local packages=corosync,libnss3-tools,libssl3,adduser,rpm,pcs,resource-agents,man-db
     packages+=,firewalld,ufw,nftables,systemd-timesyncd,openssh-server,openssh-client,wget,gpg
     packages+=,pacemaker,crmsh,csync2,ansible-core,python3-apt,prometheus,prometheus-node-exporter
-    [ "$(cat "$work/root.made" 2>/dev/null)" = "$packages" ] && return
-    rm -rf "$work/root" "$work/root.made"
-    "$here/mkroot.sh" "$work/root" bookworm "$packages" || return
-    chroot "$work/root" systemctl disable --quiet pcsd pcsd-ruby man-db.timer firewalld ufw systemd-timesyncd ssh \
-        pacemaker prometheus prometheus-node-exporter
-    echo "$packages" >"$work/root.made"
+    made_root "$roots/root" bookworm "$packages" 'systemctl disable --quiet pcsd pcsd-ruby man-db.timer firewalld ufw \
+        systemd-timesyncd ssh pacemaker prometheus prometheus-node-exporter'
 }
 
 # A root with podman of Debian 13, made once: that of Debian 12 has no Quadlet units.
@@ -83,14 +112,10 @@ trial_root() {
 # Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
 podman_root() {
     local packages=git,podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools
-    [ "$(cat "$work/podman-root.made" 2>/dev/null)" = "$packages" ] && return
-    rm -rf "$work/podman-root" "$work/podman-root.made"
-    "$here/mkroot.sh" "$work/podman-root" trixie $packages || return
-    printf '[containers]\npids_limit = 0\n' >"$work/podman-root/etc/containers/containers.conf"
-    printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/lib/containers/storage"\n' \
-        >"$work/podman-root/etc/containers/storage.conf"
-    chroot "$work/podman-root" systemctl disable --quiet corosync
-    echo "$packages" >"$work/podman-root.made"
+    made_root "$roots/podman-root" trixie $packages 'cd /etc/containers
+        printf "[containers]\npids_limit = 0\n" >containers.conf
+        printf "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers/storage\"\ngraphroot = \"/var/lib/containers/storage\"\n" >storage.conf
+        systemctl disable --quiet corosync'
 }
 
 install_debs() { # FILE...
@@ -98,15 +123,22 @@ install_debs() { # FILE...
 }
 
 # Downloads the C packages of Debian 12, whichever release this machine runs.
-c_packages() {
+c_packages() (
+    locks "$roots/c"
     theirs qnetd | grep -qF '*' || return 0
-    mkdir -p "$work/c/lists/partial"
-    "$dist/sources" bookworm >"$work/c/sources.list"
-    local apt=(apt-get -qq -o Dir::Etc::SourceList="$work/c/sources.list" -o Dir::Etc::SourceParts=-
-        -o Dir::State::Lists="$work/c/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$work/c/lists" -o APT::Sandbox::User=root)
-    (cd "$work/c" && "${apt[@]}" update && "${apt[@]}" download corosync-qnetd corosync-qdevice && rm -r lists)
-}
-theirs() { echo "$work"/c/corosync-"$1"_3*.deb; }
+    mkdir -p "$roots/c/lists/partial"
+    "$dist/sources" bookworm >"$roots/c/sources.list"
+    local apt=(apt-get -qq -o Dir::Etc::SourceList="$roots/c/sources.list" -o Dir::Etc::SourceParts=-
+        -o Dir::State::Lists="$roots/c/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$roots/c/lists" -o APT::Sandbox::User=root)
+    cd "$roots/c" && "${apt[@]}" update && "${apt[@]}" download corosync-qnetd corosync-qdevice && rm -r lists
+)
+theirs() { echo "$roots"/c/corosync-"$1"_3*.deb; }
+
+# collects FOLDER [OPTION...]: makes the folders apt and rpm of a repository from the packages.
+collects() (
+    locks "$roots/build-root"
+    DEB_FOLDER=$packages "$dist/collect.sh" "$packages"/*.tar.xz "$@"
+)
 
 # Puts the source of the latest release into $released, and packs its programs with its own scripts, into the folder "quick" there.
 released=$work/released

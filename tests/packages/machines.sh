@@ -1,12 +1,12 @@
 # Trials on machines that differ from a plain installation. Each runs with the C packages too, which shows that the machine is
-# one on which they work. deb.sh and quick.sh source this file after lib.sh and installed.sh.
+# one on which they work.
 
-unusual_machines() { # ROOT
+unusual_machines() {
     local maker
     c_packages || return
     for maker in theirs ours; do
         say "Unusual machines, with $([ $maker = ours ] && echo our || echo the C) packages"
-        up unusual "$1" || return
+        up unusual "$small_root" || return
         check "installs" install_debs "$($maker qnetd)" "$($maker qdevice)"
         check "the node gets a certificate" enrol
         corosync_ends

@@ -1,6 +1,8 @@
+#!/bin/bash
 # Trials that count the mails and the D-Bus signals of each machine, with real mail servers.
-# quick.sh sources this file after advice.sh. Each trial takes over ten minutes, so only the nightly campaigns run them.
-
+set -u
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
 . "$here/delivery.sh"
 
 mail_exim() { mail_trial bookworm exim4-daemon-light; }
@@ -8,10 +10,10 @@ mail_exim() { mail_trial bookworm exim4-daemon-light; }
 mail_postfix() { mail_trial trixie postfix; }
 
 mail_trial() { # SUITE PACKAGE
-    local commands=0 token name root=$work/$1-$2-root
+    local commands=0 token name root=$roots/$1-$2-root
     local server_root=$root node_root=$root
     say "Mails and signals: $2 on $1"
-    made_root "$root" "$1" "corosync,libnss3-tools,$2" >"$work/output" 2>&1 || { tail "$work/output"; return 1; }
+    made_root "$root" "$1" "corosync,libnss3-tools,$2" || return 1
     installed_machines "$root" || return
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req\"' >$options; systemctl restart corosync-qnetd"
     for name in $machines; do
@@ -203,3 +205,5 @@ lost_quorum() {
     boots node2
     announces "they return" 'ok||'
 }
+
+run_trials mail_exim mail_postfix

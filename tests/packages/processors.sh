@@ -70,7 +70,7 @@ unpacks_package() { # ARCHITECTURE SUITE
 }
 restores() { emulated corosync-qnetd-certutil --restore - <"$work/x86.tar"; }
 
-podman_root && up processors "$work/podman-root" || exit 1
+podman_root && up processors "$roots/podman-root" || exit 1
 trap 'stops_emulated 2>/dev/null; down; rm -rf "$root" "$work/x86.tar"' EXIT
 check "the node is installed" install_debs "$files"/apt/corosync-qdevice_*_amd64.deb
 corosync_conf | sh_inside 'cat >/etc/corosync/corosync.conf'

@@ -1,11 +1,12 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # deb.sh sources this file after guides.sh. The machines expand these words.
+#!/bin/bash
 # Trials of the drill, and of the answers in docs/guide/questions.md.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
+set -u
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+. "$here/follow.sh"
 
 status_says() { tries=120 soon "$1: status says: $2" on "$1" "$tool status | grep -F '$2'"; }
-all_are_back() {
-    local name
-    for name in node1 node2; do documented $name "$tool wait --safe 300" docs/guide/drill.md; done
-}
 
 guide_drill() {
     local guide=docs/guide/drill.md name line begin
@@ -76,34 +77,10 @@ guide_daily_questions() {
     lan_down
 }
 
-guide_pcs_new_node() {
-    local machines="server node1 node2 node3" name token
-    say "pcs adds a node, and the server has no pcsd"
-    fresh_machines || return
-    pcs_cluster
-    on server 'systemctl stop pcsd'
-    leads_to_vote "$tools" 'With a token'
-    step node1 'pcs quorum device update model tie_breaker=2 heuristics mode=sync exec_own=/bin/true'
-    all_are_back
-    step node3 'apt-get install -y -q corosync-qdevice && pcs cluster destroy'
-    for name in node1 node2; do
-        documented $name "$tool remove" "$tasks"
-        says 'quorum.device.net.tie_breaker: 2'
-        says 'quorum.device.heuristics.exec_own: /bin/true'
-    done
-    step node1 'pcs host auth node3 -u hacluster && pcs cluster node add node3 --start --wait'
-    makes_token --add
-    for name in node1 node2 node3; do step $name "$tool join $token --algorithm lms"; done
-    step node1 'pcs quorum device update model tie_breaker=2'
-    tries=120 soon "three nodes have the vote" votes 3
-    check "with that tie-breaker" on server 'corosync-qnetd-tool -l | grep "Tie-breaker:.*Node with node ID 2"'
-    lan_down
-}
-
 guide_debian_13() {
-    local name server_root=$work/ssh-root node_root=$work/ssh-root
+    local name server_root=$roots/ssh-root node_root=$roots/ssh-root
     say "The upgrade to Debian 13"
-    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client >"$work/output" 2>&1 || return
+    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client || return
     installed_machines "$node_root" || return
     all_join
     for name in node2 server; do
@@ -119,3 +96,5 @@ guide_debian_13() {
     splits Yes No
     lan_down
 }
+
+trial_root && run_trials guide_drill guide_daily_questions guide_debian_13

@@ -7,17 +7,9 @@ programs=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
 . "$here/installed.sh"
 . "$here/machines.sh"
-. "$here/guide.sh"
-. "$here/commands.sh"
-. "$here/advice.sh"
-. "$here/mail.sh"
-. "$here/guides.sh"
-. "$here/compose.sh"
-. "$here/container.sh"
-. "$here/signatures.sh"
-. "$here/build_scripts.sh"
+. "$here/follow.sh"
 . "$here/callers.sh"
-packages=$work/quick
+packages=$roots/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
 pack() (
@@ -41,15 +33,9 @@ pack() (
     DEB_BUILD_OPTIONS=nostrip DPKG_DEB_COMPRESSOR_TYPE=none debian/rules binary
 )
 
-quick_root() {
-    [ -e "$work/quick-root.made" ] && return
-    rm -rf "$work/quick-root"
-    "$here/mkroot.sh" "$work/quick-root" bookworm corosync,libnss3-tools && touch "$work/quick-root.made"
-}
-
-aborted_trial() { # ROOT
+aborted_trial() {
     say "A trial that ends early"
-    (machines="server node3" cluster_conf=none server_root=$1 node_root=$1 lan_up) || return
+    (machines="server node3" cluster_conf=none server_root=$small_root node_root=$small_root lan_up) || return
     check "leaves no namespace" test -z "$(ip netns list | grep "^$lan-")"
 }
 
@@ -61,15 +47,7 @@ for program in mmdebstrap dh; do
 done
 
 check "the packages are built" pack
-check "a machine is installed" quick_root
+# The trials of later releases only want the packages.
+[ "${TRIALS:-}" = true ] || check "a machine is installed" small_root
 [ "$failed" = 0 ] || { summary; exit 1; }
-# An interrupted run may have left its machine.
-for machine in installed unusual; do
-    down
-done
-trap down EXIT
-for trial in ${TRIALS:-as_installed unusual_machines commands_plain commands_proxmox callers_pvecm \
-    callers_pvecm_other_server callers_crmsh aborted_trial}; do
-    run_trial "$trial" "$work/quick-root"
-done
-summary
+run_trials as_installed unusual_machines commands_plain commands_proxmox callers_pvecm callers_pvecm_other_server callers_crmsh aborted_trial

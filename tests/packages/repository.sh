@@ -5,7 +5,7 @@
 set -u
 files=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
-. "$here/guide.sh"
+. "$here/follow.sh"
 . "$here/signatures.sh"
 upgrade=docs/guide/upgrade.md
 
@@ -43,20 +43,6 @@ without_node2() { # SERVER'S_COMMAND NODE'S_COMMAND
     on node2 'systemctl start corosync corosync-qdevice'
     soon "both nodes have the vote" votes 2
 }
-is_quorate_alone() { on node1 'corosync-quorumtool -s | grep -A 9 "^Nodes:.*1$" | grep "^Quorate:.*Yes"'; }
-
-# Prints the size of a program's package, the time from its start until COMMAND succeeds, and its memory.
-footprint() { # MACHINE PROGRAM COMMAND
-    on "$1" "systemctl stop $2; begin=\$(date +%s%3N); systemctl start $2; until $3; do :; done >/dev/null 2>&1
-        echo \"        $2 \$(dpkg-query -W -f '\${Version}: \${Installed-Size}' $2) KiB installed,\" \
-            \"\$((\$(date +%s%3N) - begin)) ms to start,\" \
-            \"\$(for pid in \$(pidof $2); do cat /proc/\$pid/smaps_rollup; done | awk '/^Pss_Anon/ { sum += \$2 } END { print sum }') KiB of memory\""
-}
-footprints() {
-    footprint server corosync-qnetd 'corosync-qnetd-tool -s'
-    footprint node2 corosync-qdevice 'corosync-quorumtool -s | grep " A,V"'
-    soon "both nodes have the vote" votes 2
-}
 
 from_repository() {
     local name commands=0 since url=http://10.0.0.1
@@ -64,7 +50,6 @@ from_repository() {
     say "C packages on a running cluster"
     quick_start theirs || return
     publishes server "$site"
-    footprints
     say "From the repository: the server, then one node after the other"
     for name in $machines; do
         check "$name has Debian's packages" add_c_packages "$name"
@@ -82,7 +67,6 @@ from_repository() {
     check "so has the server" on server 'corosync-qnetd -v | grep "version .4\."'
     check "node1 never lost quorum" kept_quorum node1
     check "node2 never lost quorum" kept_quorum node2
-    footprints
     say "An update while node 2 is down"
     must_keep_quorum=1 without_node2 "$(reinstall qnetd)" "$(reinstall qdevice)"
     say "Back to the C packages"
@@ -113,31 +97,11 @@ from_repository() {
 }
 reinstall() { echo "apt-get install -y -q --reinstall corosync-$1=\$(dpkg-query -W -f '\${Version}' corosync-$1)"; }
 
-# The same packages on Debian 13, which has a newer corosync and OpenSSL.
-on_debian_13() {
-    local commands=0 root url=http://127.0.0.1
-    say "Debian 13"
-    root=$(installing_root trixie) && up trixie "$root" || return
-    publishes trixie "$site"
-    sh_inside 'mkdir /root/give'
-    sh_inside ': >/etc/apt/sources.list'
-    adds_repository trixie
-    documented trixie 'apt install corosync-qnetd' $install
-    documented trixie 'apt install corosync-qdevice' $install
-    check "the node gets a certificate" enrol
-    check "corosync and the device start" inside systemctl restart corosync corosync-qdevice
-    soon "the node has the vote" is_connected
-    soon "its cluster is quorate" is_quorate
-    check "it has corosync 3.1.9 or newer" sh_inside 'dpkg --compare-versions "$(dpkg-query -W -f "\${Version}" corosync)" ge 3.1.9'
-    down
-}
-
 rm -rf "$site" && cp -r "$files" "$site"
 say "Signature"
 check "dist/sign signs" signs "$site"
 check "the checksums are right" sh -c "cd '$site' && gpg --dearmor <key.asc >../key.gpg && gpgv --keyring ../key.gpg SHA256SUMS.asc SHA256SUMS &&
     sha256sum --quiet -c SHA256SUMS"
-on_debian_13 || check "Debian 13 boots" false
 trial_root
 c_packages
 from_repository || check "the cluster boots" false

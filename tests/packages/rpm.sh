@@ -1,15 +1,15 @@
 #!/bin/bash
-# rpm.sh TARBALL: builds the rpm packages without a network and tries them under a real systemd.
+# Tries the shipped rpm packages under a real systemd, and builds the spec without a network. "rpm.sh TARBALL" only builds it.
 #
 # Root, rpm, rpmlint and mmdebstrap are needed. The root is a Debian one, because no other can be had from
 # Debian's mirror: dependencies are not resolved (--nodeps), and what systemd's package does on Fedora is
 # done by a stand-in.
 set -u
-tarball=$(readlink -f "$1")
 . "$(dirname "$0")/lib.sh"
-top=$work/rpm
+top=$roots/rpm files=$work/files
 
-build() {
+build() { # TARBALL
+    local tarball=$1
     rm -rf "$top"
     mkdir -p "$top/SOURCES" "$top/SPECS"
     cp "$tarball" "$top/SOURCES/"
@@ -45,11 +45,11 @@ leftovers() {
         ! -path "*/heartbeat/*" ! -name "*ocf_heartbeat_*" -print | grep .'
 }
 
-trial() {
+installed_rpm() {
     say "Installed, started, verified, erased"
-    up rpm "$work/root" || return
+    up rpm "$roots/root" || return
     stand_in
-    give "$top"/RPMS/*/*.rpm
+    give "$files"/rpm/*.rpm
     check "installs" rpm_in --nodeps -i ./*.rpm
     check "the user of the server was made before its files" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qnetd)" = "coroqnetd:coroqnetd 770"'
     check "the server's package has what dist/contents lists" has_what_is_listed qnetd
@@ -88,7 +88,7 @@ trial() {
 # A stand-in for the C packages of openSUSE: they do not own the options, but their last script deletes them.
 update_from_suse() {
     say "Update from a package of openSUSE"
-    cat >"$top/SPECS/suse.spec" <<'SPEC'
+    cat >"$work/suse.spec" <<'SPEC'
 Name: corosync-qnetd
 Version: 3.0.3
 Release: 0
@@ -100,9 +100,9 @@ License: BSD-3-Clause
 rm -f /etc/sysconfig/corosync-qnetd
 systemctl try-restart corosync-qnetd
 SPEC
-    check "the stand-in is built" rpmbuild --define "_topdir $top/suse" -bb "$top/SPECS/suse.spec"
-    up suse "$work/root" || return
-    give "$top"/RPMS/*/corosync-qnetd-4*.rpm "$top"/suse/RPMS/*/*.rpm
+    check "the stand-in is built" rpmbuild --define "_topdir $work/suse" -bb "$work/suse.spec"
+    up suse "$roots/root" || return
+    give "$files"/rpm/corosync-qnetd-4*.rpm "$work"/suse/RPMS/*/*.rpm
     check "installs" rpm_in --nodeps -i corosync-qnetd-3*.rpm
     sh_inside 'mkdir -p /etc/sysconfig; echo "COROSYNC_QNETD_OPTIONS=\"-s req\"" >/etc/sysconfig/corosync-qnetd'
     check "updates" rpm_in --nodeps -U corosync-qnetd-4*.rpm
@@ -111,16 +111,14 @@ SPEC
     down
 }
 
-if [ "${SKIP_BUILD:-}" != 1 ]; then
-    say "Build without a network"
-    time build || exit 1
+compiled_spec() {
+    say "Build without a network, and without optimisation"
+    RUSTFLAGS='-C opt-level=0 -C codegen-units=16' build "$packages"/*.tar.xz || return
+    check "rpmlint has no error" rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm
+}
+
+if [ $# = 1 ]; then
+    build "$1" && ls -l "$top"/RPMS/*/*.rpm
+else
+    trial_root && collects "$files" && run_trials installed_rpm update_from_suse compiled_spec
 fi
-ls -l "$top"/RPMS/*/*.rpm
-[ "${BUILD_ONLY:-}" != 1 ] || exit 0
-say "rpmlint"
-rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm | tail -n 20
-check "rpmlint has no error" rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm
-trial_root
-run_trial trial
-run_trial update_from_suse
-summary

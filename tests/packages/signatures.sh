@@ -1,4 +1,4 @@
-# Trials of the signed repositories, with keys that last for one run. deb.sh and repository.sh source this file after guide.sh.
+# Trials of the signed repositories, with keys that last for one run.
 
 site=$work/site
 install=docs/reference/repository.md
@@ -13,9 +13,9 @@ with_new_key() ( # COMMAND...
 )
 
 # Makes $site as "cargo xtask repository" does, and with the same key $site-next, whose packages have a higher version.
-make_sites() { # TARBALL
-    local part collect=$here/../../dist/collect.sh
-    "$collect" "$1" "$site" && "$collect" "$1" "$site-next" --define 'dist .next' && rm "$site-next"/apt/* || return
+make_sites() {
+    local part
+    collects "$site" && collects "$site-next" --define 'dist .next' && rm "$site-next"/apt/* || return
     for part in qnetd qdevice; do
         rm -rf "$work/x" && dpkg-deb -R "$(ours $part)" "$work/x" && sed -i 's/^Version: .*/&+next/' "$work/x/DEBIAN/control" &&
             dpkg-deb -Znone -b "$work/x" "$site-next/apt" || return
@@ -41,10 +41,11 @@ adds_repository() {
 }
 
 # Prints the folder of a root that has both package managers, and all that our packages depend on.
-installing_root() { made_root "$work/$1" "$1" corosync,libnss3-tools,wget,gpg,dnf,rpm >&2 && echo "$work/$1"; } # SUITE
+installing_root() { made_root "$roots/$1" "$1" corosync,libnss3-tools,wget,gpg,dnf,rpm >&2 && echo "$roots/$1"; } # SUITE
 
 signed_repositories() {
     local commands=0 url=http://127.0.0.1 suite root manager
+    check "the repositories are made and signed" make_sites
     rm -rf "$site-foreign" && cp -r "$site-next" "$site-foreign"
     check "another key signs a copy of the update" signs "$site-foreign"
     for suite in bookworm trixie; do

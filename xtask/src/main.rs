@@ -126,7 +126,10 @@ fn main() -> ExitCode {
         Task::Cluster { words } => cluster(&root, &words),
         Task::Man => cargo(&root, &["run", "-q", "-p", "manuals"]),
         Task::Dist => dist(&root),
-        Task::Packages { kind, build_only } => packages(&root, kind, build_only),
+        Task::Packages { kind, build_only } => match packages(&root, kind, build_only) {
+            Ok(code) => return code,
+            Err(why) => Err(why),
+        },
         Task::Repository { key } => repository(&root, &key),
         Task::Release(options) => release(&root, &options),
         Task::Setup => setup::install_or_name(&setup::ALL),
@@ -169,39 +172,30 @@ fn dist(root: &Path) -> Outcome {
     Ok(())
 }
 
-/// Builds packages of the last commit from the tarball and tests them.
-fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
-    let (name, needs): (_, &[&[setup::Need]]) = match kind {
-        PackageKind::Deb if build_only => ("deb", &[setup::DEB]),
-        PackageKind::Deb => ("deb", &[setup::DEB, setup::DEB_TRIALS, setup::SIGNING]),
-        PackageKind::Rpm => ("rpm", &[setup::BUILD, setup::RUNNING, setup::RPM]),
-        PackageKind::Container => ("quick", &setup::ALL),
-        PackageKind::Clone => ("clone", &[setup::BUILD, setup::DEB, setup::RELEASE_TRIALS]),
-    };
+/// Builds packages of the last commit. Unless that is all, runs their part of the release check.
+fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Result<ExitCode, String> {
     require_namespaces("packages")?;
-    setup::install_or_name(needs)?;
-    if kind == PackageKind::Clone {
-        let mut trial = package_script(root, name)?;
-        if build_only {
-            trial.env("TRIALS", "from_clone");
-        }
-        return run::status_of(trial, name);
-    }
-    let mut trial = package_script(root, name)?;
-    let subject = if kind == PackageKind::Container {
-        testing::build_programs(root)?;
-        trial.env(
-            "TRIALS",
-            "container_docker_12 container_docker_13 container_podman",
-        );
-        root.join("target/debug")
-    } else {
-        dist::make(root)?.path
+    let part = |name| nightly::run(root, &nightly::Options::again(name));
+    let (path, needs): (_, &[&[setup::Need]]) = match (kind, build_only) {
+        (PackageKind::Deb, false) => return part("packages-deb"),
+        (PackageKind::Rpm, false) => return part("packages-rpm"),
+        (PackageKind::Clone, false) => return part("packages-clone"),
+        (PackageKind::Container, _) => return part("packages-container"),
+        (PackageKind::Deb, true) => ("dist/build-in-root", &[setup::DEB]),
+        (PackageKind::Rpm, true) => (
+            "tests/packages/rpm.sh",
+            &[setup::BUILD, setup::RUNNING, setup::RPM],
+        ),
+        (PackageKind::Clone, true) => ("tests/packages/clone.sh", &[setup::DEB, setup::DEB_TRIALS]),
     };
-    trial
-        .arg(subject)
-        .env("BUILD_ONLY", if build_only { "1" } else { "0" });
-    run::status_of(trial, name)
+    setup::install_or_name(needs)?;
+    let mut build = script(root, path)?;
+    if kind == PackageKind::Clone {
+        build.env("TRIALS", "from_clone");
+    } else {
+        build.arg(dist::make(root)?.path);
+    }
+    run::status_of(build, path).map(|()| ExitCode::SUCCESS)
 }
 
 /// Builds the packages of the last commit, and makes signed repositories of them.

@@ -138,13 +138,15 @@ mod tests {
 
     #[test]
     fn package_trial_fails_with_any_step() {
+        let folder = tempfile::tempdir().unwrap();
+        let work = folder.path().display();
         for (trial, passes) in [
             ("check it steps true", true),
             ("check it steps false", false),
             ("steps false", false),
         ] {
             let script = format!(
-                "WORK=unused; . ../tests/packages/lib.sh; steps() (set -e; $1; true); run_trial {trial}; summary"
+                "WORK='{work}'; . ../tests/packages/lib.sh; steps() (set -e; $1; true); trial() {{ {trial}; }}; run_trials trial"
             );
             assert_eq!(
                 crate::machine::succeeds("bash", &["-c", &script]),

@@ -135,6 +135,7 @@ pub(crate) const DEB_TRIALS: &[Need] = &[
     program("python3", "python3"),
     program("ip", "iproute2"),
     program("readelf", "binutils"),
+    program("rsync", "rsync"),
 ];
 
 /// Packages needed to build and test the rpm packages.

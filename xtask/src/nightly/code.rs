@@ -3,33 +3,57 @@
 //! The code is every file that git does not ignore, except those that the part does not read. If git fails, as for a
 //! commit that no longer exists, the code counts as different.
 
-use super::parts::Part;
+use super::parts::{self, Part};
 use crate::run::output;
 use std::path::Path;
 
-/// Documents that never invalidate a record, as patterns of git.
+/// Files that never invalidate a record, as patterns of git.
 ///
 /// Some parts look up the latest release in the changelog, but a new release also adds to `tests/released/reports`.
-const UNREAD: [&str; 3] = [":!CHANGELOG.md", ":!ARCHITECTURE.md", ":!CONTRIBUTING.md"];
+/// A record has the command of its part, so the table and the code that reads it do not count either.
+const UNREAD: [&str; 8] = [
+    ":!CHANGELOG.md",
+    ":!ARCHITECTURE.md",
+    ":!CONTRIBUTING.md",
+    ":!docs/design/release.md",
+    ":!docs/design/simulator.md",
+    ":!.github",
+    ":!tests/README.md",
+    ":!xtask/src/nightly",
+];
+
+/// Test code, and the only parts of the release check that use it.
+pub(super) const USERS: [(&str, &[&str]); 13] = [
+    (":!bench", &["many-clients"]),
+    (":!fuzz", &["findings"]),
+    (":!libqdevice/*/tests/*.rs", &["sim-take-back"]),
+    (":!qdevice-tool/*/tests/*.rs", &["findings"]),
+    (":!tests/differential", &["differential"]),
+    (":!tests/e2e", &["dbus", "releases"]),
+    (":!tests/model", &["model", "sim-take-back"]),
+    (":!tests/mutants", &[]),
+    (":!tests/packages", &["packages"]),
+    (":!tests/real-cluster/*.rs", &["cluster", "compare"]),
+    (":!tests/released/*.rs", &["releases"]),
+    (":!tests/sim/take-back", &["sim-take-back"]),
+    (":!tests/sim", &["sim", "model", "findings", "cluster"]),
+];
 
 /// All documents.
 const DOCUMENTS: [&str; 2] = [":!*.md", ":!docs"];
 
 /// Groups of parts that read no document. The others run commands of the guides, or compare the manual with the programs.
-pub(super) const WITHOUT_DOCUMENTS: [&str; 9] = [
+pub(super) const WITHOUT_DOCUMENTS: [&str; 6] = [
     "sim",
     "model",
-    "server-guard",
     "differential",
-    "planner",
-    "advice",
+    "compare",
     "many-clients",
-    "certutil",
     "advisories",
 ];
 
 /// The programs, their packages, and the tests that start them.
-const PROGRAMS: [&str; 12] = [
+const PROGRAMS: [&str; 11] = [
     ":!qnetd",
     ":!qdevice",
     ":!qnetd-tool",
@@ -38,14 +62,13 @@ const PROGRAMS: [&str; 12] = [
     ":!net-certutil",
     ":!debian",
     ":!rpm",
-    ":!tests/real-cluster",
+    ":!dist",
     ":!tests/released",
-    ":!tests/e2e",
     ":!xtask",
 ];
 
 /// Groups of parts that build only the library and tests of it.
-pub(super) const WITHOUT_PROGRAMS: [&str; 4] = ["sim", "model", "server-guard", "mutants"];
+pub(super) const WITHOUT_PROGRAMS: [&str; 2] = ["sim", "model"];
 
 /// Returns the last commit.
 pub(super) fn head(root: &Path) -> Result<String, String> {
@@ -73,8 +96,18 @@ fn lists_nothing(root: &Path, part: &Part<'_>, command: &[&str]) -> bool {
     if is_among(&WITHOUT_PROGRAMS) {
         words.extend(PROGRAMS);
     }
-    if !part.is_named("packages") {
-        words.push(":!tests/packages");
+    for (pattern, users) in USERS {
+        if !part.is_search() && !is_among(users) {
+            words.push(pattern);
+        }
     }
-    output(root, "git", &words).is_ok_and(|files| files.is_empty())
+    output(root, "git", &words)
+        .is_ok_and(|files| files.lines().all(|file| is_other_trial(root, part, file)))
+}
+
+/// Returns whether a file is the script of another trial of the packages. These scripts never use each other.
+fn is_other_trial(root: &Path, part: &Part<'_>, file: &str) -> bool {
+    file.starts_with("tests/packages/")
+        && !part.command.contains(file)
+        && parts::read_table(root).is_ok_and(|table| table.contains(&format!("{file}` |")))
 }

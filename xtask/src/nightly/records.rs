@@ -5,7 +5,7 @@ use super::parts::Part;
 use crate::files;
 use crate::run::Outcome;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -50,23 +50,6 @@ impl<'a> Records<'a> {
         Ok(Self { root, all })
     }
 
-    /// Stores a record at once, so that it survives an interruption of the next part.
-    pub(super) fn add(&mut self, record: Record) -> Outcome {
-        let append = || {
-            let line = serde_json::to_string(&record)? + "\n";
-            fs::create_dir_all(self.root.join("target"))?;
-            let mut options = OpenOptions::new();
-            let mut file = options
-                .create(true)
-                .append(true)
-                .open(self.root.join(FILE))?;
-            file.write_all(line.as_bytes())
-        };
-        append().map_err(|error| format!("{FILE}: {error}"))?;
-        self.all.push(record);
-        Ok(())
-    }
-
     /// Returns whether the newest run with the code of the last commit has passed.
     pub(super) fn has_passed(&self, part: &Part<'_>) -> bool {
         self.current(part)
@@ -103,6 +86,17 @@ impl<'a> Records<'a> {
 }
 
 impl Record {
+    /// Appends the record to [`FILE`] in one write, because other parts may end at the same time.
+    pub(super) fn store(&self, root: &Path) -> Outcome {
+        let append = || {
+            let line = serde_json::to_string(self)? + "\n";
+            let mut options = OpenOptions::new();
+            let mut file = options.create(true).append(true).open(root.join(FILE))?;
+            file.write_all(line.as_bytes())
+        };
+        append().map_err(|error| format!("{FILE}: {error}"))
+    }
+
     fn cells(&self, remark: &str) -> String {
         let result = match self.verdict {
             Verdict::Passed => "passed",

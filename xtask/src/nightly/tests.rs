@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::run::output;
-use std::fs;
 use tempfile::TempDir;
 
 /// Command that leaves a line for each run.
@@ -139,6 +138,36 @@ fn newest_result_decides_whether_part_repeats() {
 }
 
 #[test]
+fn lanes_run_at_the_same_time() {
+    let meet = "echo run >>target/runs; timeout 60 sh -c 'until test $(wc -l <target/runs) = 4; do sleep 0.1; done'";
+    let parts = ["cluster", "model", "packages-a", "packages-b"].map(|name| (name, meet));
+    let Some(repository) = Repository::with(&parts) else {
+        return;
+    };
+    repository.nightly(&[]);
+    assert_eq!(repository.unproven(), "");
+}
+
+#[test]
+fn packages_of_other_code_are_not_current() {
+    let Some(repository) = Repository::with(&[("a", "true")]) else {
+        return;
+    };
+    repository.write(
+        "target/shipped/commit",
+        &code::head(repository.root()).unwrap(),
+    );
+    for (file, is_current) in [("tests/packages/lib.sh", true), ("debian/rules", false)] {
+        repository.commit(file, "new");
+        assert_eq!(
+            shipped::check_current(repository.root()).is_ok(),
+            is_current,
+            "{file}"
+        );
+    }
+}
+
+#[test]
 fn search_takes_new_seeds_until_it_fails() {
     let search = "echo $SEED >>target/runs; test $(wc -l <target/runs) -lt 4";
     let Some(repository) = Repository::with(&[("a", "true"), ("search-b", search)]) else {
@@ -160,24 +189,31 @@ fn search_takes_new_seeds_until_it_fails() {
 
 #[test]
 fn record_survives_only_unread_files() {
-    let Some(repository) = Repository::with(&[("model", "true"), ("packages", "true")]) else {
+    let Some(repository) = Repository::with(&[
+        ("model", "true"),
+        ("packages", ": tests/packages/deb.sh"),
+        ("search", ": tests/packages/rpm.sh"),
+    ]) else {
         return;
     };
     for (file, unproven) in [
         ("ARCHITECTURE.md", ""),
         ("CHANGELOG.md", ""),
         ("docs/guide/picture.svg", "packages"),
-        ("bench/README.md", "packages"),
+        ("bench/README.md", ""),
+        ("tests/model/src/lib.rs", "model"),
+        ("tests/packages/rpm.sh", ""),
+        ("tests/packages/lib.sh", "packages"),
         ("qdevice/src/main.rs", "packages"),
         ("tests/packages/deb.sh", "packages"),
         ("libqdevice/src/lib.rs", "model packages"),
         ("tests/data/table.txt", "model packages"),
     ] {
-        repository.nightly(&[]);
+        repository.nightly(&["check"]);
         repository.commit(file, "new");
         assert_eq!(repository.unproven(), unproven, "{file}");
     }
-    repository.nightly(&[]);
+    repository.nightly(&["check"]);
     repository.set_parts(&[("model", "true --deeper")]);
     assert_eq!(repository.unproven(), "model");
 }
@@ -255,4 +291,6 @@ fn tools_and_groups_name_existing_parts() {
     parts::select(&all, &tools::ALL.map(|tool| tool.part)).unwrap();
     parts::select(&all, &code::WITHOUT_DOCUMENTS).unwrap();
     parts::select(&all, &code::WITHOUT_PROGRAMS).unwrap();
+    parts::select(&all, &code::USERS.map(|(_, users)| users).concat()).unwrap();
+    parts::select(&all, &lanes::COMPUTING).unwrap();
 }

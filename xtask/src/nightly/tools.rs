@@ -26,7 +26,7 @@ pub(super) const ALL: [Tool<'_>; 5] = [
         install: "cargo install --locked cargo-semver-checks",
     },
     Tool {
-        part: "mutants",
+        part: "search-mutants",
         probe: "cargo mutants --version",
         // Another version may create other mutants than those in tests/mutants/survivors.txt.
         install: "cargo install --locked cargo-mutants@27.1.0",

@@ -4,7 +4,7 @@ use super::cases::whole;
 use super::faults::{When, faults, is_announced};
 use super::trials::Dice;
 use super::world::{Machine, World};
-use super::{cluster, join, run};
+use super::{cluster, join, run, seeds};
 use crate::doctor::tests::{model_test_connection, situation_of};
 use crate::doctor::{Diagnosis, Situation, diagnose};
 use crate::setup::step::Step;
@@ -463,12 +463,10 @@ fn write_device(world: &mut World, dice: &mut Dice, wish: &Wish) -> String {
     format!("a template gives {count} nodes the device; reload: {reloads}")
 }
 
-/// `ADVICE_SEEDS` sets another number of trials.
 #[test]
 fn verdict_holds_and_fixes_end() {
-    let seeds = std::env::var("ADVICE_SEEDS").map_or(30, |seeds| seeds.parse().unwrap());
     // In the further trial, a survivor with `two_node` has a device that is written but not loaded.
-    let (codes, content): (Vec<_>, Vec<bool>) = (0..seeds).chain([114]).map(trial).unzip();
+    let (codes, content): (Vec<_>, Vec<bool>) = seeds(30).chain([114]).map(trial).unzip();
     let codes: BTreeSet<&str> = codes.into_iter().flatten().collect();
     assert!(codes.len() >= 7 && content.contains(&true), "{codes:?}");
 }

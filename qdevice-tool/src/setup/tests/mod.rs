@@ -16,6 +16,14 @@ use libqdevice::base::Algorithm;
 use libqdevice::corosync_conf::CorosyncConf;
 use world::{Machine, SbdModel, World};
 
+/// Returns the seeds of random trials: the first `usual` ones, or 100 from `PLANNER_FROM` on.
+fn seeds(usual: u64) -> std::ops::Range<u64> {
+    match std::env::var("PLANNER_FROM").map(|first| first.parse().unwrap()) {
+        Ok(first) => first..first + 100,
+        Err(_) => 0..usual,
+    }
+}
+
 /// Returns a file with these lines in section `quorum`.
 fn conf(nodes: usize, quorum: &str) -> CorosyncConf {
     let node = |id| format!("node {{\nring0_addr: 192.0.2.{id}\nname: n{id}\nnodeid: {id}\n}}\n");

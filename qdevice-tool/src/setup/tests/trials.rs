@@ -2,7 +2,7 @@
 
 use super::faults::{Fault, Faults, When, faults, is_announced};
 use super::world::{Machine, SbdModel, World};
-use super::{Run, cluster, join, run};
+use super::{Run, cluster, join, run, seeds};
 use crate::setup::judge::judge;
 use crate::setup::plan::plan;
 use crate::setup::step::{Edit, Edits, Step};
@@ -382,12 +382,10 @@ fn check(world: &World, known: &Faults, asked: &str, history: &[String]) {
     }
 }
 
-/// `PLANNER_SEEDS` sets another number of trials.
 #[test]
 fn commands_reach_their_goal_or_change_nothing() {
-    let seeds = std::env::var("PLANNER_SEEDS").map_or(24, |seeds| seeds.parse().unwrap());
     // In the two further trials, a survivor with `two_node` has a device that is written but not loaded.
-    let results: Vec<bool> = (0..seeds)
+    let results: Vec<bool> = seeds(24)
         .chain([1532, 1992])
         .flat_map(|seed| Trial::new(seed).play())
         .collect();

@@ -1,0 +1,80 @@
+//! Runs parts at the same time. Most of them wait for timeouts of corosync, and leave the processors to those that compute.
+
+use super::parts::Part;
+use std::sync::Mutex;
+
+/// Groups of parts that need no quick reactions.
+pub(super) const COMPUTING: [&str; 11] = [
+    "sim",
+    "model",
+    "findings",
+    "releases",
+    "library",
+    "advisories",
+    "search-sim",
+    "search-guards",
+    "search-planner",
+    "search-mutants",
+    "search-fuzz",
+];
+
+/// Parts that use the machine in the same way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    /// Real daemons with short timeouts. Each part runs many of them.
+    Daemons,
+    /// A few booted machines with default timeouts.
+    Packages,
+    Computing,
+}
+
+impl Lane {
+    pub(super) fn of(part: &Part<'_>) -> Self {
+        if COMPUTING.iter().any(|name| part.is_named(name)) {
+            Self::Computing
+        } else if part.is_named("packages") {
+            Self::Packages
+        } else {
+            Self::Daemons
+        }
+    }
+
+    /// Returns the value for `nice -n`.
+    pub(super) const fn niceness(self) -> &'static str {
+        match self {
+            Self::Daemons => "0",
+            Self::Packages => "8",
+            Self::Computing => "19",
+        }
+    }
+
+    /// Returns how many parts run at once.
+    const fn width(self) -> usize {
+        match self {
+            Self::Packages => 5,
+            Self::Daemons | Self::Computing => 1,
+        }
+    }
+}
+
+/// Calls `run` for each part. The parts of a lane start in the given order.
+pub(super) fn run_all(parts: &[Part<'_>], run: impl Fn(&Part<'_>) + Sync) {
+    let waiting = Mutex::new(parts.to_vec());
+    let next = &|lane| {
+        let mut waiting = waiting.lock().expect("no thread panics");
+        let index = waiting.iter().position(|part| Lane::of(part) == lane)?;
+        Some(waiting.remove(index))
+    };
+    let run = &run;
+    std::thread::scope(|threads| {
+        for lane in [Lane::Daemons, Lane::Packages, Lane::Computing] {
+            for _ in 0..lane.width() {
+                threads.spawn(move || {
+                    while let Some(part) = next(lane) {
+                        run(&part);
+                    }
+                });
+            }
+        }
+    });
+}
