@@ -42,8 +42,7 @@ impl Lane {
     /// Returns the value for `nice -n`.
     pub(super) const fn niceness(self) -> &'static str {
         match self {
-            Self::Daemons => "0",
-            Self::Packages => "8",
+            Self::Daemons | Self::Packages => "0",
             Self::Computing => "19",
         }
     }
@@ -57,24 +56,22 @@ impl Lane {
     }
 }
 
-/// Calls `run` for each part. The parts of a lane start in the given order.
+/// Calls `run` for each part. Packages and daemons take turns, because together they would overload two processors.
 pub(super) fn run_all(parts: &[Part<'_>], run: impl Fn(&Part<'_>) + Sync) {
-    let waiting = Mutex::new(parts.to_vec());
-    let next = &|lane| {
-        let mut waiting = waiting.lock().expect("no thread panics");
-        let index = waiting.iter().position(|part| Lane::of(part) == lane)?;
-        Some(waiting.remove(index))
-    };
-    let run = &run;
     std::thread::scope(|threads| {
-        for lane in [Lane::Daemons, Lane::Packages, Lane::Computing] {
-            for _ in 0..lane.width() {
-                threads.spawn(move || {
-                    while let Some(part) = next(lane) {
-                        run(&part);
-                    }
-                });
-            }
+        threads.spawn(|| run_lane(Lane::Computing, parts, &run));
+        run_lane(Lane::Packages, parts, &run);
+        run_lane(Lane::Daemons, parts, &run);
+    });
+}
+
+/// Starts the parts of a lane in the given order, and waits for them.
+fn run_lane(lane: Lane, parts: &[Part<'_>], run: impl Fn(&Part<'_>) + Sync) {
+    let waiting = Mutex::new(parts.iter().filter(|part| Lane::of(part) == lane));
+    let next = || waiting.lock().expect("no thread panics").next();
+    std::thread::scope(|threads| {
+        for _ in 0..lane.width() {
+            threads.spawn(|| std::iter::from_fn(&next).for_each(&run));
         }
     });
 }

@@ -139,8 +139,8 @@ fn newest_result_decides_whether_part_repeats() {
 
 #[test]
 fn lanes_run_at_the_same_time() {
-    let meet = "echo run >>target/runs; timeout 60 sh -c 'until test $(wc -l <target/runs) = 4; do sleep 0.1; done'";
-    let parts = ["cluster", "model", "packages-a", "packages-b"].map(|name| (name, meet));
+    let meet = "echo run >>target/runs; timeout 60 sh -c 'until test $(wc -l <target/runs) = 3; do sleep 0.1; done'";
+    let parts = ["model", "packages-a", "packages-b"].map(|name| (name, meet));
     let Some(repository) = Repository::with(&parts) else {
         return;
     };
