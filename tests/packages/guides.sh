@@ -15,7 +15,7 @@ three_machines() {
 
 # Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the others.
 proposals() {
-    sed -e 's/\. Then /, /g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
+    sed -e 's/\. [A-Z][a-z]*/,/g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
         grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
 }
 
