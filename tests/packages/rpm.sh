@@ -115,6 +115,7 @@ compiled_spec() {
     say "Build without a network, and without optimisation"
     RUSTFLAGS='-C opt-level=0 -C codegen-units=16' build "$packages"/*.tar.xz || return
     check "rpmlint has no error" rpmlint -c "$top/SPECS/rpmlint.toml" "$top/SPECS/corosync-qdevice.spec" "$top"/RPMS/*/*.rpm
+    rm "$files"/rpm/* && cp "$top"/RPMS/*/*.rpm "$files/rpm" && installed_rpm
 }
 
 if [ $# = 1 ]; then

@@ -11,7 +11,7 @@ use std::path::Path;
 ///
 /// Some parts look up the latest release in the changelog, but a new release also adds to `tests/released/reports`.
 /// A record has the command of its part, so the table and the code that reads it do not count either.
-const UNREAD: [&str; 8] = [
+const UNREAD: [&str; 13] = [
     ":!CHANGELOG.md",
     ":!ARCHITECTURE.md",
     ":!CONTRIBUTING.md",
@@ -19,7 +19,12 @@ const UNREAD: [&str; 8] = [
     ":!docs/design/simulator.md",
     ":!.github",
     ":!tests/README.md",
-    ":!xtask/src/nightly",
+    ":!xtask/src/nightly/code.rs",
+    ":!xtask/src/nightly/lanes.rs",
+    ":!xtask/src/nightly/mod.rs",
+    ":!xtask/src/nightly/parts.rs",
+    ":!xtask/src/nightly/records.rs",
+    ":!xtask/src/nightly/tests.rs",
 ];
 
 /// Test code, and the only parts of the release check that use it.
@@ -36,7 +41,10 @@ pub(super) const USERS: [(&str, &[&str]); 13] = [
     (":!tests/real-cluster/*.rs", &["cluster", "compare"]),
     (":!tests/released/*.rs", &["releases"]),
     (":!tests/sim/take-back", &["sim-take-back"]),
-    (":!tests/sim", &["sim", "model", "findings", "cluster"]),
+    (
+        ":!tests/sim",
+        &["sim", "model", "findings", "cluster", "differential"],
+    ),
 ];
 
 /// All documents.

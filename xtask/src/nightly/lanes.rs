@@ -4,17 +4,15 @@ use super::parts::Part;
 use std::sync::Mutex;
 
 /// Groups of parts that need no quick reactions.
-pub(super) const COMPUTING: [&str; 11] = [
+pub(super) const COMPUTING: [&str; 9] = [
     "sim",
     "model",
     "findings",
-    "releases",
     "library",
     "advisories",
     "search-sim",
     "search-guards",
     "search-planner",
-    "search-mutants",
     "search-fuzz",
 ];
 

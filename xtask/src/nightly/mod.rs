@@ -26,6 +26,19 @@ use std::sync::{Mutex, OnceLock};
 /// Has the output of the last run of each part.
 const LOGS: &str = "target/nightly";
 
+/// Variables with which a part would test less, or other programs. Only its command may set them.
+const NARROWING: [&str; 9] = [
+    "TRIALS",
+    "CASES",
+    "SHIPPED",
+    "RELEASE_PROGRAMS",
+    "REAL_CLUSTER",
+    "PLANNER_FROM",
+    "GUARD_FROM",
+    "GUARD_WALKS",
+    "GUARD_INSERTIONS",
+];
+
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Options {
     /// Take only these parts or groups of parts, such as check (the release check) or search
@@ -72,7 +85,8 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<ExitCode, String> {
         install_packages(&parts)?;
         let built = OnceLock::new();
         let results = run_parts(root, &parts, options, |part| {
-            if shipped::is_needed_by(part) {
+            // A clone builds its own packages.
+            if shipped::is_needed_by(part) && !part.is_named("packages-clone") {
                 built.get_or_init(|| shipped::build(root)).clone()?;
                 shipped::check_current(root)?;
             }
@@ -210,6 +224,9 @@ fn run_round(root: &Path, part: &Part<'_>, skips: &mut BTreeSet<String>) -> Outc
     shell.args(["-n", Lane::of(part).niceness(), "sh", "-ec"]);
     shell.arg(format!("exec >{log} 2>&1; {command}"));
     shell.current_dir(root).stdin(Stdio::null());
+    for variable in NARROWING {
+        shell.env_remove(variable);
+    }
     shell.env("PATH", machine::path());
     // The results are read from plain text.
     shell.env("CARGO_TERM_COLOR", "never");
