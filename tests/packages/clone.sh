@@ -19,11 +19,12 @@ commands=0
 # builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
 builds() {
     local sampler
-    on node1 ': >/run/times'
-    (while sleep 0.5; do on node1 "ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'"; done) >"$work/memory" &
+    on node1 ': >/run/times; touch /run/building'
+    on node1 "while sleep 1 && [ -e /run/building ]; do
+        ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'; done" >"$work/memory" &
     sampler=$!
     check "node1: $1" online node1 "cd /root/give && $1 && times >/run/times"
-    kill $sampler
+    on node1 'rm /run/building'
     wait $sampler
     kib=$(sort -n "$work/memory" | tail -n 1)
     echo "        $(on node1 'tail -n 1 /run/times') of processor time, $((kib / 1024)) MiB"
