@@ -28,7 +28,7 @@ const UNREAD: [&str; 13] = [
 ];
 
 /// Test code, and the only parts of the release check that use it.
-pub(super) const USERS: [(&str, &[&str]); 13] = [
+pub(super) const USERS: [(&str, &[&str]); 14] = [
     (":!bench", &["many-clients"]),
     (":!fuzz", &["findings"]),
     (":!libqdevice/*/tests/*.rs", &["sim-take-back"]),
@@ -38,6 +38,7 @@ pub(super) const USERS: [(&str, &[&str]); 13] = [
     (":!tests/model", &["model", "sim-take-back"]),
     (":!tests/mutants", &[]),
     (":!tests/packages", &["packages"]),
+    (":!tests/packages/delivery.sh", &["packages-mail"]),
     (":!tests/real-cluster/*.rs", &["cluster", "compare"]),
     (":!tests/released/*.rs", &["releases"]),
     (":!tests/sim/take-back", &["sim-take-back"]),
