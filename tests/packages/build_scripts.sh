@@ -202,7 +202,7 @@ guide_ansible() {
         printf "[privilege_escalation]\nbecome_method=su\n" >/root/give/ansible.cfg'
     leads_to_vote $tools Ansible
     follow $tools Ansible
-    check "the second run changes nothing" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 2
+    check "the second run changes nothing" test "$(grep -c 'changed=0 .*failed=0' "$work/output")" = 3
     say "Remove the device"
     follow $tasks 'Remove the device'
     soon "the cluster is quorate without a device" is_without_device
