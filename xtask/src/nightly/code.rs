@@ -28,11 +28,12 @@ const UNREAD: [&str; 13] = [
 ];
 
 /// Test code, and the only parts of the release check that use it.
-pub(super) const USERS: [(&str, &[&str]); 14] = [
+pub(super) const USERS: [(&str, &[&str]); 15] = [
     (":!bench", &["many-clients"]),
     (":!fuzz", &["findings"]),
     (":!libqdevice/*/tests/*.rs", &["sim-take-back"]),
     (":!qdevice-tool/*/tests/*.rs", &["findings"]),
+    (":!tests/data/cures.txt", &["cluster-long", "cluster-mixed"]),
     (":!tests/differential", &["differential"]),
     (":!tests/e2e", &["dbus", "releases"]),
     (":!tests/model", &["model", "sim-take-back"]),
@@ -116,7 +117,9 @@ fn lists_nothing(root: &Path, part: &Part<'_>, command: &[&str]) -> bool {
 
 /// Returns whether a file is the script of another trial of the packages. These scripts never use each other.
 fn is_other_trial(root: &Path, part: &Part<'_>, file: &str) -> bool {
+    let runs_it = |part: &Part<'_>| part.command.ends_with(file);
+    let has_its_row = |table: String| parts::parse(&table).is_ok_and(|all| all.iter().any(runs_it));
     file.starts_with("tests/packages/")
         && !part.command.contains(file)
-        && parts::read_table(root).is_ok_and(|table| table.contains(&format!("{file}` |")))
+        && parts::read_table(root).is_ok_and(has_its_row)
 }
