@@ -44,7 +44,7 @@ fn unloaded_edits(stage: &Stage<'_>) -> Result<Outcome> {
         machines.run("n1", edit)?;
         let words = [
             "It is unknown",
-            "mcastport 5415, but corosync is running with 5405",
+            "mcastport to 5415, but corosync is running with 5405",
         ];
         says(machines, "n1", &words)?;
         reboot(cluster, 1)?;
