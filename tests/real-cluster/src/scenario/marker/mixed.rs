@@ -366,8 +366,9 @@ fn claim(stage: &Stage<'_>) -> Result<Outcome> {
             "{notes}"
         );
         write_second_arbiter(cluster, 2)?;
-        type_on(cluster, 2, "corosync-cfgtool -R")?;
+        // The C daemon can hang if it is stopped while it handles a reload.
         stop_second_daemon(cluster)?;
+        type_on(cluster, 2, "corosync-cfgtool -R")?;
         cluster.start_qdevice(2)?;
         cluster.wait_for_all_votes()?;
         split(cluster, &[1], &[2], &[1])
