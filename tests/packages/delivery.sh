@@ -90,8 +90,8 @@ sends_through_relay() { # MACHINE TOOL
 released_mail_hook() {
     local hook=/etc/corosync/qnetd/hooks.d/mail
     git -C "$here" show 45ca95d3:examples/hooks/mail | "$here/sysboot.sh" in server sh -c "install /dev/stdin $hook"
-    # exim can still be starting after its restart, and this hook would then lose the mail.
-    soon "the mail server answers" on server 'nc -w 2 127.0.0.1 25 </dev/null | grep ^220'
+    # exim can still be starting after its restart, and this hook would then lose the mail. Even later, its greeting takes seconds.
+    soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
     fails_to_reload
     announces "a copy of the released hook" 'certificates-kept||' '||'
     link_mail_hook_of_server
