@@ -85,6 +85,19 @@ struct Case {
     pairing: Pairing,
 }
 
+impl Case {
+    /// Returns the same outage with the C programs.
+    const fn control(mut self) -> Self {
+        self.pairing = Pairing::CONTROL;
+        self
+    }
+
+    fn is_worse_than_c(self, effects: &BTreeMap<Self, Vec<Effect>>) -> bool {
+        let control = effects.get(&self.control());
+        control.is_some_and(|control| is_clearly_worse(&effects[&self], control))
+    }
+}
+
 /// Time between the starts of two clusters. A start needs most of the processor time of a run.
 const STAGGER: Duration = Duration::from_secs(2);
 
@@ -93,6 +106,9 @@ const MAX_ERROR: Duration = Duration::from_millis(300);
 
 /// Heartbeat of the C programs. Their results depend on the time since the last one.
 const HEARTBEAT: Duration = Duration::from_secs(8);
+
+/// Number of runs after which a case that is still worse than with the C programs fails.
+const DECISIVE_RUNS: usize = 10;
 
 impl Campaign {
     /// Runs all outages and prints a table. Returns false if a run failed or we are clearly worse than C.
@@ -129,11 +145,19 @@ impl Campaign {
                 }
             }
         };
-        std::thread::scope(|threads| {
-            for _ in 0..self.jobs {
-                threads.spawn(work);
+        loop {
+            std::thread::scope(|threads| {
+                for _ in 0..self.jobs {
+                    threads.spawn(work);
+                }
+            });
+            let (effects, failed) = &*results.lock().unwrap_or_else(PoisonError::into_inner);
+            let further = further_runs(effects);
+            if further.is_empty() || *failed > 0 || interrupt::check().is_err() {
+                break;
             }
-        });
+            *queue.lock().unwrap_or_else(PoisonError::into_inner) = further;
+        }
         let (effects, failed) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
         Ok(print_table(&effects) && failed == 0)
     }
@@ -199,6 +223,15 @@ impl Campaign {
     }
 }
 
+/// Returns three more runs on both sides for each case that may be worse only by chance. The earlier runs still count.
+fn further_runs(effects: &BTreeMap<Case, Vec<Effect>>) -> Vec<Case> {
+    effects
+        .iter()
+        .filter(|(case, runs)| runs.len() < DECISIVE_RUNS && case.is_worse_than_c(effects))
+        .flat_map(|(case, _)| [*case, case.control()].repeat(3))
+        .collect()
+}
+
 fn random_between(shortest: Duration, longest: Duration) -> Duration {
     let [low, high, ..] = RandomState::new().hash_one(()).to_le_bytes();
     let share = f64::from(u16::from_le_bytes([low, high])) / f64::from(u16::MAX);
@@ -220,11 +253,7 @@ fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
     );
     let mut is_good = true;
     for (&case, ours) in effects {
-        let control = effects.get(&Case {
-            pairing: Pairing::CONTROL,
-            ..case
-        });
-        let is_worse = control.is_some_and(|control| is_clearly_worse(ours, control));
+        let is_worse = case.is_worse_than_c(effects);
         let has_lost_survivor = case.fault == Fault::Reboot
             && case.pairing.qnetd == Side::Ours
             && ours.iter().any(|effect| effect.inquorate.is_some());
@@ -314,6 +343,25 @@ mod tests {
             effect.passive_fenced = true;
         }
         assert!(is_clearly_worse(&ours, &stopped(5, 10)));
+    }
+
+    #[test]
+    fn worse_case_runs_until_it_is_decided() {
+        let case = Case {
+            fault: Fault::Active,
+            length: "11".parse().unwrap(),
+            active: 1,
+            pairing: "ours-ours".parse().unwrap(),
+        };
+        let judge = |ours, c, runs| {
+            let both = [(case, ours), (case.control(), c)];
+            let effects = both.map(|(it, stops)| (it, stopped(stops, runs))).into();
+            (further_runs(&effects).len(), print_table(&effects))
+        };
+        assert_eq!(judge(1, 0, 1), (6, false));
+        assert_eq!(judge(4, 3, 4), (0, true));
+        assert_eq!(judge(4, 2, 4), (6, false));
+        assert_eq!(judge(10, 5, 10), (0, false));
     }
 
     #[test]

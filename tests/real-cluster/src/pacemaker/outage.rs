@@ -1,9 +1,10 @@
 //! One outage of a two-node cluster, and its effect on the service.
 
-use super::service::{Resource, Service};
+use super::service::{RECOVERY_TIMEOUT, Resource, Service};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
 use crate::network::Link;
+use crate::program::Pairing;
 use crate::quorum_status::{Flag, QuorumStatus};
 use anyhow::Result;
 use rustix::process::{getpriority_process, setpriority_process};
@@ -109,9 +110,14 @@ impl Outage<'_> {
         service.cluster().note(format!("{self:?}"));
         let error = self.cause(&mut service)?;
         service.cluster().note("the outage ends");
-        service.settle(STABLE)?;
+        let settled = service.settle(STABLE);
+        let waited = Moment::now().since(began);
 
-        let mut gaps = service.writes()?.gaps(began);
+        let mut gaps = match settled {
+            Ok(()) => service.writes()?.gaps(began),
+            Err(_) if is_stuck_control(service.cluster().pairing(), waited) => vec![waited],
+            Err(error) => return Err(error),
+        };
         if self.fault == Fault::Reboot {
             // A later gap is the planned move back to the rebooted node.
             gaps.truncate(1);
@@ -186,6 +192,11 @@ impl Outage<'_> {
     }
 }
 
+/// Whether the C programs alone have not recovered in time. That counts as a stopped service instead of a failed run.
+fn is_stuck_control(pairing: Pairing, waited: Duration) -> bool {
+    pairing == Pairing::CONTROL && waited >= RECOVERY_TIMEOUT
+}
+
 /// Runs `work` with the highest priority, so that the start of other clusters does not change the length of an outage.
 ///
 /// The priority is that of this thread. Programs that it starts inherit it, so `work` must not start a daemon.
@@ -212,3 +223,15 @@ fn time_without_quorum(cluster: &Cluster, node: u32, began: Moment) -> Duration 
 
 /// Time without a change after which an outage counts as over. Pacemaker fences and stops sooner.
 const STABLE: Duration = Duration::from_secs(10);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_c_programs_may_stay_down() {
+        let excused = Pairing::ALL.map(|it| is_stuck_control(it, RECOVERY_TIMEOUT));
+        assert_eq!(excused, [false, false, false, true]);
+        assert!(!is_stuck_control(Pairing::CONTROL, STABLE));
+    }
+}

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Time limit for Pacemaker to start or to recover the service, also on a busy machine.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Arguments of `setpriv` that run a program without the right to reboot, with Pacemaker's log beside corosync's.
 pub(super) const CONFINED: [&str; 7] = [
