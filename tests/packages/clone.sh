@@ -17,11 +17,13 @@ built=$roots/clone
 commands=0
 
 # builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
+# Mapped files do not count, because the kernel drops them as needed, and their share depends on the page cache.
 builds() {
     local sampler
     on node1 ': >/run/times; touch /run/building'
     on node1 "while sleep 1 && [ -e /run/building ]; do
-        ps -o rss= -C cargo,rustc,cc,ld,collect2 | awk '{ sum += \$1 } END { print sum + 0 }'; done" >"$work/memory" &
+        for it in \$(ps -o pid= -C cargo,rustc,cc,ld,collect2); do grep -s RssAnon /proc/\$it/status; done |
+            awk '{ sum += \$2 } END { print sum + 0 }'; done" >"$work/memory" &
     sampler=$!
     check "node1: $1" online node1 "cd /root/give && $1 && times >/run/times"
     on node1 'rm /run/building'
@@ -31,11 +33,13 @@ builds() {
 }
 # The same on a machine that reports the memory of a small Raspberry Pi.
 builds_in_2_gb() {
-    local kib total=1900000
+    local kib total=1900000 limit=1600000
     on node1 "sed 's/^MemTotal:.*/MemTotal: $total kB/' /proc/meminfo >/run/meminfo && mount --bind /run/meminfo /proc/meminfo"
     builds "$1"
     on node1 'umount /proc/meminfo'
-    check "it leaves 200 MB to the system" test "$kib" -gt 0 -a "$kib" -lt $((total - 200000))
+    check "it leaves 300 MB to the system and the compiler's code" test "$kib" -gt 0 -a "$kib" -lt $limit
+    builds "ln -sf /usr/bin/perl /tmp/rustc && /tmp/rustc -e 'vec(\$memory, $limit * 1024, 8) = 1; sleep 5'"
+    check "a compiler that takes more would fail that check" test "$kib" -ge $limit
 }
 keeps() (set -o pipefail && on node1 "cd /root/give && tar -c $1" | tar -x -C "$built")
 
