@@ -7,6 +7,7 @@ use crate::conf::PLACE;
 use crate::host::Host;
 use crate::interrupt;
 use crate::keys::{CertificateSource, NODE_DB, enrol};
+use crate::process;
 use crate::program::Side;
 use anyhow::{Context as _, Result, bail, ensure};
 use std::fs;
@@ -64,6 +65,11 @@ pub(super) fn script(cluster: &Cluster, command: &str) -> String {
 ///
 /// A stand-in for `systemctl` starts and stops the daemons, so the cluster does not know those that the command starts.
 pub(super) fn run_tool(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    install_systemctl(cluster, host)?;
+    shell(cluster, host, command)
+}
+
+fn install_systemctl(cluster: &Cluster, host: &Host) -> Result<()> {
     let stored = "/var/lib/corosync/systemctl";
     if !host.outside(stored)?.exists() {
         host.write(stored, include_str!("systemctl"))?;
@@ -71,7 +77,14 @@ pub(super) fn run_tool(cluster: &Cluster, host: &Host, command: &str) -> Result<
             format!("mkdir -p /run/systemd/system && install -D {stored} /run/bin/systemctl");
         shell(cluster, host, &install)?;
     }
-    shell(cluster, host, command)
+    Ok(())
+}
+
+/// Like [`run_tool`], for a command that may create RSA keys. Their random search competes with all other clusters.
+pub(super) fn run_slow_tool(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    install_systemctl(cluster, host)?;
+    let (line, limit) = (script(cluster, command), Duration::from_secs(300));
+    process::finish(host.command("sh").args(["-c", &line]), limit)?.success(command)
 }
 
 /// Runs a command on a node.

@@ -1,6 +1,6 @@
 //! Runs `join`, `arbiters set` and `remove` on one node after the other, and splits the cluster in between and afterwards.
 
-use super::administrator::{run_tool, script, shell};
+use super::administrator::{run_slow_tool, run_tool, script, shell};
 use super::{Outcome, Scenario, Stage, TOLERANCE, check_overlaps, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -290,7 +290,7 @@ pub(super) fn back_up_arbiter(cluster: &Cluster) -> Result<String> {
 pub(super) fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<String> {
     let command =
         format!("mkdir -p qnetd && corosync-qnetd-tool token {name} --host {address} --json");
-    let report: Value = serde_json::from_str(&run_tool(cluster, server, &command)?)?;
+    let report: Value = serde_json::from_str(&run_slow_tool(cluster, server, &command)?)?;
     let token = report["details"]["token"].as_str();
     Ok(token
         .with_context(|| format!("no token in {report}"))?

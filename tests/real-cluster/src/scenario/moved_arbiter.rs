@@ -44,7 +44,8 @@ fn move_in_split(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
         // The package creates a CA and starts the server.
         let new = cluster.add_host("new", addresses(2)[1])?;
-        shell(cluster, &new, "mkdir qnetd && corosync-qnetd-certutil -i")?;
+        let install = "mkdir qnetd && corosync-qnetd-certutil -i --key-type p256";
+        shell(cluster, &new, install)?;
         let unused = start_server(cluster, &new)?;
         let installed = Moment::now();
         enrol_two_nodes(cluster)?;
