@@ -1,6 +1,6 @@
 //! One outage of a two-node cluster, and its effect on the service.
 
-use super::service::{RECOVERY_TIMEOUT, Resource, Service};
+use super::service::{Resource, Service};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
 use crate::network::Link;
@@ -8,6 +8,7 @@ use crate::program::Pairing;
 use crate::quorum_status::{Flag, QuorumStatus};
 use anyhow::Result;
 use rustix::process::{getpriority_process, setpriority_process};
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 /// Part of the cluster that fails for some time.
@@ -115,7 +116,7 @@ impl Outage<'_> {
 
         let mut gaps = match settled {
             Ok(()) => service.writes()?.gaps(began),
-            Err(_) if is_stuck_control(service.cluster().pairing(), waited) => vec![waited],
+            Err(error) if is_stuck_control(service.cluster().pairing(), &error) => vec![waited],
             Err(error) => return Err(error),
         };
         if self.fault == Fault::Reboot {
@@ -193,8 +194,9 @@ impl Outage<'_> {
 }
 
 /// Whether the C programs alone have not recovered in time. That counts as a stopped service instead of a failed run.
-fn is_stuck_control(pairing: Pairing, waited: Duration) -> bool {
-    pairing == Pairing::CONTROL && waited >= RECOVERY_TIMEOUT
+fn is_stuck_control(pairing: Pairing, error: &anyhow::Error) -> bool {
+    let kind = error.downcast_ref().map(io::Error::kind);
+    pairing == Pairing::CONTROL && kind == Some(ErrorKind::TimedOut)
 }
 
 /// Runs `work` with the highest priority, so that the start of other clusters does not change the length of an outage.
@@ -230,8 +232,10 @@ mod tests {
 
     #[test]
     fn only_the_c_programs_may_stay_down() {
-        let excused = Pairing::ALL.map(|it| is_stuck_control(it, RECOVERY_TIMEOUT));
+        let [timeout, other] = [ErrorKind::TimedOut, ErrorKind::NotFound]
+            .map(|kind| anyhow::Error::from(io::Error::from(kind)).context("the service"));
+        let excused = Pairing::ALL.map(|it| is_stuck_control(it, &timeout));
         assert_eq!(excused, [false, false, false, true]);
-        assert!(!is_stuck_control(Pairing::CONTROL, STABLE));
+        assert!(!is_stuck_control(Pairing::CONTROL, &other));
     }
 }

@@ -6,14 +6,15 @@ use crate::cluster::{Cluster, Place};
 use crate::daemon::Daemon;
 use crate::interrupt;
 use crate::quorum_status::QuorumStatus;
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Time limit for Pacemaker to start or to recover the service, also on a busy machine.
-pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Arguments of `setpriv` that run a program without the right to reboot, with Pacemaker's log beside corosync's.
 pub(super) const CONFINED: [&str; 7] = [
@@ -203,7 +204,7 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
-    /// Waits until a condition holds.
+    /// Waits until a condition holds. Fails with [`ErrorKind::TimedOut`] if it never does.
     pub fn until(
         &mut self,
         goal: &str,
@@ -211,7 +212,9 @@ impl<'a> Service<'a> {
     ) -> Result<()> {
         let end = Moment::now() + RECOVERY_TIMEOUT;
         while !holds(self)? {
-            ensure!(!end.left().is_zero(), "timed out: {goal}");
+            if end.left().is_zero() {
+                return Err(io::Error::from(ErrorKind::TimedOut)).context(goal.to_owned());
+            }
             self.pause_until(Moment::now() + CHECK)?;
         }
         Ok(())
