@@ -4,7 +4,7 @@
 //! too, if another partition is already in service.
 
 use crate::clock::Moment;
-use crate::quorum_status::QuorumStatus;
+use crate::quorum_status::{Flag, QuorumStatus};
 use crate::votes::{Entry, Present};
 use anyhow::{Result, ensure};
 use libqdevice::base::NodeId;
@@ -38,6 +38,16 @@ pub enum Ring {
 type Conflict = ((NodeId, NodeId), Ring);
 
 impl Overlap {
+    /// Returns whether this is a claim below `bound`, beside a partition that has enough votes without the device.
+    #[must_use]
+    pub fn is_majority_without_arbiter(&self, history: &[Entry], bound: Duration) -> bool {
+        let of_rival = |entry: &&Entry| entry.node == self.nodes.1 && entry.at <= self.from;
+        let last = history.iter().rfind(of_rival);
+        let rival = last.and_then(|entry| entry.quorum_status.as_ref());
+        let needs_no_vote = rival.is_some_and(|it| !it.has(Flag::Cast) && it.total >= it.quorum);
+        self.ring == Ring::Forming && needs_no_vote && self.length < bound
+    }
+
     /// Returns the longest part of the overlap that lies in none of these periods.
     #[must_use]
     pub fn longest_outside(&self, periods: &[Range<Moment>]) -> Duration {
@@ -194,7 +204,6 @@ impl fmt::Display for Overlap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quorum_status::Flag;
 
     fn entry(at: u64, node: u32, members: &[u32], flags: u32) -> Entry {
         Entry {
@@ -277,6 +286,19 @@ mod tests {
             let time = late_notification_time(log, Moment::from_millis(end), bound);
             assert_eq!(time.ok(), expected.map(Duration::from_millis));
         }
+    }
+
+    #[test]
+    fn majority_without_arbiter_has_cause_and_bound() {
+        let is_limit = |minority, flags, end| {
+            let log = [minority, entry(0, 1, &[1, 2], flags)];
+            let found = overlaps(&log, Moment::from_millis(end));
+            found[0].is_majority_without_arbiter(&log, Duration::from_millis(600))
+        };
+        assert!(is_limit(forming(0, 3), QUORATE, 599));
+        assert!(!is_limit(forming(0, 3), QUORATE, 600));
+        assert!(!is_limit(forming(0, 3), QUORATE | Flag::Cast as u32, 599));
+        assert!(!is_limit(entry(0, 3, &[3], QUORATE), QUORATE, 599));
     }
 
     #[test]

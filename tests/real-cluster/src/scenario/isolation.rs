@@ -2,6 +2,7 @@
 
 use super::lease::random_fraction;
 use super::partitions::{wait_for_no_quorum, wait_for_service};
+use super::random_faults::with_random_faults;
 use super::{Outcome, Scenario, Stage, TOLERANCE, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -30,6 +31,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "one of four nodes is cut off while qnetd dies: it gives up its quorum when its lease ends",
             only_ours(minority),
         ),
+        Scenario::new(
+            "minority-of-three",
+            "node 3 is cut off while qnetd dies and node 2 starts: the limit majority-without-arbiter",
+            only_ours(minority_of_three),
+        )
+        .by_name_only(),
         Scenario::new(
             "steady-split",
             "in a split, the node with the vote loses qnetd: the other takes over",
@@ -62,9 +69,7 @@ fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<O
         cluster.boot()?;
         if stage.pairing.qdevice == Side::Ours {
             // The short heartbeat interval starts with the second echo reply.
-            cluster.votes().settle("all votes", EVENT_TIMEOUT, |now| {
-                now.all(&[1, 2], |s| s.total == 3 && s.in_service())
-            })?;
+            cluster.wait_for_all_votes()?;
         }
         let cut = cluster.isolate(Place::Node(1))?;
         wait_for_winner(cluster, 2, 1)?;
@@ -102,6 +107,26 @@ fn minority(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.take_qnetd()?.kill()?;
         wait_for_service(cluster, &[1, 2, 3])?;
         wait_for_no_quorum(cluster, &[4]).map(drop)
+    })
+}
+
+/// corosync does not expect the vote of the device until all nodes have met, so two of three nodes need no arbiter.
+fn minority_of_three(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = Conf::of_nodes(3, Device::with_default_times());
+    with_random_faults(stage, conf, |cluster, _| {
+        cluster.start_qnetd(&[])?;
+        cluster.start_node(1)?;
+        cluster.start_node(3)?;
+        cluster
+            .votes()
+            .settle("three votes", EVENT_TIMEOUT, |now| {
+                now.all(&[1, 3], |s| s.in_service() && s.total == 3)
+            })?;
+        cluster.isolate(Place::Node(3))?;
+        cluster.take_qnetd()?.kill()?;
+        cluster.start_node(2)?;
+        wait_for_service(cluster, &[1, 2])?;
+        wait_for_no_quorum(cluster, &[3]).map(drop)
     })
 }
 

@@ -75,7 +75,7 @@ use crate::overlap::{Overlap, Ring, overlaps};
 use crate::program::{Pairing, Programs, Side};
 use crate::reports;
 use crate::run_folder::RunFolder;
-use crate::votes::{Entry, Votes};
+use crate::votes::Votes;
 use anyhow::{Result, ensure};
 use std::cmp::Reverse;
 use std::fmt;
@@ -309,12 +309,12 @@ impl Stage<'_> {
 /// With only our programs, the claim of a node whose ring is forming counts too, unless the scenario has
 /// [excused](Votes::excuse_claims) it.
 pub(crate) fn check_overlaps(cluster: &Cluster, tolerated: Duration) -> Result<()> {
-    check_history(cluster, &cluster.votes().entries(), tolerated)
+    let found = overlaps(&cluster.votes().entries(), Moment::now());
+    judge_overlaps(cluster, found, tolerated)
 }
 
-fn check_history(cluster: &Cluster, entries: &[Entry], tolerated: Duration) -> Result<()> {
+fn judge_overlaps(cluster: &Cluster, mut found: Vec<Overlap>, tolerated: Duration) -> Result<()> {
     let is_ours = [cluster.pairing().qdevice, cluster.pairing().qnetd] == [Side::Ours; 2];
-    let mut found = overlaps(entries, Moment::now());
     found.sort_by_key(|overlap| Reverse(overlap.length));
     for overlap in found {
         let counted = match overlap.ring {

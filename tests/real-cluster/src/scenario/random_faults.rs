@@ -1,12 +1,12 @@
 //! Causes random faults for five minutes. There must be no split brain.
 
-use super::{Outcome, RandomRun, Scenario, Stage, TOLERANCE, check_history};
+use super::{Outcome, RandomRun, Scenario, Stage, TOLERANCE, judge_overlaps};
 use crate::arbiters::{Arbiters, Failure};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
 use crate::conf::{Conf, Device, Transport};
 use crate::interrupt;
-use crate::overlap::{late_notification_time, time_without_service, without_late_notifications};
+use crate::overlap::{self, late_notification_time, time_without_service};
 use anyhow::Result;
 use libqdevice::base::{Algorithm, SplitMix64};
 use std::collections::hash_map::RandomState;
@@ -72,13 +72,14 @@ fn random_faults(stage: &Stage<'_>, conf: Conf, count: usize) -> Result<Outcome>
 
 /// Runs `act` with a new cluster, and fails if there was a split brain.
 ///
-/// Random faults can combine into the limit `late-notification`, which is reported by name if it stays within its bound.
+/// Random faults can combine into two listed limits, which are reported by name if they stay within their bounds.
 pub(super) fn with_random_faults(
     stage: &Stage<'_>,
     conf: Conf,
     act: impl FnOnce(&mut Cluster, &mut Outcome) -> Result<()>,
 ) -> Result<Outcome> {
     let bound = conf.device.sync_timeout;
+    let heartbeat = conf.device.timeout.mul_f64(0.8);
     stage.with_cluster_tolerating(bound, conf, |cluster, outcome| {
         act(cluster, outcome)?;
         let entries = cluster.votes().entries();
@@ -86,7 +87,14 @@ pub(super) fn with_random_faults(
         if !late.is_zero() {
             outcome.add("limit late-notification for", late);
         }
-        check_history(cluster, &without_late_notifications(entries), TOLERANCE)
+        let entries = overlap::without_late_notifications(entries);
+        let (claims, others): (Vec<_>, _) = overlap::overlaps(&entries, Moment::now())
+            .into_iter()
+            .partition(|it| it.is_majority_without_arbiter(&entries, heartbeat.mul_f64(1.5)));
+        if let Some(longest) = claims.iter().map(|claim| claim.length).max() {
+            outcome.add("limit majority-without-arbiter for", longest);
+        }
+        judge_overlaps(cluster, others, TOLERANCE)
     })
 }
 
