@@ -120,6 +120,11 @@ impl Host {
         process::finish(self.command(program).args(args), TOOL)
     }
 
+    /// Runs a shell script with a time limit of its own.
+    pub fn run_script(&self, script: &str, limit: Duration) -> Result<Finished> {
+        process::finish(self.command("sh").args(["-c", script]), limit)
+    }
+
     /// Runs a tool that must succeed. Returns its output.
     pub fn succeed(&self, program: &str, args: &[&str]) -> Result<String> {
         self.run(program, args)?

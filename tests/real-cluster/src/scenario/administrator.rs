@@ -6,8 +6,7 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::PLACE;
 use crate::host::Host;
 use crate::interrupt;
-use crate::keys::{CertificateSource, NODE_DB, enrol};
-use crate::process;
+use crate::keys::{CertificateSource, NODE_DB, SERVER_DB, enrol};
 use crate::program::Side;
 use anyhow::{Context as _, Result, bail, ensure};
 use std::fs;
@@ -80,11 +79,20 @@ fn install_systemctl(cluster: &Cluster, host: &Host) -> Result<()> {
     Ok(())
 }
 
-/// Like [`run_tool`], for a command that may create RSA keys. Their random search competes with all other clusters.
-pub(super) fn run_slow_tool(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+/// Like [`run_tool`], for `token`. If it must create a CA, its random search for RSA keys competes with all other clusters.
+pub(super) fn run_token(cluster: &Cluster, host: &Host, command: &str) -> Result<String> {
+    if host.outside(SERVER_DB)?.exists() {
+        return run_tool(cluster, host, command);
+    }
     install_systemctl(cluster, host)?;
-    let (line, limit) = (script(cluster, command), Duration::from_secs(300));
-    process::finish(host.command("sh").args(["-c", &line]), limit)?.success(command)
+    let finished = host.run_script(&script(cluster, command), Duration::from_secs(300))?;
+    finished.success(&format!("host {}: {command}", host.name()))
+}
+
+/// Stops the service of an arbiter that [`run_tool`] has started.
+pub(super) fn stop_arbiter(cluster: &Cluster) -> Result<String> {
+    let server = cluster.qnetd_host();
+    run_tool(cluster, server, "systemctl stop corosync-qnetd")
 }
 
 /// Runs a command on a node.

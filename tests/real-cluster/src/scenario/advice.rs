@@ -1,6 +1,7 @@
 //! Lets `corosync-qdevice-tool --doctor` explain problems, and follows its advice.
 
 use super::doctor::examine;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage};
 use crate::arbiters::Arbiters;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -84,9 +85,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         says(cluster, "--forecast", "If the nodes lose contact  n2 continues after about 2 s, n1 stops")?;
 
         cluster.isolate(Place::Node(2))?;
-        cluster.votes().settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
-            now.node(1).in_service() && now.node(1).members.len() == 1
-        })?;
+        wait_for_service(cluster, &[1])?;
         says(cluster, "--doctor", "WARNING  n2 is down or cut off\n")?;
         let now = "Now: n2 is down or cut off. If the arbiter fails, everything stops. Fix: start n2, or repair its network\n";
         says(cluster, "--forecast", now)
@@ -158,11 +157,7 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
         // The vote does not wait for the command again.
         let began = cluster.isolate(Place::Node(2))?;
         let is_alone = |status: &QuorumStatus| status.in_service() && status.members.len() == 1;
-        cluster
-            .votes()
-            .settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
-                is_alone(&now.node(1))
-            })?;
+        wait_for_service(cluster, &[1])?;
         let back = cluster
             .votes()
             .since(1, is_alone)

@@ -3,6 +3,7 @@
 use super::administrator::{edit, type_on_node, watch_for_split_brain};
 use super::commands::{on_node, quick_token, start_without_device};
 use super::doctor::examine;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
@@ -79,11 +80,7 @@ fn start_with_tie_breaker(cluster: &mut Cluster) -> Result<()> {
 /// Node 1 would win by `auto_tie_breaker`, and only node 2 reaches the arbiter.
 fn reboot_and_split(cluster: &mut Cluster) -> Result<()> {
     type_on_node(cluster, 2, "systemctl restart corosync corosync-qdevice")?;
-    cluster
-        .votes()
-        .settle("node 2 is back", EVENT_TIMEOUT, |now| {
-            now.all(&NODES, |s| s.in_service() && s.members.len() == 2)
-        })?;
+    wait_for_service(cluster, &NODES)?;
     let report = examine(cluster, &["--doctor"])?.stdout;
     cluster.cut(&[Place::Node(1)], &[Place::Node(2), Place::Qnetd])?;
     watch_for_split_brain(cluster)?;

@@ -1,7 +1,6 @@
 //! Tests changes of the way to the arbiter while a single node needs the vote.
 
-use super::partitions::{ensure_served, outlast_handover, wait_for_status};
-use super::two_networks::wait_until_quorate_alone;
+use super::partitions::{ensure_served, outlast_handover, wait_for_service, wait_for_status};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME, socket_of};
@@ -41,7 +40,7 @@ fn missing_route(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, _| {
         cluster.boot()?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         let began = Moment::now();
         let host = cluster.node(1)?.host();
         let arbiter = QNETD.to_string();
@@ -87,7 +86,7 @@ fn new_address(stage: &Stage<'_>) -> Result<Outcome> {
         filter_new_address(cluster, "-D")?;
         wait_for_agreement(cluster, NEW_ADDRESS)?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
 
         let began = Moment::now();
         let old = QNETD.to_string();

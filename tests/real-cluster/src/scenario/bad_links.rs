@@ -2,7 +2,7 @@
 
 use super::doctor::examine;
 use super::lease::time_without_quorum;
-use super::two_networks::wait_until_quorate_alone;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -62,7 +62,7 @@ fn short_timeout(stage: &Stage<'_>) -> Result<Outcome> {
             .host()
             .succeed("corosync-cfgtool", &["-R"])?;
         interrupt::pause(Duration::from_secs(4))?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         stay_quorate(cluster, link, 900, outcome)
     })
 }
@@ -77,7 +77,7 @@ fn default_timeout(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.restart_qdevice(1, Duration::from_secs(1))?;
         // The handshake and the decision take as long as the lease.
         interrupt::pause(Duration::from_secs(15))?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         outcome.add("at a restart", time_without_quorum(cluster, 1, stopped));
         stay_quorate(cluster, link, 3_000, outcome)
     })
@@ -95,7 +95,7 @@ fn with_slow_link(
         let link = SlowLink::start(cluster)?;
         cluster.boot()?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         act(cluster, &link, outcome)
     })
 }
@@ -121,7 +121,7 @@ fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.boot()?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         outcome.add("without quorum", long_stall(cluster)?);
 
         restart_as_on_old_kernel(cluster)?;
@@ -194,6 +194,6 @@ fn restart_as_on_old_kernel(cluster: &mut Cluster) -> Result<()> {
     ];
     node.put_qdevice(Daemon::start(node.host(), Path::new("env"), &command)?);
     interrupt::pause(Duration::from_secs(2))?;
-    wait_until_quorate_alone(cluster)?;
+    wait_for_service(cluster, &[1])?;
     Ok(())
 }

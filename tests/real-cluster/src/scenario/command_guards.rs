@@ -1,6 +1,6 @@
 //! Runs `join`, `arbiters set` and `remove` where they must refuse, ask, or name a way out.
 
-use super::administrator::{run_tool, shell};
+use super::administrator::{run_tool, shell, stop_arbiter};
 use super::command_sites::with_nodes;
 use super::commands::{
     STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, expect_warning, heal,
@@ -70,11 +70,7 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
         let set = format!("arbiters set {QNETD}:5404");
         let confirmed = format!("{set} --yes");
         expect_refusal(cluster, 1, &confirmed, "is still responding")?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_warning(
             cluster,
             1,
@@ -186,11 +182,7 @@ fn end_forced_vote(stage: &Stage<'_>) -> Result<Outcome> {
             token(cluster, &second, CLUSTER, &new)?
         );
         run_tool(cluster, cluster.node(2)?.host(), STOP)?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_partitions(cluster, &[1], &[], &[])?;
         on_node(cluster, 1, "force-quorum --yes")?;
         expect_refusal(cluster, 1, &join, "cancels the forced vote")?;

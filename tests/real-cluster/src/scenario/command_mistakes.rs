@@ -1,6 +1,6 @@
 //! Runs the commands after mistakes that one node cannot see in its own file: edits elsewhere, and wrong arbiters.
 
-use super::administrator::{edit, run_slow_tool, run_tool, shell};
+use super::administrator::{edit, run_token, run_tool, shell};
 use super::command_sites::{both_join, conf_of, type_on, with_nodes};
 use super::commands::{
     STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_state, expect_waiting,
@@ -415,18 +415,15 @@ fn lost_ca(stage: &Stage<'_>) -> Result<Outcome> {
 
 fn lost_directory(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, _| {
-        let on_server = |command: &str| run_slow_tool(cluster, cluster.qnetd_host(), command);
+        let on_server = |command: &str| run_tool(cluster, cluster.qnetd_host(), command);
         let restore = back_up_arbiter(cluster)?;
         on_server(
             r#"sed -i '2i [ "$2" != --property=User ] || exec echo User=nobody' /run/bin/systemctl"#,
         )?;
-        for command in [
-            format!("corosync-qnetd-tool token other --host {QNETD} --yes"),
-            restore,
-        ] {
-            on_server(&format!(
-                "systemctl stop corosync-qnetd && rm -r qnetd && {command}"
-            ))?;
+        let token = format!("corosync-qnetd-tool token other --host {QNETD} --yes");
+        for (command, run) in [token, restore].iter().zip([run_token, run_tool]) {
+            on_server("systemctl stop corosync-qnetd && rm -r qnetd")?;
+            run(cluster, cluster.qnetd_host(), command)?;
             let owners = on_server("stat -c %U qnetd/nssdb qnetd/nssdb/key4.db")?;
             ensure!(owners == "nobody\nnobody\n", "{command}: {owners}");
         }

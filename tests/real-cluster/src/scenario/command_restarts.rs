@@ -1,6 +1,6 @@
 //! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a restart would end.
 
-use super::administrator::{edit, run_tool, shell};
+use super::administrator::{edit, run_tool, shell, stop_arbiter};
 use super::commands::{
     STOP, back_up_arbiter, expect_partitions, expect_refusal, expect_warning, start_joined,
 };
@@ -42,11 +42,7 @@ fn running_state(stage: &Stage<'_>) -> Result<Outcome> {
         shell(cluster, host, "corosync-cfgtool -R")?;
 
         shell(cluster, host, "corosync-quorumtool -v 3")?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_warning(cluster, 1, set, "corosync-quorumtool -e or -v")?;
         expect_refusal(cluster, 1, set, "then have no quorum")?;
         expect_partitions(cluster, &[1], &[], &[1])

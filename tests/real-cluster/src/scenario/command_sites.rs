@@ -2,7 +2,7 @@
 
 mod fencing;
 
-use super::administrator::{edit, run_tool, shell};
+use super::administrator::{edit, run_tool, shell, stop_arbiter};
 use super::commands::{
     STOP, expect_any_refusal, expect_partitions, expect_refusal, expect_state, expect_waiting,
     heal, on_node, quick_token, reboot, split, start_without_device, token,
@@ -148,11 +148,7 @@ fn one_node_alone(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
         both_join(cluster, join)?;
         type_on(cluster, 2, STOP)?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_partitions(cluster, &[1], &[], &[])?;
         on_node(cluster, 1, "force-quorum --yes")?;
         expect_refusal(cluster, 1, "remove --yes", "delete it from nodelist")?;
@@ -250,11 +246,7 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
             let report: serde_json::Value = serde_json::from_str(&status)?;
             Ok((report["keeps_vote"] == true).then_some(()))
         })?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         let before = conf_of(cluster, 1)?;
         let enrol = format!("! corosync-qdevice-net-certutil --{join} 2>&1");
         let refusal = type_on(cluster, 1, &enrol)?;
@@ -354,11 +346,7 @@ fn dry_run(stage: &Stage<'_>) -> Result<Outcome> {
             &format!("{for_one} --dry-run"),
             "The token is used up:",
         )?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_refusal(
             cluster,
             2,

@@ -1,6 +1,6 @@
 //! Runs `join`, `arbiters set` and `remove` on one node after the other, and splits the cluster in between and afterwards.
 
-use super::administrator::{run_slow_tool, run_tool, script, shell};
+use super::administrator::{run_token, run_tool, script, shell, stop_arbiter};
 use super::{Outcome, Scenario, Stage, TOLERANCE, check_overlaps, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -210,11 +210,7 @@ fn lost_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         split(cluster, &[1], &[2], &[2])?;
         expect_refusal(cluster, 1, &join, "again with --take-over")?;
         expect_partitions(cluster, &[1], &[2], &[2])?;
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_state(
             &on_node(cluster, 1, &format!("{join} --take-over"))?,
             "voting",
@@ -290,7 +286,7 @@ pub(super) fn back_up_arbiter(cluster: &Cluster) -> Result<String> {
 pub(super) fn token(cluster: &Cluster, server: &Host, name: &str, address: &str) -> Result<String> {
     let command =
         format!("mkdir -p qnetd && corosync-qnetd-tool token {name} --host {address} --json");
-    let report: Value = serde_json::from_str(&run_slow_tool(cluster, server, &command)?)?;
+    let report: Value = serde_json::from_str(&run_token(cluster, server, &command)?)?;
     let token = report["details"]["token"].as_str();
     Ok(token
         .with_context(|| format!("no token in {report}"))?

@@ -1,5 +1,6 @@
 //! Tests clusters in which programs of a node are killed.
 
+use super::partitions::wait_for_survivor;
 use super::{Outcome, Scenario, Stage};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -41,7 +42,7 @@ fn node_killed(stage: &Stage<'_>) -> Result<Outcome> {
         let (corosync, qdevice) = (node.take_corosync()?, node.take_qdevice()?);
         corosync.kill()?;
         qdevice.kill()?;
-        outcome.add("node 2 in", wait_for_survivor(cluster)?.since(killed));
+        outcome.add("node 2 in", wait_for_survivor(cluster, 2)?.since(killed));
         restart(cluster, outcome)
     })
 }
@@ -55,7 +56,7 @@ fn corosync_killed(stage: &Stage<'_>) -> Result<Outcome> {
         let status = node.take_qdevice()?.wait(NOTICE_TIMEOUT)?;
         outcome.add("qdevice ended", Moment::now().since(killed));
         ensure!(status.code() == Some(1), "the qdevice of node 1: {status}");
-        outcome.add("node 2 in", wait_for_survivor(cluster)?.since(killed));
+        outcome.add("node 2 in", wait_for_survivor(cluster, 2)?.since(killed));
         restart(cluster, outcome)
     })
 }
@@ -113,14 +114,6 @@ fn qdevice_started_in_sync(stage: &Stage<'_>) -> Result<Outcome> {
 
 /// Time limit for a qdevice to notice that corosync has exited, on a busy machine.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
-
-fn wait_for_survivor(cluster: &Cluster) -> Result<Moment> {
-    let goal = "node 2 is quorate alone with the device's vote";
-    cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
-        let survivor = now.node(2);
-        survivor.in_service() && survivor.total == 2 && survivor.members.len() == 1
-    })
-}
 
 fn restart(cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {
     let started = Moment::now();

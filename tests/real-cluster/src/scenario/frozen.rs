@@ -1,5 +1,6 @@
 //! Tests programs that hang and resume, as on a machine that swaps or migrates.
 
+use super::partitions::wait_for_survivor;
 use super::{Outcome, Scenario, Stage, TOLERANCE};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -90,11 +91,7 @@ fn corosync(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster_tolerating(tolerated, conf, |cluster, outcome| {
         cluster.boot()?;
         let frozen = suspend(cluster.node(1)?.corosync()?)?;
-        let goal = "node 2 is quorate alone with the device's vote";
-        let taken = cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
-            let survivor = now.node(2);
-            survivor.in_service() && survivor.total == 2 && survivor.members.len() == 1
-        })?;
+        let taken = wait_for_survivor(cluster, 2)?;
         outcome.add("node 2 in", taken.since(frozen));
         until(frozen, TEN_SECONDS)?;
         let resumed = resume(cluster.node(1)?.corosync()?)?;

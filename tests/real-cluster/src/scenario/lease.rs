@@ -1,7 +1,7 @@
 //! Tests failures of the node with the vote, of its qdevice and of its connection.
 
 use super::isolation::{pause_randomly, wait_for_winner};
-use super::partitions::outlast_old_quorum;
+use super::partitions::{outlast_old_quorum, wait_for_survivor};
 use super::{Outcome, Scenario, Stage, TOLERANCE, total_overlap};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -142,11 +142,7 @@ fn stalls(stage: &Stage<'_>, count: u32) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
         cluster.boot()?;
         cluster.isolate(Place::Node(2))?;
-        cluster
-            .votes()
-            .settle("node 1 is quorate alone", EVENT_TIMEOUT, |now| {
-                now.node(1).in_service() && now.node(1).total == 2 && now.node(1).members.len() == 1
-            })?;
+        wait_for_survivor(cluster, 1)?;
         let began = Moment::now();
         for _ in 0..count {
             interrupt::pause(heartbeat.mul_f64(random_fraction()))?;

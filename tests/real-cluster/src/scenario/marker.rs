@@ -7,7 +7,7 @@ use super::command_sites::second_server;
 use super::commands::{
     STOP, expect_partitions, expect_refusal, expect_state, expect_waiting, heal, on_node, split,
 };
-use super::two_networks::wait_until_quorate_alone;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
@@ -83,11 +83,11 @@ fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.boot()?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
         cluster.node(1)?.host().write(PLACE, MARKER)?;
         cluster.restart_qdevice(1, Duration::ZERO)?;
         wait_for_removal(cluster)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
 
         let daemon = cluster.node_mut(1)?.take_qdevice()?;
         daemon.end_for_restart()?;

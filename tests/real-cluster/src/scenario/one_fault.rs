@@ -2,6 +2,7 @@
 
 use super::isolation::wait_for_winner;
 use super::lease::time_without_quorum;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, total_overlap};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -84,20 +85,12 @@ fn last_node(
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.boot()?;
         cluster.isolate(Place::Node(2))?;
-        wait_for_single_node(cluster)?;
+        wait_for_service(cluster, &[1])?;
         let began = Moment::now();
         fault(cluster)?;
         interrupt::pause(cluster.conf().device.timeout * 2)?;
         add_outage(stage, cluster, outcome, began, SYNC)
     })
-}
-
-fn wait_for_single_node(cluster: &Cluster) -> Result<()> {
-    let goal = "node 1 is quorate alone";
-    let votes = cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
-        now.node(1).in_service() && now.node(1).members.len() == 1
-    });
-    votes.map(drop)
 }
 
 fn kill_qdevice(cluster: &mut Cluster) -> Result<()> {
@@ -294,10 +287,7 @@ fn kept_without_server(stage: &Stage<'_>) -> Result<Outcome> {
         // The new qdevice starts well within this time.
         let bound = cluster.conf().device.sync_timeout;
         cluster.votes().excuse_claims(bound);
-        let goal = "node 2 is quorate alone";
-        cluster.votes().settle(goal, EVENT_TIMEOUT, |now| {
-            now.node(2).in_service() && now.node(2).members.len() == 1
-        })?;
+        wait_for_service(cluster, &[2])?;
         cluster.cut(&[Place::Node(2)], &[Place::Qnetd])?;
         cluster.start_qdevice(1)?;
         interrupt::pause(Duration::from_secs(40))?;

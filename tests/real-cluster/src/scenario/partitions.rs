@@ -33,6 +33,15 @@ pub(super) fn wait_for_service(cluster: &Cluster, nodes: &[u32]) -> Result<Momen
     })
 }
 
+/// Waits until one of two nodes is in service alone, with the vote of the device.
+pub(super) fn wait_for_survivor(cluster: &Cluster, node: u32) -> Result<Moment> {
+    let goal = format!("node {node} is quorate alone with the device's vote");
+    cluster.votes().settle(&goal, EVENT_TIMEOUT, |now| {
+        let survivor = now.node(node);
+        survivor.in_service() && survivor.total == 2 && survivor.members.len() == 1
+    })
+}
+
 /// Waits until these nodes have formed a ring without quorum.
 pub(super) fn wait_for_no_quorum(cluster: &Cluster, nodes: &[u32]) -> Result<Moment> {
     let goal = format!("{nodes:?} are a partition without quorum");

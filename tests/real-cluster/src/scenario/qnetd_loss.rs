@@ -2,6 +2,7 @@
 
 use super::isolation::{pause_randomly, wait_for_winner};
 use super::lease::time_without_quorum;
+use super::partitions::wait_for_service;
 use super::restart::wait_for_all_nodes;
 use super::{Outcome, Scenario, Stage, total_overlap};
 use crate::clock::Moment;
@@ -11,7 +12,6 @@ use crate::interrupt;
 use crate::keys::{CertificateSource, enrol};
 use crate::program::Side;
 use crate::quorum_status::Flag;
-use crate::votes::Present;
 use anyhow::{Result, ensure};
 use libqdevice::certs::KeyKind;
 use std::time::Duration;
@@ -104,9 +104,7 @@ fn last_node(stage: &Stage<'_>, device: Device, absences: &[Duration]) -> Result
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
         cluster.boot()?;
         cluster.isolate(Place::Node(2))?;
-        let goal = "node 1 is quorate alone";
-        let alone = |now: &Present| now.node(1).in_service() && now.node(1).members.len() == 1;
-        cluster.votes().settle(goal, EVENT_TIMEOUT, alone)?;
+        wait_for_service(cluster, &[1])?;
         for absence in absences {
             for clean in [true, false] {
                 pause_randomly(cluster)?;
@@ -122,7 +120,7 @@ fn last_node(stage: &Stage<'_>, device: Device, absences: &[Duration]) -> Result
                 cluster.start_qnetd(&[])?;
                 // Long enough for old votes to expire, and for the wait of a server that starts without saved state.
                 interrupt::pause(timeout * 2)?;
-                cluster.votes().settle(goal, EVENT_TIMEOUT, alone)?;
+                wait_for_service(cluster, &[1])?;
                 let lost = time_without_quorum(cluster, 1, began);
                 let how = if clean { "stopped" } else { "killed" };
                 outcome.add(format!("{how} for {absence:?}, without quorum"), lost);
@@ -176,9 +174,7 @@ fn made_anew(stage: &Stage<'_>) -> Result<Outcome> {
         enrol(cluster, CertificateSource::Library(KeyKind::P256))?;
         cluster.boot()?;
         cluster.isolate(Place::Node(2))?;
-        let goal = "node 1 is quorate alone";
-        let alone = |now: &Present| now.node(1).in_service() && now.node(1).members.len() == 1;
-        cluster.votes().settle(goal, EVENT_TIMEOUT, alone)?;
+        wait_for_service(cluster, &[1])?;
         for how in ["stopped", "killed"] {
             pause_randomly(cluster)?;
             let began = Moment::now();
@@ -193,7 +189,7 @@ fn made_anew(stage: &Stage<'_>) -> Result<Outcome> {
             interrupt::pause(Duration::from_secs(1))?;
             cluster.start_qnetd(&[])?;
             interrupt::pause(cluster.conf().device.timeout * 2)?;
-            cluster.votes().settle(goal, EVENT_TIMEOUT, alone)?;
+            wait_for_service(cluster, &[1])?;
             let lost = time_without_quorum(cluster, 1, began);
             outcome.add(format!("{how}, without quorum"), lost);
             let is_ours = [stage.pairing.qdevice, stage.pairing.qnetd] == [Side::Ours; 2];

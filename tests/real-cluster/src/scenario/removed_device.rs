@@ -1,6 +1,7 @@
 //! Follows the guides for a cluster of two nodes that goes on without its arbiter, and that only a watchdog fences.
 
 use super::administrator::{section, steps, type_on_node, watch_for_split_brain};
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
@@ -37,7 +38,7 @@ fn no_other_machine(stage: &Stage<'_>) -> Result<Outcome> {
         for step in &guide {
             type_on_node(cluster, 1, &step.command)?;
         }
-        wait_for_quorum(cluster, &[1])?;
+        wait_for_service(cluster, &[1])?;
 
         // The files of a killed corosync prevent its next start.
         type_on_node(cluster, 2, "rm -rf /dev/shm/* /run/corosync.pid")?;
@@ -62,17 +63,9 @@ fn remove(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn split_and_heal(cluster: &Cluster) -> Result<()> {
-    wait_for_quorum(cluster, &[1, 2])?;
+    wait_for_service(cluster, &[1, 2])?;
     cluster.cut(&[Place::Node(1)], &[Place::Node(2)])?;
     watch_for_split_brain(cluster)?;
     cluster.heal()?;
-    wait_for_quorum(cluster, &[1, 2])
-}
-
-fn wait_for_quorum(cluster: &Cluster, nodes: &[u32]) -> Result<()> {
-    let goal = format!("nodes {nodes:?} are one quorate partition");
-    cluster.votes().settle(&goal, EVENT_TIMEOUT, |now| {
-        now.all(nodes, |s| s.in_service() && s.members.len() == nodes.len())
-    })?;
-    Ok(())
+    wait_for_service(cluster, &[1, 2]).map(drop)
 }

@@ -2,6 +2,7 @@
 
 use super::isolation::pause_randomly;
 use super::lease::time_without_quorum;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage};
 use crate::arbiters::{Arbiters, Failure};
 use crate::clock::Moment;
@@ -10,7 +11,6 @@ use crate::conf::{Conf, Device};
 use crate::interrupt;
 use crate::program::Side;
 use crate::quorum_status::Flag;
-use crate::votes::Present;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 
@@ -111,9 +111,7 @@ fn failures(stage: &Stage<'_>, device: Device, arbiters: &[Side]) -> Result<Outc
 
 /// Waits until node 1 is quorate alone, with the votes of all arbiters.
 fn wait_for_arbiters(cluster: &Cluster, count: usize) -> Result<()> {
-    let goal = "node 1 is quorate alone";
-    let alone = |now: &Present| now.node(1).in_service() && now.node(1).members.len() == 1;
-    cluster.votes().settle(goal, EVENT_TIMEOUT, alone)?;
+    wait_for_service(cluster, &[1])?;
     if count == 1 {
         return Ok(());
     }

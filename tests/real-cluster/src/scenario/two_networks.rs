@@ -2,12 +2,12 @@
 
 use super::doctor::examine;
 use super::lease::time_without_quorum;
+use super::partitions::wait_for_service;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{Conf, Device};
 use crate::interrupt;
-use crate::votes::Present;
 use anyhow::{Result, ensure};
 use std::fs;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn failures(stage: &Stage<'_>, device: Device) -> Result<Outcome> {
         cluster.boot()?;
         add_second_network(cluster)?;
         cluster.stop_node(2)?;
-        wait_until_quorate_alone(cluster)?;
+        wait_for_service(cluster, &[1])?;
 
         // Another address is of no use if the server itself stalls.
         cluster.qnetd()?.suspend()?;
@@ -59,7 +59,7 @@ fn failures(stage: &Stage<'_>, device: Device) -> Result<Outcome> {
             filter(cluster, "-A", network)?;
             // Longer than the lease.
             interrupt::pause(timeout * 5 / 4)?;
-            wait_until_quorate_alone(cluster)?;
+            wait_for_service(cluster, &[1])?;
             filter(cluster, "-D", network)?;
             let lost = time_without_quorum(cluster, 1, began);
             ensure!(lost.is_zero(), "{what}: no quorum for {lost:?}");
@@ -118,12 +118,6 @@ fn filter(cluster: &Cluster, rule: &str, network: &str) -> Result<()> {
         host.succeed("iptables", &drop)?;
     }
     Ok(())
-}
-
-pub(super) fn wait_until_quorate_alone(cluster: &Cluster) -> Result<Moment> {
-    let alone = |now: &Present| now.node(1).in_service() && now.node(1).members.len() == 1;
-    let goal = "node 1 is quorate alone";
-    cluster.votes().settle(goal, EVENT_TIMEOUT, alone)
 }
 
 fn address_changes(cluster: &Cluster) -> Result<usize> {

@@ -10,7 +10,7 @@ use crate::conf::PLACE;
 use crate::host::Host;
 use crate::interrupt;
 use crate::overlap::{Ring, overlaps};
-use crate::process::{self, Finished};
+use crate::process::Finished;
 use crate::scenario::TOLERANCE;
 use crate::scenario::administrator::script;
 use anyhow::Result;
@@ -232,7 +232,7 @@ impl<'a> Session<'a> {
             &format!("{}; {priority} {prefix} {program}", self.variables),
         );
         let began = Moment::now();
-        let finished = process::finish(host.command("sh").args(["-c", &line]), COMMAND_TIMEOUT)?;
+        let finished = host.run_script(&line, COMMAND_TIMEOUT)?;
         let (name, took) = (host.name(), Moment::now().since(began));
         let Finished {
             code,

@@ -9,7 +9,7 @@ use crate::host::Host;
 use crate::interrupt;
 use crate::keys::NODE_DB;
 use crate::program::{Program, Side};
-use crate::scenario::administrator::{edit, run_tool};
+use crate::scenario::administrator::{edit, run_tool, stop_arbiter};
 use crate::scenario::command_mistakes::expect_no_change;
 use crate::scenario::command_sites::{both_join, conf_of, second_server, type_on, with_nodes};
 use crate::scenario::commands::{
@@ -284,11 +284,7 @@ fn take_over_with_other_ca(stage: &Stage<'_>) -> Result<Outcome> {
         for command in [&*take_over, "take-over --yes", "force-quorum --yes"] {
             expect_refusal(cluster, 2, command, ANSWERS)?;
         }
-        run_tool(
-            cluster,
-            cluster.qnetd_host(),
-            "systemctl stop corosync-qnetd",
-        )?;
+        stop_arbiter(cluster)?;
         expect_state(&on_node(cluster, 2, &take_over)?, "voting")?;
         expect_partitions(cluster, &[1], &[2], &[2])
     })
