@@ -21,6 +21,9 @@ use votequorum::Conf;
 /// Interval in which programs that should run are started.
 const SUPERVISION: Duration = Duration::from_millis(500);
 
+/// Time by which the nodes of an undisturbed world have met, in milliseconds.
+const START_TIME: u64 = 6_000;
+
 /// Plays the plan until its cluster has settled. Returns the state of the nodes at that time.
 pub(super) fn play(cluster: &mut Cluster, plan: &Plan) -> Result<Present> {
     let mut stage = Stage::new(cluster, plan)?;
@@ -30,6 +33,12 @@ pub(super) fn play(cluster: &mut Cluster, plan: &Plan) -> Result<Present> {
         steps.extend(plan.end_of(fault).map(|end| (end, Step::End, number)));
     }
     steps.sort_unstable();
+    let all_nodes_meet = !stage.is_installed.contains(&false)
+        && plan.faults.iter().all(|fault| fault.at >= START_TIME);
+    // A C daemon that registers while the first ring forms can abort corosync, which the simulator does not model.
+    if plan.c_nodes > 0 && all_nodes_meet {
+        stage.cluster.start_corosync()?;
+    }
     let start = Moment::now();
     for (at, step, number) in steps {
         stage.run_until(start + Duration::from_millis(at))?;
