@@ -264,8 +264,9 @@ impl<'a> Stage<'a> {
             FaultKind::List { node, list } => {
                 self.lists[*node].clone_from(list);
                 self.write_files()?;
-                self.set_host_key(*node)?;
-                self.restart_device(*node)
+                // The C daemon can hang if it is stopped while it handles the change. It starts again after this step.
+                self.restart_device(*node)?;
+                self.set_host_key(*node)
             }
             FaultKind::Reload(node) => self.start_command(*node, "corosync-cfgtool", &["-R"]),
             FaultKind::ExpectVotes(node, votes) => {
