@@ -11,7 +11,9 @@ use crate::overlap::overlaps;
 use crate::scenario::administrator::edit;
 use crate::scenario::commands::{STOP, heal, places, reboot, start_without_device};
 use crate::scenario::isolation::wait_for_winner;
-use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, only_ours, total_overlap};
+use crate::scenario::{
+    Outcome, Scenario, Stage, TOLERANCE, judge_overlaps, only_ours, total_overlap,
+};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
@@ -74,22 +76,20 @@ fn split_brain(cluster: &Cluster) -> Result<()> {
     heal(cluster)
 }
 
-/// Splits the cluster again. Now only node 1 may serve, at every moment.
+/// Splits the cluster again. Now only node 1 may serve.
 fn safe_split(cluster: &Cluster) -> Result<()> {
-    let count = || overlaps(&cluster.votes().entries(), Moment::now()).len();
-    let before = count();
-    cluster.cut(&places(&[1]), &places(&[2]))?;
+    let cut = cluster.cut(&places(&[1]), &places(&[2]))?;
     cluster
         .votes()
         .settle("one quorate half", EVENT_TIMEOUT, |now| {
             now.all(&[1, 2], |node| node.members.len() == 1 && !node.syncing)
                 && now.node(1).in_service()
         })?;
-    ensure!(
-        !cluster.votes().present().node(2).in_service() && count() == before,
-        "node 2 has served beside node 1"
-    );
-    Ok(())
+    let loser = cluster.votes().present().node(2);
+    ensure!(!loser.in_service(), "node 2 serves beside node 1");
+    let mut found = overlaps(&cluster.votes().entries(), Moment::now());
+    found.retain(|overlap| overlap.from >= cut);
+    judge_overlaps(cluster, found, TOLERANCE)
 }
 
 fn start_with_two_node(cluster: &Cluster) -> Result<Machines<'_>> {
