@@ -24,16 +24,16 @@ proposals() {
 # The commands run on the machine OTHER. BY_HAND is what the fix describes in words.
 solved() {
     local other=${4:-$1} proposed
-    soon "$1: $2 finds: $3" finds "$1" "$2" "$3"
-    proposed=$(finds "$1" "$2" "$3" | proposals)
+    soon "$1: $2 finds: $3" reports "$1" "$2" "$3"
+    proposed=$(grep -F -A 1 -- "$3" "$work/report" | proposals)
     check "$other: ${proposed//$'\n'/; }" on "$other" "set -ex; ${5:-true}; ${proposed:-false}"
     soon "which solves it" finds_no_more "$1" "$2" "$3"
+    # The doctor gives other advice while the cluster is still recovering.
+    soon "the nodes are together" are_together
+    soon "both nodes have the vote" votes 2
 }
-finds_no_more() {
-    local report
-    report=$(on "$1" "$2")
-    echo "$report" | grep '^ok ' && ! echo "$report" | grep -F -- "$3"
-}
+reports() { on "$1" "$2" | tee "$work/report" && grep -qF -- "$3" "$work/report"; }
+finds_no_more() { ! reports "$@" && grep -q '^ok ' "$work/report"; }
 
 proposed_commands() {
     local firewall
@@ -66,7 +66,6 @@ proposed_commands() {
     solved node1 "$node" 'corosync is not running'
     on node1 'systemctl stop corosync-qdevice'
     solved node1 "$node" 'Cannot connect to corosync-qdevice'
-    soon "both nodes have the vote" votes 2
 }
 
 # The server's identity in a file and back, as the messages of the certificate program say.
