@@ -39,6 +39,8 @@ proposed_commands() {
     local firewall
     local server='corosync-qnetd-tool --doctor' node='corosync-qdevice-tool --doctor'
     say "Commands that the doctors propose"
+    # The switch is in the network namespace of the server, whose firewall must not separate the nodes.
+    ip netns exec "$lan-server" sysctl -qe net.bridge.bridge-nf-call-iptables=0
     for firewall in firewalld ufw; do
         check "$firewall starts" on server "$(starts $firewall)"
         soon "and blocks the port" on node1 '! nc -z -w 1 server 5403'
