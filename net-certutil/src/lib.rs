@@ -37,7 +37,7 @@ use server::operation::ServerOperation;
 use shared::command_line::{self, Format, Invocation};
 use shared::failure::Failure;
 use shared::findings::Findings;
-use shared::{listing, usage};
+use shared::usage;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 
@@ -70,7 +70,10 @@ fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failur
             cluster,
             days,
         } => server::ca::sign(env, &request, cluster, days),
-        ServerOperation::List(format) => listing::list(env, Side::Server, format),
+        ServerOperation::List(format) => {
+            server::superseded::listing(&env.database(Side::Server))?.print(env, format);
+            Ok(())
+        }
         ServerOperation::Check(format) => return check(env, Side::Server, format),
         ServerOperation::RenewServer(days) => server::renewal::server(env, days),
         ServerOperation::RenewCluster {
@@ -105,7 +108,10 @@ fn on_node(env: &mut Env<'_>, operation: NodeOperation) -> Result<u8, Failure> {
             lockout::watch(env, |env| database::import_bundle(env, &file))
         }
         NodeOperation::QuickStart(options) => node::quick_start::run(env, options),
-        NodeOperation::List(format) => listing::list(env, Side::Node, format),
+        NodeOperation::List(format) => {
+            Listing::read(&env.database(Side::Node), Side::Node)?.print(env, format);
+            Ok(())
+        }
         NodeOperation::Check(format) => return check(env, Side::Node, format),
         NodeOperation::Renew(cluster, kind) => node::renewal::run(env, cluster, kind),
         NodeOperation::Join(options) => node::join::run(env, &options),

@@ -111,7 +111,7 @@ impl ServerCertificates {
     }
 
     pub fn list(&self) -> Result<Listing> {
-        Listing::read(&self.dir, Side::Server).map_err(error)
+        super::superseded::listing(&self.dir).map_err(error)
     }
 
     /// Fails if a file that the server needs is missing or damaged.

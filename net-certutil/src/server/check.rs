@@ -1,4 +1,5 @@
 use crate::server::ca::AUTHORITY_FILE;
+use crate::server::superseded;
 use crate::shared::check::{
     CLOCK, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
 };
@@ -145,10 +146,11 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
 
 /// Checks the latest certificate of each cluster, if its file still exists.
 fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
-    let entries = match from_files(dir, Utc::now()) {
+    let mut entries = match from_files(dir, Utc::now()) {
         Ok(entries) => entries,
         Err(error) => return findings.failed(&error),
     };
+    superseded::mark(dir, &mut entries);
     let mut valid = 0;
     for entry in entries.iter().filter(|entry| !entry.is_replaced()) {
         let mut anchors = identity.anchors.iter();

@@ -16,6 +16,7 @@ pub(crate) mod operation;
 pub(crate) mod renewal;
 pub(crate) mod restore;
 pub(crate) mod revocation;
+pub(crate) mod superseded;
 mod terms;
 pub(crate) mod token_address;
 pub(crate) mod tokens;

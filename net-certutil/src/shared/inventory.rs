@@ -29,6 +29,8 @@ pub(crate) struct Entry {
     pub(crate) has_key: Option<bool>,
     /// Whether the daemon on this host uses the certificate.
     pub(crate) in_use: bool,
+    /// Whether the certificate is about to expire, but all of its nodes have newer ones.
+    pub(crate) is_superseded: bool,
     pub(crate) status: Status,
     pub(crate) certificate: X509,
 }
@@ -74,13 +76,15 @@ impl Entry {
             fingerprint: fingerprint(certificate)?,
             has_key: None,
             in_use: false,
+            is_superseded: false,
             certificate: certificate.to_owned(),
         })
     }
 
     /// Whether a newer certificate has replaced this one.
     pub(crate) fn is_replaced(&self) -> bool {
-        matches!(&self.location, Location::File(file) if file.starts_with(REPLACED))
+        self.is_superseded
+            || matches!(&self.location, Location::File(file) if file.starts_with(REPLACED))
     }
 
     /// Returns the name of the certificate in messages.

@@ -2,23 +2,12 @@
 
 use crate::shared::command_line::Format;
 use crate::shared::env::Env;
-use crate::shared::failure::Failure;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
 use libqdevice::certs::{CertError, Phase, Role, Side, renewal_command, with_database};
 use serde::{Serialize, Serializer};
 use std::fmt;
 use std::path::{Path, PathBuf};
-
-/// Prints all certificates of this host.
-pub(crate) fn list(env: &mut Env<'_>, side: Side, format: Format) -> Result<(), Failure> {
-    let listing = Listing::read(&env.database(side), side)?;
-    match format {
-        Format::Text => env.print(&listing),
-        Format::Json => env.print_json(&listing),
-    }
-    Ok(())
-}
 
 /// All certificates of a host. `Display` is the text for people.
 #[derive(Debug)]
@@ -38,6 +27,17 @@ impl Listing {
             side,
             now,
         })
+    }
+
+    pub(crate) fn entries_mut(&mut self) -> &mut [Entry] {
+        &mut self.entries
+    }
+
+    pub(crate) fn print(&self, env: &mut Env<'_>, format: Format) {
+        match format {
+            Format::Text => env.print(self),
+            Format::Json => env.print_json(self),
+        }
     }
 }
 

@@ -86,6 +86,49 @@ fn new_certificate_starts_after_joined_ones() {
     }
 }
 
+#[test]
+fn warning_ends_when_all_nodes_have_renewed() {
+    let Some(host) = enrolled() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["--renew", "-n", "c", "--days", "10"]);
+    let dir = host.path("qnetd/nssdb");
+    let expiring = parse_certificate(&fs::read(dir.join("cluster-c.crt")).unwrap()).unwrap();
+    let database = Database::open(&dir, Access::Read).unwrap();
+    let root = database.named(AUTHORITY_NICKNAME).unwrap().remove(0);
+    let key = database.private_key_of(&root).unwrap().unwrap();
+    drop(database);
+    let renewed = Authority::of(root, key)
+        .and_then(|authority| authority.renew(&expiring, Profile::Cluster, Utc::now()))
+        .unwrap();
+    fs::create_dir_all(dir.join("joined")).unwrap();
+    let steps = [
+        ("n1", &renewed, true),
+        ("n1", &renewed, true),
+        ("n2", &renewed, false),
+        ("n3", &expiring, true),
+        ("n3", &renewed, false),
+    ];
+    for (number, (node, certificate, warns)) in steps.into_iter().enumerate() {
+        let text = [
+            format!("Node: {node}\n").into_bytes(),
+            certificate.to_pem().unwrap(),
+        ]
+        .concat();
+        fs::write(dir.join(format!("joined/node-{number}.crt")), text).unwrap();
+        let check = host.run(OURS.server, &["--check", "--json"]);
+        assert_eq!(
+            check.out.contains("\"cluster-certificate-expiry\""),
+            warns,
+            "step {number}: {check:?}"
+        );
+        assert_eq!(
+            host.run_ok(OURS.server, &["--list"]).contains("WARNING"),
+            warns
+        );
+    }
+}
+
 /// After a downgrade, a node uses the shell scripts again. They must import the renewed certificate too.
 #[test]
 fn scripts_import_renewed_certificate() {
